@@ -2,7 +2,7 @@
 //!
 //! Two threads take turns at the hot loop. The one that runs it also executes the log's batches, since handing each
 //! batch to another thread costs more than a quick disk needs for its sync. During a batch the hot loop is left in
-//! `Shared`. If the batch takes longer than `PATIENCE`, the standby takes the hot loop and serves on, so that a slow or
+//! `Shared`. If the batch takes longer than `PATIENCE`, an alarm wakes the standby, which serves on, so that a slow or
 //! hanging disk holds up no client and no peer. The first thread becomes the standby when its batch is done. While
 //! syncs are slow in general, the standby takes over at once.
 //!
@@ -13,21 +13,23 @@ use super::hot_loop::{Exit, HotLoop};
 use super::logging;
 use crate::storage::{Batch, BatchDone, execute};
 use mio::{Events, Waker};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
 use std::io;
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long clients and peers may wait for a log batch before the standby serves them: between once and twice this.
-const PATIENCE: Duration = Duration::from_millis(1);
+/// How long clients and peers may wait for a log batch before the standby serves them.
+const PATIENCE: Duration = Duration::from_millis(2);
 /// When even the quickest of the last log batches took longer than this, the standby takes over at once.
 const SLOW: Duration = Duration::from_micros(700);
 /// How many batches are compared for that.
 const COMPARED: u32 = 16;
-/// After so many looks without a new log batch the standby sleeps until the next one.
-const IDLE_LOOKS: u32 = 50;
 
 /// How many writes to the log took longer than `fsync.warningthresholdms`.
 pub(super) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);
@@ -36,7 +38,7 @@ pub(super) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    changed: Condvar,
+    alarm: Alarm,
     log: Mutex<FsDisk>,
     /// A log batch that takes longer is worth a warning.
     warning_after: Duration,
@@ -48,11 +50,31 @@ struct Shared {
 struct State {
     /// The hot loop, while the thread that ran it executes a log batch.
     parked_loop: Option<Box<HotLoop>>,
-    /// Log batches begun since the start.
-    begun: u64,
     recent: Recent,
-    /// The standby has to be woken when a batch begins.
-    sleeps: bool,
+}
+
+/// Wakes the standby. To set and clear it for each batch costs far less than a standby that wakes up regularly to look.
+#[derive(Debug)]
+struct Alarm(OwnedFd);
+
+impl Alarm {
+    fn new() -> io::Result<Alarm> {
+        Ok(Alarm(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?))
+    }
+
+    /// Rings once after this time, which is less than a second. `None` clears the alarm.
+    fn set(&self, after: Option<Duration>) -> io::Result<()> {
+        let time = |nanos: u32| Timespec { tv_sec: 0, tv_nsec: nanos.into() };
+        let it_value = time(after.map_or(0, |after| after.subsec_nanos().max(1)));
+        timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: time(0), it_value })?;
+        Ok(())
+    }
+
+    /// Returns at once if the alarm has rung since it was set.
+    fn wait(&self) -> io::Result<()> {
+        rustix::io::retry_on_intr(|| rustix::io::read(&self.0, &mut [0; 8]))?;
+        Ok(())
+    }
 }
 
 /// Tells a slow disk from busy cores. On busy cores a batch may take long because its thread waits for a core, but never
@@ -88,41 +110,22 @@ impl Shared {
     }
 
     /// Waits until the other thread is held up by the disk, and returns the hot loop.
-    fn stand_by(&self) -> Box<HotLoop> {
-        let mut state = self.state();
-        let mut seen = None;
-        let mut idle_looks = 0;
+    fn stand_by(&self) -> io::Result<Box<HotLoop>> {
         loop {
-            let same = seen == Some(state.begun);
-            if (same || state.recent.are_slow())
-                && let Some(hot_loop) = state.parked_loop.take()
-            {
-                return hot_loop;
-            }
-            idle_looks = if same { idle_looks + 1 } else { 0 };
-            seen = Some(state.begun);
-            if idle_looks < IDLE_LOOKS {
-                let woken = self.changed.wait_timeout(state, PATIENCE);
-                state = woken.unwrap_or_else(PoisonError::into_inner).0;
-            } else {
-                state.sleeps = true;
-                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
-                state.sleeps = false;
-                (seen, idle_looks) = (None, 0);
+            self.alarm.wait()?;
+            if let Some(hot_loop) = self.state().parked_loop.take() {
+                return Ok(hot_loop);
             }
         }
     }
 
     /// Executes a log batch. `None`: the standby has taken the hot loop, and receives the result through `done`.
-    fn execute(&self, hot_loop: Box<HotLoop>, batch: Batch) -> Option<(Box<HotLoop>, BatchDone)> {
+    fn execute(&self, hot_loop: Box<HotLoop>, batch: Batch) -> io::Result<Option<(Box<HotLoop>, BatchDone)>> {
         let mut state = self.state();
         state.parked_loop = Some(hot_loop);
-        state.begun += 1;
-        let wake = state.sleeps || state.recent.are_slow();
+        let patience = if state.recent.are_slow() { Duration::ZERO } else { PATIENCE };
         drop(state);
-        if wake {
-            self.changed.notify_one();
-        }
+        self.alarm.set(Some(patience))?;
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         let from = Instant::now();
         let done = execute(&mut *log, batch);
@@ -139,13 +142,14 @@ impl Shared {
         let mut state = self.state();
         state.recent.add(took);
         if let Some(hot_loop) = state.parked_loop.take() {
-            return Some((hot_loop, done));
+            self.alarm.set(None)?;
+            return Ok(Some((hot_loop, done)));
         }
         drop(state);
         // Fails only when the server is ending.
         let _ = self.done.send(done);
         let _ = self.waker.wake();
-        None
+        Ok(None)
     }
 
     /// Runs the hot loop until the server exits, or until the standby has taken it (`None`).
@@ -157,7 +161,7 @@ impl Shared {
                     return Ok(Some(exit));
                 }
                 let Some(log_batch) = batch else { break };
-                let Some((back, done)) = self.execute(hot_loop, log_batch) else { return Ok(None) };
+                let Some((back, done)) = self.execute(hot_loop, log_batch)? else { return Ok(None) };
                 hot_loop = back;
                 batch = hot_loop.log_done(done);
             }
@@ -166,12 +170,12 @@ impl Shared {
 
     fn take_turns(&self, first: Option<Box<HotLoop>>) -> io::Result<Exit> {
         let mut events = Events::with_capacity(1024);
-        let mut hot_loop = first.unwrap_or_else(|| self.stand_by());
+        let mut hot_loop = first.map_or_else(|| self.stand_by(), Ok)?;
         loop {
             if let Some(exit) = self.serve(hot_loop, &mut events)? {
                 return Ok(exit);
             }
-            hot_loop = self.stand_by();
+            hot_loop = self.stand_by()?;
         }
     }
 }
@@ -208,6 +212,8 @@ pub(super) fn run(
     let (exits, exit) = channel();
     let (done, executed) = channel();
     let (submit, batches) = channel::<Batch>();
+    // Before the hot loop counts the open files.
+    let alarm = Alarm::new()?;
     let hot_loop = make(DiskChannels { bulk: submit, done: executed })?;
 
     let report = PanicReport(exits.clone());
@@ -221,9 +227,8 @@ pub(super) fn run(
         }
     })?;
 
-    let (state, changed) = (Mutex::default(), Condvar::new());
     let (log, waker) = (Mutex::new(log), Arc::clone(waker));
-    let shared = Arc::new(Shared { state, changed, log, warning_after, done, waker });
+    let shared = Arc::new(Shared { state: Mutex::default(), alarm, log, warning_after, done, waker });
     for (name, first) in [("serve-1", Some(Box::new(hot_loop))), ("serve-2", None)] {
         let (shared, report) = (Arc::clone(&shared), PanicReport(exits.clone()));
         thread::Builder::new().name(name.into()).spawn(move || {
