@@ -129,6 +129,9 @@ fn split(line: &str) -> (&str, &str) {
 }
 
 fn unescape(text: &str) -> Result<String, String> {
+    if !text.contains('\\') {
+        return Ok(text.to_owned());
+    }
     // UTF-16 units, since \u escapes may come as surrogate pairs.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut chars = text.chars();
