@@ -10,7 +10,7 @@
 use super::hand_over::Appointment;
 use super::members::Members;
 use super::quorum::Majority;
-use super::votes::{NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list};
+use super::votes::{NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list};
 use crate::ids::Sid;
 use crate::limits;
 use crate::mutants::{self, Mutant};
@@ -473,9 +473,10 @@ impl Election {
         if !listed || has_no_vote {
             // A server without a vote may learn the leader from our answer; its own vote does not count. If both of us
             // are looking and its round is later, we do not answer: a voter by its own list would answer in turn, and
-            // so on without end.
+            // so on without end. But it may need our answer before it names the reconfig that gives it a vote.
+            let needs_answer = n.round <= self.round || votes_by_unnamed_list(from, n);
             let answers = state_and_vote.is_some()
-                || (self.looking && n.round <= self.round && !self.has_just_answered(ctx, from, n));
+                || (self.looking && needs_answer && !self.has_just_answered(ctx, from, n));
             if n.state == PeerState::Looking && answers {
                 ctx.out.push(ElectionAction::Notify(from, answer));
             }

@@ -2,6 +2,7 @@
 //!
 //! Deliberately absent: counting them (`election`).
 
+use super::members::MemberLists;
 use crate::config::MemberList;
 use crate::ids::Sid;
 use crate::wire::vote::{Notification, PeerState};
@@ -54,4 +55,13 @@ impl ReceivedVote {
 /// the leader names its lists to its learners.
 pub(super) fn observes_by_its_own_list(from: Sid, config: &str) -> bool {
     MemberList::from_dynamic_text("", config).is_ok_and(|list| list.get(from).is_some_and(|m| !m.votes()))
+}
+
+/// Whether a zkctl server votes although the list in its notification gives it no vote. Then a reconfig does, and it names that only to
+/// servers of which it knows that they run zkctl.
+pub(super) fn votes_by_unnamed_list(from: Sid, n: &Notification) -> bool {
+    let has_no_vote = |lists: MemberLists| {
+        lists.proposed.is_none() && lists.decided.get(from).is_none_or(|member| !member.votes())
+    };
+    n.zkctl && n.leader != NO_VOTE.leader && MemberLists::from_text(&n.config).is_some_and(has_no_vote)
 }

@@ -54,6 +54,20 @@ fn who_leads_by_what_others_say_votes_for_itself() {
     assert_eq!((first.vote().leader, first.vote().zxid), (Sid(1), 10));
 }
 
+/// Seed 8018837 of the simulator, Liveness: only server 4 had the reconfig that gave it a vote, and needed server 1 by it. Server 1 never
+/// answered. So server 4 took it for an Apache server, and did not name the new list.
+#[test]
+fn a_server_that_votes_by_a_list_it_has_not_named_is_answered() {
+    for (own_line, answers) in [("", 1), ("server.4=d:1:2:observer\n", 1), ("server.4=d:1:2\n", 0)] {
+        let mut first = election(1);
+        let (from, n) = says(4, 4, 40, 7);
+        let n = Notification { config: format!("server.1=a:1:2\n{own_line}version=100000003"), ..n };
+        let mut ask = || first.at(Millis(1), |election, ctx| election.on_notification(ctx, from, &n, None));
+        assert_eq!(ask().len(), answers, "{own_line}");
+        assert_eq!(ask(), [], "the two would answer each other without end");
+    }
+}
+
 /// Seed 3003948 of the simulator, Liveness: a stranger had opened such a link while server 3 had no vote by our list. Server 3
 /// led by the list that others named, and server 1 never found it.
 #[test]
