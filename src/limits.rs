@@ -76,6 +76,13 @@ pub const CLIENT_EVENTS_BYTES_MAX: usize = 4 << 20;
 pub const FRONTS_MAX: usize = 64;
 /// How many bytes of requests a front may pass on before the main loop has handled them.
 pub const FRONT_BYTES_MAX: usize = 1 << 20;
+/// How many bytes of answers a front makes for a client before it sends them. Longer multiReads are left to the core.
+pub const FRONT_ANSWERS_MAX: usize = 256 << 10;
+/// How many bytes of new watches a front may note before the core has collected them: some thousand watches.
+pub const FRONT_WATCH_BYTES_MAX: usize = 128 << 10;
+/// For how many milliseconds a front answers after the core last collected its notes, which it does every second. If the core hangs,
+/// sessions are not renewed, and clients must notice that. A third of the session's timeout counts if that is less.
+pub const FRONT_ALONE_MS: u64 = 1250;
 /// The largest reply to a multiRead, in bytes. A short request may ask for the same znode thousands of times. Clients
 /// accept much less.
 pub const MULTI_READ_BYTES_MAX: usize = 64 << 20;

@@ -247,6 +247,28 @@ mutants! {
     HiddenChangeTold = "hidden_change_told" from "CVE-2024-23944",
     /// setWatches sends no events for changes made while the client was disconnected.
     SetWatchesMissesChange = "set_watches_misses_change" from "ZOOKEEPER-3144, -3249",
+
+    // --- fronts ---
+    /// The core lets a front answer reads while a write of the connection is unanswered.
+    PermitBeforeAnswer = "permit_before_answer" from "fronts, a client's own writes",
+    /// A front goes on answering reads after it has forwarded a request.
+    PermitOutlivesWrite = "permit_outlives_write" from "fronts, a client's own writes",
+    /// A front accepts a permit that has crossed a forwarded request.
+    LatePermitAccepted = "late_permit_accepted" from "fronts, a client's own writes",
+    /// A front shows a change whose watch event is still on its way to the front.
+    ReadOvertakesEvent = "read_overtakes_event" from "fronts, events before data",
+    /// A front answers a connection that the core has closed, and whose watches no longer fire.
+    PermitOutlivesConnection = "permit_outlives_connection" from "fronts, events before data",
+    /// A txn is applied before the watches that fronts have noted are collected.
+    NotedWatchMissesChange = "noted_watch_misses_change" from "fronts, no event is lost",
+    /// removeWatches does not find a watch that a front has noted.
+    NotedWatchNotRemoved = "noted_watch_not_removed" from "fronts, removeWatches",
+    /// A noted watch is registered although its connection has ended.
+    WatchOfClosedClientKept = "watch_of_closed_client_kept" from "fronts, no watch is left behind",
+    /// Reads and pings that a front answers do not keep the session alive.
+    FrontTouchesLost = "front_touches_lost" from "fronts, session liveness",
+    /// A front checks ACLs against the identities that a connection had before its addauth.
+    FrontKeepsIdentities = "front_keeps_identities" from "fronts, ACLs",
 }
 
 #[cfg(feature = "mutants")]

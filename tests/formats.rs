@@ -419,8 +419,7 @@ impl Replayed {
             let logged = self.write(session, header.xid, op, body, &ids);
             self.apply(&logged, Some((id, AnsweredRequest { xid: header.xid, op, body })));
         } else {
-            let mut reads =
-                Reads { tree: &self.tree, watches: &mut self.watches, rules: &self.rules, visited: 0 };
+            let mut reads = Reads::new(&self.tree, &mut self.watches, &self.rules);
             let conn = ConnId(id);
             let request = ReadRequest { xid: header.xid, op, body, session, conn, identities: &ids };
             let out = &mut self.conns.get_mut(&id).unwrap().out;
@@ -539,7 +538,8 @@ proptest! {
         let tree = Tree::new(OPTIONS);
         let rules = AuthRules::default();
         for op in (0..110).filter_map(OpCode::from_wire) {
-            let mut reads = Reads { tree: &tree, watches: &mut WatchTable::new(1), rules: &rules, visited: 0 };
+            let mut watches = WatchTable::new(1);
+let mut reads = Reads::new(&tree, &mut watches, &rules);
             let (session, conn) = (SessionId(1), ConnId(1));
             let request = ReadRequest { xid: 1, op, body: &bytes, session, conn, identities: &[] };
             let mut out = Vec::new();

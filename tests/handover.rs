@@ -1,13 +1,16 @@
-//! What the main loop and the threads for clients' sockets pass to each other, with many orders in which they can take their steps.
+//! What the main loop and the fronts pass to each other, with many orders in which they can take their steps.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 #[path = "../src/runtime/mailbox.rs"]
 mod mailbox;
+#[path = "../src/tree/shared.rs"]
+#[allow(unreachable_pub, reason = "the library exports it")]
+mod shared;
 
-/// What `runtime::sync` has, of types that know when all threads sleep.
+/// What `runtime::sync` and `tree::sync` have, of types that know when all threads sleep.
 mod sync {
-    pub(crate) use shuttle::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+    pub(crate) use shuttle::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
     pub(crate) use shuttle::sync::{Arc, Mutex, MutexGuard};
     use std::io;
     pub(crate) use std::sync::PoisonError;
@@ -41,6 +44,7 @@ mod sync {
 }
 
 use mailbox::{Mailbox, Unhandled};
+use shared::{Generation, Shared};
 use sync::{Arc, Waker};
 
 /// How many are tried, at random. A wake-up that is missing shows within some hundreds.
@@ -109,4 +113,61 @@ fn a_thread_that_has_to_wait_goes_on() {
         },
         ORDERS,
     );
+}
+
+/// Two fronts read a znode with a watch while the core changes it twice. The tree is the znode's version, and a note is the version at
+/// which a watch was set. `revokes_first`: the core revokes permits before it lends the tree, as `Server::handle` does.
+fn reads_beside_changes(revokes_first: bool) {
+    let mut tree = Shared::<u64, Vec<u64>>::new(0);
+    let readers = [(); 2].map(|()| tree.add_reader(Vec::new()));
+    let generations = [(); 2].map(|()| Arc::new(Generation::default()));
+    tree.lend();
+    let front = |(reader, generation): (shared::Reader<u64, Vec<u64>>, Arc<Generation>)| {
+        shuttle::thread::spawn(move || {
+            let read = |version: &u64, watches: &mut Vec<u64>| {
+                (generation.get() == 0).then(|| {
+                    watches.push(*version);
+                    *version
+                })
+            };
+            let seen: Vec<_> = (0..3).filter_map(|_| reader.read(read).flatten()).collect();
+            assert!(seen.iter().all(|version| *version == seen[0]), "a change was seen before its event");
+            seen.len()
+        })
+    };
+    let fronts: Vec<_> = readers.into_iter().zip(generations.clone()).map(front).collect();
+    let mut collected = 0;
+    for version in 0..2 {
+        let mut watches = Vec::new();
+        tree.visit_notes(|notes| watches.push(std::mem::take(notes)));
+        assert!(watches.iter().flatten().all(|at| *at == version), "a watch has missed a change");
+        collected += watches.iter().flatten().count();
+        *tree.change() += 1;
+        if !revokes_first {
+            tree.lend();
+        }
+        generations
+            .iter()
+            .zip(watches)
+            .filter(|(_, watches)| !watches.is_empty())
+            .for_each(|(g, _)| g.raise());
+        tree.lend();
+    }
+    let answered: usize = fronts.into_iter().map(|front| front.join().unwrap()).sum();
+    tree.visit_notes(|notes| collected += notes.len());
+    assert_eq!(collected, answered, "a watch is lost");
+}
+
+#[test]
+fn no_front_shows_a_change_before_its_event_or_loses_a_watch() {
+    shuttle::check_random(|| reads_beside_changes(true), ORDERS);
+}
+
+#[test]
+#[should_panic(expected = "a change was seen before its event")]
+fn a_tree_that_is_lent_too_early_is_noticed() {
+    let mut config = shuttle::Config::new();
+    config.failure_persistence = shuttle::FailurePersistence::None;
+    let orders = shuttle::scheduler::RandomScheduler::new_from_seed(1, ORDERS);
+    shuttle::Runner::new(orders, config).run(|| reads_beside_changes(false));
 }

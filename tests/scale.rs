@@ -163,7 +163,7 @@ fn writes_of_a_kilobyte() {
         if out.len() > 2 << 20 {
             out.clear();
         }
-        let mut reads = Reads { tree: &tree, watches: &mut watches, rules: &rules, visited: 0 };
+        let mut reads = Reads::new(&tree, &mut watches, &rules);
         let request = ReadRequest {
             xid,
             op: OpCode::GetData,

@@ -181,6 +181,18 @@ fn the_core_names_no_io_clock_thread_or_hidden_order() {
 }
 
 #[test]
+fn below_the_runtime_only_the_tree_has_locks() {
+    for (file, text) in all_sources() {
+        let is_below = matches!(floor_of(module_of(&file)), Some((2..6, 's')));
+        let locks =
+            |line: &&str| ["Mutex", "RwLock", "Atomic", "Condvar"].iter().any(|word| line.contains(word));
+        if is_below && code_lines(&text).iter().any(locks) {
+            assert!(["tree/shared.rs", "tree/sync.rs"].contains(&&*file), "src/{file}: use tree::shared");
+        }
+    }
+}
+
+#[test]
 fn every_file_says_what_it_owns() {
     let silent: Vec<_> = all_sources()
         .into_iter()

@@ -81,7 +81,7 @@ pub struct ZkctlSettings {
     /// `zkctl.slowOperationMs`: a write that takes longer is logged, with where its time went. `None`: as
     /// `fsync.warningthresholdms`.
     pub slow_operation_ms: Option<u64>,
-    /// `zkctl.fronts`: how many threads read and write the sockets of clients, besides the one that serves. `None`: as many as the
+    /// `zkctl.fronts`: how many threads serve connections and reads of clients, besides the main loop. `None`: as many as the
     /// machine suggests, once they are needed.
     pub fronts: Option<u64>,
     /// `zkctl.leader.silenceMs`: how long a leader may say nothing, or wait for its disk, before the others elect another one. `None`:

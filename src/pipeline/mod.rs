@@ -11,7 +11,7 @@ pub mod read;
 pub mod reply;
 
 pub use prepare::{Prepare, WriteRequest};
-pub use read::{ReadRequest, Reads};
+pub use read::{AddWatch, ReadRequest, Reads, is_plain_read};
 pub use reply::{After, AnsweredRequest, answer};
 
 #[cfg(test)]

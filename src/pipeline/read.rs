@@ -19,6 +19,9 @@ use crate::wire::quorum::AuthInfo;
 use crate::wire::reply::{self, EventKind, ReplyFrame, Stat};
 use crate::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWatches, WatchedRequest};
 
+/// When the answer to a multiRead is longer than so many bytes, the size of the rest is checked before it is copied.
+const MULTI_READ_UNSIZED: usize = 1 << 20;
+
 /// A request that needs no txn.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest<'a> {
@@ -34,13 +37,40 @@ pub struct ReadRequest<'a> {
 }
 
 /// What is needed to answer reads.
-pub struct Reads<'a> {
+pub struct Reads<'a, W> {
     pub tree: &'a Tree,
     /// The watches of this server's clients.
-    pub watches: &'a mut WatchTable,
+    pub watches: &'a mut W,
     pub rules: &'a AuthRules,
     /// How many znodes were visited for the answers and are not in them.
     pub visited: usize,
+    /// How many bytes were copied for multiReads that failed afterwards.
+    pub discarded: usize,
+    /// A multiRead fails when its answer has grown beyond so many bytes.
+    pub multi_max: usize,
+}
+
+impl<'a, W> Reads<'a, W> {
+    pub fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reads<'a, W> {
+        Reads { tree, watches, rules, visited: 0, discarded: 0, multi_max: limits::MULTI_READ_BYTES_MAX }
+    }
+}
+
+/// Takes the watches that reads ask for.
+pub trait AddWatch {
+    fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode);
+}
+
+impl AddWatch for WatchTable {
+    fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode) {
+        WatchTable::add(self, conn, path, mode);
+    }
+}
+
+/// Whether `Reads::answer_plain` answers this operation: it looks only at the znodes that it names, and at no watch.
+pub fn is_plain_read(op: OpCode) -> bool {
+    use OpCode::{Exists, GetAcl, GetChildren, GetChildren2, GetData, MultiRead, Ping};
+    matches!(op, GetData | Exists | GetChildren | GetChildren2 | GetAcl | MultiRead | Ping)
 }
 
 type Answered = Result<(), ErrorCode>;
@@ -49,11 +79,15 @@ fn marshalling_error(_: jute::Error) -> ErrorCode {
     ErrorCode::MARSHALLINGERROR
 }
 
-impl Reads<'_> {
+impl Reads<'_, WatchTable> {
     /// Appends the reply to `out` as one frame; events that setWatches causes come before it, each in a frame of its
     /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
     /// closeSession of a local session.
     pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
+        if is_plain_read(request.op) {
+            self.answer_plain(request, out);
+            return After::Keep;
+        }
         if matches!(request.op, OpCode::SetWatches | OpCode::SetWatches2) {
             let result = self.set_watches(request, out);
             ReplyFrame::begin(out, request.xid).end(
@@ -63,8 +97,7 @@ impl Reads<'_> {
             );
             return After::Keep;
         }
-        let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
-        let frame = ReplyFrame::begin(out, xid);
+        let frame = ReplyFrame::begin(out, request.xid);
         let err = self.body(request, out).err().unwrap_or_default();
         frame.end(out, self.tree.last_zxid().wire(), err);
         let ends = err == ErrorCode::UNIMPLEMENTED || request.op == OpCode::CloseSession;
@@ -72,14 +105,7 @@ impl Reads<'_> {
     }
 
     fn body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
-        let watched = || WatchedRequest::decode(request.body).map_err(marshalling_error);
         match request.op {
-            OpCode::GetData => self.get_data(request, &watched()?, out),
-            OpCode::Exists => self.exists(request, &watched()?, out),
-            OpCode::GetChildren => self.get_children(request, &watched()?, false, out),
-            OpCode::GetChildren2 => self.get_children(request, &watched()?, true, out),
-            OpCode::GetAcl => self.get_acl(request, out),
-            OpCode::MultiRead => self.multi_read(request, out),
             OpCode::GetEphemerals => self.get_ephemerals(request, out),
             OpCode::GetAllChildrenNumber => {
                 let path = request::decode_path(request.body).map_err(marshalling_error)?;
@@ -104,7 +130,102 @@ impl Reads<'_> {
             }
             OpCode::CheckWatches | OpCode::RemoveWatches => self.check_or_remove_watch(request),
             OpCode::AddWatch => self.add_watch(request, out),
-            OpCode::Ping | OpCode::CloseSession => Ok(()),
+            OpCode::CloseSession => Ok(()),
+            _ => Err(ErrorCode::UNIMPLEMENTED),
+        }
+    }
+
+    fn get_ephemerals(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
+        let all = matches!(prefix.trim(), "" | "/");
+        let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
+        let paths: Vec<String> = owned.filter(|path| all || path.starts_with(prefix)).collect();
+        jute::put_strings(out, paths.iter().map(String::as_str));
+        Ok(())
+    }
+
+    fn check_or_remove_watch(&mut self, request: &ReadRequest<'_>) -> Answered {
+        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
+        let kind = WatcherType::from_wire(asked.value).ok_or(ErrorCode::MARSHALLINGERROR)?;
+        let found = if request.op == OpCode::CheckWatches {
+            self.watches.contains(request.conn, asked.path, kind)
+        } else {
+            self.watches.remove(request.conn, asked.path, kind)
+        };
+        if found { Ok(()) } else { Err(ErrorCode::NOWATCHER) }
+    }
+
+    fn add_watch(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
+        let mode = match asked.value {
+            0 => WatchMode::Persistent,
+            1 => WatchMode::Recursive,
+            _ => return Err(ErrorCode::MARSHALLINGERROR),
+        };
+        self.watches.add(request.conn, asked.path, mode);
+        jute::put_i32(out, 0);
+        Ok(())
+    }
+
+    /// Registers the watches that a client had before it reconnected. A one-shot watch whose event has happened
+    /// meanwhile is not registered; the event is sent at once.
+    fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
+        let mut since = set.relative_zxid;
+        mutants::replace(Mutant::SetWatchesMissesChange, &mut since, i64::MAX);
+        let lists =
+            [(set.data, WatchMode::Data), (set.exist, WatchMode::Data), (set.child, WatchMode::Child)];
+        for (which, (paths, mode)) in lists.into_iter().enumerate() {
+            for path in paths.iter() {
+                let node = self.tree.find(path);
+                let may_read = |n: Znode<'_>| self.rules.allows(n.acl(), perms::READ, request.identities);
+                let mut hidden = node.is_some_and(|n| !may_read(n));
+                mutants::replace(Mutant::HiddenChangeTold, &mut hidden, false);
+                let event = match (which, node.map(Znode::stored)) {
+                    (0 | 2, None) => Some(EventKind::Deleted),
+                    (0, Some(stat)) if stat.mzxid > since => Some(EventKind::DataChanged),
+                    (1, Some(_)) => Some(EventKind::Created),
+                    (2, Some(stat)) if stat.pzxid > since => Some(EventKind::ChildrenChanged),
+                    _ => None,
+                };
+                match event {
+                    Some(kind) if !hidden => reply::put_event(out, kind, path, -1),
+                    _ => self.watches.add(request.conn, path, mode),
+                }
+            }
+        }
+        for path in set.persistent.iter() {
+            self.watches.add(request.conn, path, WatchMode::Persistent);
+        }
+        for path in set.recursive.iter() {
+            self.watches.add(request.conn, path, WatchMode::Recursive);
+        }
+        Ok(())
+    }
+}
+
+impl<W: AddWatch> Reads<'_, W> {
+    /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
+    pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
+        let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
+        let frame = ReplyFrame::begin(out, xid);
+        let err = self.plain_body(request, out).err().unwrap_or_default();
+        frame.end(out, self.tree.last_zxid().wire(), err);
+    }
+
+    fn plain_body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let watched = || WatchedRequest::decode(request.body).map_err(marshalling_error);
+        match request.op {
+            OpCode::GetData => self.get_data(request, &watched()?, out),
+            OpCode::Exists => self.exists(request, &watched()?, out),
+            OpCode::GetChildren => self.get_children(request, &watched()?, false, out),
+            OpCode::GetChildren2 => self.get_children(request, &watched()?, true, out),
+            OpCode::GetAcl => self.get_acl(request, out),
+            OpCode::MultiRead => {
+                let from = out.len();
+                self.multi_read(request, out).inspect_err(|_| self.discarded += out.len() - from)
+            }
+            OpCode::Ping => Ok(()),
             _ => Err(ErrorCode::UNIMPLEMENTED),
         }
     }
@@ -189,11 +310,27 @@ impl Reads<'_> {
         Ok(())
     }
 
+    /// Whether a multiRead will outgrow its limit by the data of its znodes alone. This is found without copying them.
+    fn has_too_much_data(&self, request: &ReadRequest<'_>) -> bool {
+        let mut len = 0;
+        for op in MultiOps::new(request.body).map_while(Result::ok) {
+            if len > self.multi_max {
+                return true;
+            }
+            if let MultiOp::GetData(get) = op {
+                len += self.readable(request, get.path).ok().and_then(Znode::data).map_or(0, <[u8]>::len);
+            }
+        }
+        false
+    }
+
     fn multi_read(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
-        let from = out.len();
+        let (from, mut is_sized) = (out.len(), false);
         for op in MultiOps::new(request.body) {
             let op = op.map_err(marshalling_error)?;
-            if out.len() - from > limits::MULTI_READ_BYTES_MAX {
+            let len = out.len() - from;
+            let sizes_now = len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true);
+            if len > self.multi_max || sizes_now && self.has_too_much_data(request) {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {
@@ -216,74 +353,6 @@ impl Reads<'_> {
             }
         }
         reply::put_multi_end(out);
-        Ok(())
-    }
-
-    fn get_ephemerals(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
-        let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
-        let all = matches!(prefix.trim(), "" | "/");
-        let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
-        let paths: Vec<String> = owned.filter(|path| all || path.starts_with(prefix)).collect();
-        jute::put_strings(out, paths.iter().map(String::as_str));
-        Ok(())
-    }
-
-    fn check_or_remove_watch(&mut self, request: &ReadRequest<'_>) -> Answered {
-        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
-        let kind = WatcherType::from_wire(asked.value).ok_or(ErrorCode::MARSHALLINGERROR)?;
-        let found = if request.op == OpCode::CheckWatches {
-            self.watches.contains(request.conn, asked.path, kind)
-        } else {
-            self.watches.remove(request.conn, asked.path, kind)
-        };
-        if found { Ok(()) } else { Err(ErrorCode::NOWATCHER) }
-    }
-
-    fn add_watch(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
-        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
-        let mode = match asked.value {
-            0 => WatchMode::Persistent,
-            1 => WatchMode::Recursive,
-            _ => return Err(ErrorCode::MARSHALLINGERROR),
-        };
-        self.watches.add(request.conn, asked.path, mode);
-        jute::put_i32(out, 0);
-        Ok(())
-    }
-
-    /// Registers the watches that a client had before it reconnected. A one-shot watch whose event has happened
-    /// meanwhile is not registered; the event is sent at once.
-    fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
-        let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
-        let mut since = set.relative_zxid;
-        mutants::replace(Mutant::SetWatchesMissesChange, &mut since, i64::MAX);
-        let lists =
-            [(set.data, WatchMode::Data), (set.exist, WatchMode::Data), (set.child, WatchMode::Child)];
-        for (which, (paths, mode)) in lists.into_iter().enumerate() {
-            for path in paths.iter() {
-                let node = self.tree.find(path);
-                let may_read = |n: Znode<'_>| self.rules.allows(n.acl(), perms::READ, request.identities);
-                let mut hidden = node.is_some_and(|n| !may_read(n));
-                mutants::replace(Mutant::HiddenChangeTold, &mut hidden, false);
-                let event = match (which, node.map(Znode::stored)) {
-                    (0 | 2, None) => Some(EventKind::Deleted),
-                    (0, Some(stat)) if stat.mzxid > since => Some(EventKind::DataChanged),
-                    (1, Some(_)) => Some(EventKind::Created),
-                    (2, Some(stat)) if stat.pzxid > since => Some(EventKind::ChildrenChanged),
-                    _ => None,
-                };
-                match event {
-                    Some(kind) if !hidden => reply::put_event(out, kind, path, -1),
-                    _ => self.watches.add(request.conn, path, mode),
-                }
-            }
-        }
-        for path in set.persistent.iter() {
-            self.watches.add(request.conn, path, WatchMode::Persistent);
-        }
-        for path in set.recursive.iter() {
-            self.watches.add(request.conn, path, WatchMode::Recursive);
-        }
         Ok(())
     }
 }

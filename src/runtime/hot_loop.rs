@@ -181,10 +181,11 @@ pub(super) struct Parts {
 }
 
 impl HotLoop {
-    pub(super) fn new(parts: Parts) -> io::Result<HotLoop> {
+    pub(super) fn new(mut parts: Parts) -> io::Result<HotLoop> {
         let (resolver, resolved) = channel();
         let load = Load::new(parts.fronts);
-        let fronts = Fronts::start(load.threads(), &parts.waker)?;
+        let fronts = (0..load.threads()).map(|_| parts.server.add_front()).collect();
+        let fronts = Fronts::start(fronts, parts.began, &parts.waker)?;
         let mut hot_loop = HotLoop {
             waker: parts.waker,
             server: parts.server,
@@ -394,6 +395,7 @@ impl HotLoop {
             self.server.handle(self.now(), Event::Oracle(approves), actions);
         }
         while let Ok(look) = self.looks.try_recv() {
+            self.server.handle(self.now(), Event::CollectNotes, actions);
             look(&self.server, self.now());
         }
         while let Some((id, order)) = self.orders.take() {
@@ -556,7 +558,7 @@ impl HotLoop {
     }
 
     fn read(&mut self, token: usize, now: Now, actions: &mut Vec<Action>) {
-        if self.moves_to_front(token) {
+        if self.moves_to_front(token, actions) {
             return;
         }
         let mut taken = 0;
@@ -627,6 +629,7 @@ impl HotLoop {
                     let news = self.send_to_peer(link, bytes, tell);
                     self.report(news, &mut again);
                 }
+                Action::ClientPermit { conn, permit } => self.pass_permit(conn, permit),
                 Action::ClientClose(conn) => self.close_client(conn),
                 Action::PeerClose(link) => {
                     self.dials.remove(&link);

@@ -33,6 +33,7 @@ impl Server {
     /// true; the connection is closed after the answer.
     pub(super) fn on_word(&mut self, now: Now, conn: ConnId, bytes: &[u8], out: &mut Vec<Action>) -> bool {
         let Some((word, used)) = words::recognise(bytes) else { return false };
+        self.collect_notes(now);
         let serves = self.serves();
         let Some(client) = self.clients.get_mut(&conn) else { return true };
         client.stage = ClientStage::Closing;

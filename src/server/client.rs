@@ -1,5 +1,6 @@
 //! One client connection: buffers, session, and unanswered requests in order.
 
+use super::front::AtFront;
 use super::listings::Listing;
 use super::stats::Traffic;
 use crate::auth::digest_md5::Login;
@@ -74,6 +75,8 @@ pub(super) struct Client {
     pub(super) port: u16,
     /// Whether it uses TLS.
     pub(super) is_secure: bool,
+    /// `None` while the core reads the connection itself.
+    pub(super) at_front: Option<AtFront>,
     pub(super) stage: ClientStage,
     /// When the client connected; from its ConnectRequest on, when that arrived.
     pub(super) opened: Millis,
@@ -135,6 +138,7 @@ impl Client {
             ip,
             port,
             is_secure,
+            at_front: None,
             stage: ClientStage::AwaitingHandshake,
             opened,
             handshake_at: 0,
@@ -164,6 +168,14 @@ impl Client {
         };
         client.encode_identities();
         client
+    }
+
+    /// So many bytes have arrived.
+    pub(super) fn on_bytes(&mut self, now: Now, len: usize) {
+        self.last_active = now.mono;
+        if let Some(at_front) = &mut self.at_front {
+            at_front.received += len as u64;
+        }
     }
 
     /// Prepares `out` for as many bytes as last time. A buffer that grows copies its bytes each time, and an idle client keeps none.

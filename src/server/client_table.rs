@@ -5,19 +5,33 @@
 
 use super::client::Client;
 use crate::ids::ConnId;
+use crate::keyed_map::KeyedMap;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ClientTable {
-    places: BTreeMap<ConnId, usize>,
+    /// Indices into `clients`, for requests.
+    places: KeyedMap<ConnId, usize>,
+    /// The same indices, for lists.
+    ordered: BTreeMap<ConnId, usize>,
     clients: Vec<Option<Client>>,
     free: Vec<usize>,
     last: Cell<Option<(ConnId, usize)>>,
 }
 
 impl ClientTable {
+    pub(super) fn new(seed: u64) -> ClientTable {
+        ClientTable {
+            places: KeyedMap::new(seed),
+            ordered: BTreeMap::new(),
+            clients: Vec::new(),
+            free: Vec::new(),
+            last: Cell::new(None),
+        }
+    }
+
     fn place(&self, conn: &ConnId) -> Option<usize> {
         match self.last.get() {
             Some((last, place)) if last == *conn => Some(place),
@@ -46,10 +60,12 @@ impl ClientTable {
         });
         self.clients[place] = Some(client);
         self.places.insert(conn, place);
+        self.ordered.insert(conn, place);
     }
 
     pub(super) fn remove(&mut self, conn: &ConnId) -> Option<Client> {
         let place = self.places.remove(conn)?;
+        self.ordered.remove(conn);
         self.last.set(None);
         self.free.push(place);
         self.clients[place].take()
@@ -64,11 +80,11 @@ impl ClientTable {
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &ConnId> {
-        self.places.keys()
+        self.ordered.keys()
     }
 
     pub(super) fn range(&self, conns: impl RangeBounds<ConnId>) -> impl Iterator<Item = (&ConnId, &Client)> {
-        self.places.range(conns).filter_map(|(conn, place)| Some((conn, self.clients[*place].as_ref()?)))
+        self.ordered.range(conns).filter_map(|(conn, place)| Some((conn, self.clients[*place].as_ref()?)))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&ConnId, &Client)> {
@@ -94,7 +110,7 @@ mod tests {
     #[test]
     fn a_place_that_is_used_again_belongs_to_the_new_connection() {
         let client = |port| Client::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port, false, Millis(0));
-        let mut table = ClientTable::default();
+        let mut table = ClientTable::new(1);
         (1..=3).for_each(|id| table.insert(ConnId(id), client(id as u16)));
         assert_eq!(table.get(&ConnId(2)).unwrap().port, 2);
         assert_eq!(table.remove(&ConnId(2)).unwrap().port, 2);

@@ -5,6 +5,7 @@
 
 use super::client::{Client, ClientStage, PendingRequest, RequestState, SessionScope};
 use super::event::{Action, Intake, Level};
+use super::front::AtFront;
 use super::measured::{Counter, Summed};
 use super::rare_warning::not_logged;
 use super::read_only::needs_quorum;
@@ -14,11 +15,11 @@ use crate::jute::Error;
 use crate::limits;
 use crate::mutants::{self, Mutant};
 use crate::pipeline::{After, ReadRequest, Reads};
-use crate::time::Now;
+use crate::time::{Millis, Now};
 use crate::wire::connect::{ConnectRequest, ConnectResponse};
 use crate::wire::errcode::ErrorCode;
 use crate::wire::frame;
-use crate::wire::opcode::{OpCode, xid};
+use crate::wire::opcode::OpCode;
 use crate::wire::reply::{ReplyHeader, put_header_only};
 use crate::wire::request::RequestHeader;
 use crate::wire::words;
@@ -68,9 +69,23 @@ impl Server {
         }
     }
 
+    pub(super) fn on_client_moved(&mut self, conn: ConnId, to_front: bool) {
+        if let Some(client) = self.clients.get_mut(&conn) {
+            self.front_clients -= usize::from(client.at_front.is_some());
+            self.front_clients += usize::from(to_front);
+            client.at_front = to_front.then(AtFront::default);
+            // For its first permit.
+            self.mark_dirty(conn);
+        }
+    }
+
     /// Removes a connection that has ended, and its watches.
     pub(super) fn forget_client(&mut self, conn: ConnId) {
         let Some(client) = self.clients.remove(&conn) else { return };
+        if !mutants::on(Mutant::PermitOutlivesConnection) {
+            client.revoke_permit();
+        }
+        self.front_clients -= usize::from(client.at_front.is_some());
         self.keep_farewell(&client);
         self.outstanding -= client.counted;
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
@@ -155,6 +170,9 @@ impl Server {
                 let events = std::mem::take(&mut client.events);
                 out.push(Action::ClientSend { conn, bytes, events, tell: client.paused });
             }
+            if let Some(permit) = client.next_permit(conn, &self.settings.rules) {
+                out.push(Action::ClientPermit { conn, permit });
+            }
         }
         out.extend(self.closed.drain(..).map(Action::ClientClose));
     }
@@ -164,7 +182,7 @@ impl Server {
         self.touch(now, conn);
         let is_open = |client: &&mut Client| client.stage != ClientStage::Closing;
         let Some(client) = self.clients.get_mut(&conn).filter(is_open) else { return };
-        client.last_active = now.mono;
+        client.on_bytes(now, bytes.len());
         self.stats.bytes_received += bytes.len() as u64;
         // Whole frames are handled in place. Only an incomplete one is copied to `client.inbound`.
         let mut held = std::mem::take(&mut client.inbound);
@@ -229,17 +247,28 @@ impl Server {
         }
     }
 
-    /// Renews the session's deadline: on a leader at once, on a learner with the next answer to a PING.
     fn touch(&mut self, now: Now, conn: ConnId) {
-        let Some(client) = self.clients.get(&conn).filter(|c| c.stage == ClientStage::Open) else { return };
+        if let Some(client) = self.clients.get(&conn).filter(|c| c.stage == ClientStage::Open) {
+            self.touch_session(client.session, client.scope, client.timeout_ms, now.mono);
+        }
+    }
+
+    /// Renews the session's deadline: on a leader at once, on a learner with the next answer to a PING.
+    pub(super) fn touch_session(
+        &mut self,
+        session: SessionId,
+        scope: SessionScope,
+        timeout_ms: i32,
+        at: Millis,
+    ) {
         match &mut self.leader_state {
-            _ if client.scope == SessionScope::Local => {
-                self.local_sessions.touch(client.session, client.timeout_ms, now.mono);
+            _ if scope == SessionScope::Local => {
+                self.local_sessions.touch(session, timeout_ms, at);
             }
             Some(leader_state) => {
-                leader_state.tracker.touch(client.session, client.timeout_ms, now.mono);
+                leader_state.tracker.touch(session, timeout_ms, at);
             }
-            None => self.learner_state.touches.touch(client.session, client.timeout_ms),
+            None => self.learner_state.touches.touch(session, timeout_ms),
         }
     }
 
@@ -538,13 +567,17 @@ impl Server {
         op: OpCode,
         body: &[u8],
     ) -> After {
+        if matches!(op, OpCode::CheckWatches | OpCode::RemoveWatches)
+            && !mutants::on(Mutant::NotedWatchNotRemoved)
+        {
+            self.collect_watches();
+        }
         let Some(client) = self.clients.get_mut(&conn) else { return After::Keep };
         client.traffic.answered(op, request_xid, self.tree.last_zxid().wire(), since);
         client.make_room();
-        let mut reads =
-            Reads { tree: &self.tree, watches: &mut self.watches, rules: &self.settings.rules, visited: 0 };
+        let mut reads = Reads::new(&self.tree, &mut self.watches, &self.settings.rules);
         let request = ReadRequest {
-            xid: if op == OpCode::Ping { xid::PING } else { request_xid },
+            xid: request_xid,
             op,
             body,
             session: client.session,
@@ -554,7 +587,7 @@ impl Server {
         let before = client.out.len();
         let after = reads.answer(&request, &mut client.out);
         let len = client.out.len() - before;
-        self.turn_work.add_answer(len, reads.visited);
+        self.turn_work.add_answer(len + reads.discarded, reads.visited);
         self.stats.reply.record_frame(len);
         after
     }

@@ -12,6 +12,7 @@ use super::measured::{Counter, Summed};
 use super::{LeaderState, Server};
 use crate::auth;
 use crate::ids::{ConnId, SessionId};
+use crate::mutants::{self, Mutant};
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::time::Now;
 use crate::tree::{DigestCheck, Trigger};
@@ -33,10 +34,13 @@ impl Server {
             Ok(record) => record,
             Err(e) => return self.cannot_apply(&format!("{}: {e}", proposal.zxid), out),
         };
+        if !mutants::on(Mutant::NotedWatchMissesChange) {
+            self.collect_watches();
+        }
         let Server { tree, watches, clients, dirty, settings, stats, audit, .. } = self;
         let mut watchers = Vec::new();
         let ends_session = matches!(record.txn, Txn::CloseSession { .. });
-        let mut outcome = tree.apply(&record.header, &record.txn, record.digest, &mut |trigger| {
+        let mut outcome = tree.change().apply(&record.header, &record.txn, record.digest, &mut |trigger| {
             if ends_session && trigger.kind == EventKind::Deleted {
                 audit.ephemeral_deleted(record.header.session, trigger.path);
             }
@@ -206,6 +210,9 @@ fn send_event(
         let Some(client) = clients.get_mut(conn) else { continue };
         if !auth::may_read(rules, trigger.acl, &client.identities) {
             continue;
+        }
+        if !mutants::on(Mutant::ReadOvertakesEvent) {
+            client.revoke_permit();
         }
         client.out.extend_from_slice(&event);
         client.events += event.len();

@@ -55,7 +55,8 @@ impl Distribution {
             self.since = now;
         }
         self.all.add(count, sum, min, max);
-        self.buckets[0][bucket(sum / count)] += count as u32;
+        let counted = &mut self.buckets[0][bucket(sum / count)];
+        *counted = counted.saturating_add(count as u32);
     }
 
     /// For each of `SHARES`, the value that this share of the latest values does not exceed. NaN if there are none.

@@ -3,6 +3,7 @@
 //! The caller assigns the ids of accepted connections and links; the server assigns those of the links that it dials.
 
 use super::audit::AuditLine;
+use super::front::Permit;
 use super::orders::OrderId;
 use crate::config::{HostPort, MemberList};
 use crate::ids::{ConnId, LinkId};
@@ -37,7 +38,7 @@ pub struct ProcessFacts {
     pub free_memory: u64,
     /// Total memory of the machine, in bytes.
     pub memory: u64,
-    /// Threads for the sockets of clients (`zkctl.fronts`).
+    /// Threads for the connections and reads of clients (`zkctl.fronts`).
     pub fronts: u64,
     /// CPU time of the threads that take turns at the main loop, in milliseconds.
     pub main_loop_ms: u64,
@@ -66,6 +67,11 @@ pub enum Event<'a> {
     ClientCertificate { conn: ConnId, subject: &'a str },
     /// A client sent bytes.
     ClientBytes { conn: ConnId, bytes: &'a [u8] },
+    /// From now on a front reads this connection, with a new `FrontClient`; or no front does any more. The server has all bytes that
+    /// were read before.
+    ClientMoved { conn: ConnId, to_front: bool },
+    /// Bring watches and counters up to date with the reads that fronts have answered.
+    CollectNotes,
     /// A client connection ended, other than by `Action::ClientClose`.
     ClientClosed(ConnId),
     /// A peer connected to one of this server's ports.
@@ -144,6 +150,8 @@ pub enum Action {
         /// Report by `Event::ClientDrained` when everything is written to the socket.
         tell: bool,
     },
+    /// Pass this to the connection's `FrontClient`, after everything that was sent to the client before.
+    ClientPermit { conn: ConnId, permit: Permit },
     /// Close a client connection after everything sent to it is written.
     ClientClose(ConnId),
     /// Connect to a peer.

@@ -99,6 +99,8 @@ impl Server {
             size("max_client_response_size", stats.reply.max),
             gauge("resident_bytes", facts.resident_bytes),
             gauge("fronts", facts.fronts),
+            gauge("front_connections", self.front_clients as u64),
+            counter("front_reads_total", self.stats.front_reads),
             Measure::new("main_loop_cpu_seconds_total", Value::Seconds(facts.main_loop_ms as f64 / 1000.0)),
         ]);
         all.extend(facts.certificate_left_s.map(|left| gauge("certificate_left_seconds", left)));

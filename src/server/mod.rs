@@ -2,7 +2,7 @@
 //!
 //! The caller passes events to `handle(now, event, &mut actions)` and executes the actions; `next_deadline()` says when
 //! it wants a tick. Output is collected during a turn and leaves at its end: one buffer per connection and link, one
-//! log batch. Deliberately absent: sockets, files, clocks, threads.
+//! log batch. This is the core; fronts answer reads beside it (`front`). Deliberately absent: sockets, files, clocks, threads.
 
 mod admin;
 mod audit;
@@ -17,6 +17,7 @@ mod distribution;
 mod event;
 mod expiry;
 mod farewell;
+mod front;
 mod hand_over;
 mod links;
 mod listings;
@@ -44,6 +45,7 @@ pub use admin::VERSION;
 pub use audit::AuditLine;
 pub use event::{Action, Event, Intake, Level, PeerPort, ProcessFacts};
 pub use expiry::ExpirySettings;
+pub use front::{Front, FrontClient, FrontOutput, Permit};
 pub(crate) use links::closed_text;
 pub use listings::Listing;
 pub use orders::OrderId;
@@ -63,6 +65,7 @@ use crate::session::password::SessionIds;
 use crate::session::{SessionTable, SessionTracker, Touches};
 use crate::storage::{Batch, BatchDone, Lane, LogItem, Recovered, Spaces, Storage, StorageEvent};
 use crate::time::{Millis, Now};
+use crate::tree::shared::Shared;
 use crate::tree::{CursorId, Tree, WatchTable};
 use crate::wire::vote::Notification;
 use crate::wire::words::Word;
@@ -75,6 +78,7 @@ use client_table::ClientTable;
 use details::{Details, SLOW_SYNC};
 use expiry::Expiry;
 use farewell::Farewell;
+use front::Notes;
 use hand_over::HeldForward;
 use links::{Links, PeerEvent};
 use measured::{Counter, Summed};
@@ -138,7 +142,8 @@ pub struct Server {
     zab_out: Vec<zab::Action>,
     storage: Storage,
     links: Links,
-    tree: Tree,
+    /// Fronts read it between two events.
+    tree: Shared<Tree, Notes>,
     /// Whether the tree is consistent at one zxid. A snapshot from an Apache leader is fuzzy: until the txns after it
     /// are applied, digest mismatches are expected and not reported.
     is_tree_exact: bool,
@@ -155,12 +160,16 @@ pub struct Server {
     /// The local sessions of this server's clients.
     local_sessions: SessionTracker,
     watches: WatchTable,
+    /// False while the notes of fronts may hold watches that are not in `watches`.
+    has_all_watches: bool,
     service: Service,
     read_only: ReadOnly,
     leader_state: Option<LeaderState>,
     learner_state: LearnerState,
     session_ids: SessionIds,
     clients: ClientTable,
+    /// How many of them are at fronts.
+    front_clients: usize,
     by_session: KeyedMap<SessionId, ConnId>,
     per_ip: BTreeMap<IpAddr, usize>,
     /// Connections with output that leaves at the end of the turn.
@@ -229,7 +238,7 @@ impl Server {
             zab_out: Vec::new(),
             storage,
             links: Links::new(settings.me, settings.peer_logins.clone()),
-            tree: recovered.tree,
+            tree: Shared::new(recovered.tree),
             is_tree_exact: true,
             mismatch_warning: RareWarning::new(deliver::MISMATCH_REPORT_MS),
             refused_client_warning: RareWarning::new(limits::LINK_WARNING_MS),
@@ -242,12 +251,14 @@ impl Server {
             sessions: recovered.sessions,
             local_sessions: SessionTracker::new(settings.tick_ms, seed, &SessionTable::new(), Millis(0)),
             watches: WatchTable::new(seed),
+            has_all_watches: true,
             service: Service::Down,
             read_only: ReadOnly::Off,
             leader_state: None,
             learner_state: LearnerState::default(),
             session_ids: SessionIds::new(settings.me, settings.began_wall_ms as u64),
-            clients: ClientTable::default(),
+            clients: ClientTable::new(seed),
+            front_clients: 0,
             by_session: KeyedMap::new(seed),
             per_ip: BTreeMap::new(),
             dirty: Vec::new(),
@@ -297,6 +308,11 @@ impl Server {
             return;
         }
         self.stats.now = now.micros;
+        self.on_event(now, event, out);
+        self.lend_tree();
+    }
+
+    fn on_event(&mut self, now: Now, event: Event<'_>, out: &mut Vec<Action>) {
         match event {
             Event::ClientOpened { conn, ip, port, is_secure } => {
                 self.on_client_opened(now, conn, Client::new(ip, port, is_secure, now.mono), out);
@@ -307,6 +323,8 @@ impl Server {
             }
             Event::ClientCertificate { conn, subject } => self.on_client_certificate(conn, subject),
             Event::ClientBytes { conn, bytes } => self.on_client_bytes(now, conn, bytes, out),
+            Event::ClientMoved { conn, to_front } => self.on_client_moved(conn, to_front),
+            Event::CollectNotes => self.collect_notes(now),
             Event::ClientClosed(conn) => {
                 self.tell_of_client(conn, |_| "its connection has ended".into());
                 self.stats.count(Counter::ConnectionDropped, 1);
@@ -332,7 +350,7 @@ impl Server {
                 self.log_link(link, "ended", out);
                 let (from, cursor) = self.links.on_closed(link);
                 if let Some(cursor) = cursor {
-                    self.tree.close_cursor(cursor);
+                    self.tree.change().close_cursor(cursor);
                 }
                 self.on_peer(now, from);
             }
@@ -504,13 +522,14 @@ impl Server {
             Z::SendLog { link, after, upto } => self.begin_log_transfer(link, after, upto),
             Z::ReceiveSnapshot { link, zxid } => self.begin_receiving(link, zxid),
             Z::Pong { link, zxid } => {
+                self.collect_notes(now);
                 let touched = self.take_touched();
                 self.links.send(link, &Message::Ping { zxid, touched: Some(touched) });
             }
             Z::CloseLink { link, reason } => {
                 self.details.log(out, || format!("closed a connection between leader and learner: {reason}"));
                 if let Some(cursor) = self.links.close(link, out) {
-                    self.tree.close_cursor(cursor);
+                    self.tree.change().close_cursor(cursor);
                 }
             }
             Z::Append { ticket, proposal } => self.storage.submit(ticket, LogItem::Append(proposal)),
@@ -671,7 +690,7 @@ impl Server {
         if service != Service::Standalone && !self.zab.members().is_outdated() {
             let members = self.zab.members().list();
             let (text, version) = (members.to_dynamic_text(), members.version as i64);
-            self.tree.set_config(text.as_bytes(), version, now.wall.0);
+            self.tree.change().set_config(text.as_bytes(), version, now.wall.0);
         }
         if before == Service::Changing {
             self.resubmit(now, out);
@@ -724,7 +743,7 @@ impl Server {
         if mutants::on(Mutant::TruncKeepsTree) {
             return;
         }
-        self.tree = recovered.tree;
+        *self.tree.change() = recovered.tree;
         self.sessions = recovered.sessions;
     }
 
@@ -735,12 +754,15 @@ impl Server {
 
     fn on_tick(&mut self, now: Now, out: &mut Vec<Action>) {
         self.detect_pause(now);
+        self.collect_notes(now);
         self.links.on_tick(now.mono, out);
         self.zab_input(now, Input::Tick);
         self.drain(now, out);
         self.expire_sessions(now);
         self.expire_local_sessions(now, out);
         self.expire_znodes(now);
+        // What follows can take long, and only reads the tree.
+        self.lend_tree();
         self.continue_listings(now, out);
         self.continue_postponed(now, out);
         if now.mono >= self.next_idle_check {
@@ -799,7 +821,7 @@ impl Server {
 
     /// Sizes of everything that grows with clients, by name. Tests check that all of it is freed when connections and
     /// sessions end.
-    pub fn client_resource_counts(&self) -> [(&'static str, usize); 14] {
+    pub fn client_resource_counts(&self) -> [(&'static str, usize); 15] {
         let leader_state = self.leader_state.as_ref();
         [
             ("sessions", self.sessions.len()),
@@ -808,6 +830,7 @@ impl Server {
             ("ephemerals", self.tree.ephemeral_count()),
             ("sessions to be closed", self.farewells.len()),
             ("connections", self.clients.len()),
+            ("connections at fronts", self.front_clients),
             ("connections by session", self.by_session.len()),
             ("addresses", self.per_ip.len()),
             ("watches", self.watches.watch_count()),

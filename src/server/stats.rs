@@ -74,6 +74,13 @@ pub(super) struct LastAnswer {
     pub(super) micros: u64,
 }
 
+impl LastAnswer {
+    /// Keeps the xid of the answer before, if this one has none.
+    pub(super) fn after(self, before: Option<LastAnswer>) -> LastAnswer {
+        LastAnswer { xid: self.xid.or(before.and_then(|before| before.xid)), ..self }
+    }
+}
+
 /// Counters and latencies of one connection, as `stat` and `cons` show them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
@@ -90,8 +97,8 @@ impl Traffic {
     /// microseconds.
     pub(super) fn answered(&mut self, op: OpCode, xid: i32, zxid: i64, since: u64) {
         self.sent += 1;
-        let xid = if xid >= 0 { Some(xid) } else { self.last.and_then(|last| last.xid) };
-        self.last = Some(LastAnswer { op, xid, zxid, at: Millis(0), micros: since });
+        let xid = (xid >= 0).then_some(xid);
+        self.last = Some(LastAnswer { op, xid, zxid, at: Millis(0), micros: since }.after(self.last));
         let unsent = if op.is_write() { &mut self.updates } else { &mut self.reads };
         if unsent.count == 0 {
             (unsent.first, unsent.last) = (since, since);
@@ -144,8 +151,13 @@ impl Default for Sizes {
 impl Sizes {
     pub(super) fn record(&mut self, bytes: usize) {
         let bytes = bytes as i64;
-        let min = if self.min < 0 { bytes } else { self.min.min(bytes) };
-        *self = Sizes { last: bytes, min, max: self.max.max(bytes) };
+        self.add(Sizes { last: bytes, min: bytes, max: bytes });
+    }
+
+    /// Adds later sizes, of which there is at least one.
+    pub(super) fn add(&mut self, later: Sizes) {
+        let min = if self.min < 0 { later.min } else { self.min.min(later.min) };
+        *self = Sizes { last: later.last, min, max: self.max.max(later.max) };
     }
 
     /// Records the size of a frame without its length field.
@@ -162,6 +174,8 @@ pub struct Stats {
     pub received: u64,
     /// Replies and watch events sent.
     pub sent: u64,
+    /// Reads and pings that fronts have answered.
+    pub front_reads: u64,
     pub latencies: Latencies,
     pub reads: Distribution,
     /// Latencies of requests that become txns.

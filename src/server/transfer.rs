@@ -66,7 +66,7 @@ impl Server {
             out.push(Action::Log(Level::Warn, links::closed_text(from, "quorum", reason, more)));
         }
         if let Some(cursor) = self.links.close(link, out) {
-            self.tree.close_cursor(cursor);
+            self.tree.change().close_cursor(cursor);
         }
         self.zab_input(now, Input::LinkDown(link));
     }
@@ -123,7 +123,7 @@ impl Server {
             if !self.tree.can_become(&loaded.0) {
                 self.keep_other_database(out);
             }
-            (self.tree, self.sessions) = *loaded;
+            (*self.tree.change(), self.sessions) = *loaded;
             self.is_tree_exact = self.zab.leader_is_zkctl();
         }
         let members_version = self.tree.config_version();
@@ -153,12 +153,12 @@ impl Server {
     pub(super) fn begin_snapshot_transfer(&mut self, link: LinkId) {
         self.stats.snapshots_sent += 1;
         self.stats.sum_up(Summed::SnapshotsInFlight, 1 + self.links.trees_being_sent() as u64);
-        let cursor = self.tree.open_cursor(self.sessions.iter());
+        let cursor = self.tree.change().open_cursor(self.sessions.iter());
         match self.links.get_mut(link) {
             Some(entry) => {
                 entry.sending = Some(Sending { source: Source::Tree(cursor), queued: Vec::new(), unsent: 0 });
             }
-            None => self.tree.close_cursor(cursor),
+            None => self.tree.change().close_cursor(cursor),
         }
     }
 
@@ -198,12 +198,12 @@ impl Server {
                 }
             };
             let from = link.outbound.len();
-            let done = self.tree.read_cursor(cursor, self.settings.slice, &mut link.outbound);
+            let done = self.tree.change().read_cursor(cursor, self.settings.slice, &mut link.outbound);
             sending.unsent += link.outbound.len() - from;
             if done {
                 jute::put_string(&mut link.outbound, SNAP_SIGNATURE);
                 if let Some(sending) = link.sending.take() {
-                    self.tree.close_cursor(cursor);
+                    self.tree.change().close_cursor(cursor);
                     link.outbound.extend_from_slice(&sending.queued);
                 }
             }
@@ -220,7 +220,7 @@ impl Server {
         let text = format!("the synchronization of a learner ends, and it has to join again: {why}");
         out.push(Action::Log(Level::Warn, text));
         if let Some(cursor) = self.links.close(link, out) {
-            self.tree.close_cursor(cursor);
+            self.tree.change().close_cursor(cursor);
         }
         self.zab_input(now, Input::LinkDown(link));
     }
@@ -235,7 +235,7 @@ impl Server {
             self.storage.begin_snapshot(self.tree.last_zxid());
             self.moments.snapshot = self.stats.now;
             self.details.add(|| format!("snapshot {} begins", self.tree.last_zxid()));
-            self.snapshot_cursor = Some(self.tree.open_cursor(self.sessions.iter()));
+            self.snapshot_cursor = Some(self.tree.change().open_cursor(self.sessions.iter()));
         }
         let Some(cursor) = self.snapshot_cursor else { return };
         for slice in 0.. {
@@ -245,11 +245,11 @@ impl Server {
             }
             let mut body = Vec::with_capacity(self.settings.slice + 4096);
             let border = self.tree.image_point(cursor);
-            let done = self.tree.read_cursor(cursor, self.settings.slice, &mut body);
+            let done = self.tree.change().read_cursor(cursor, self.settings.slice, &mut body);
             let end = if done { border.map(|b| b.digest) } else { None };
             self.storage.snapshot_bytes(body, end);
             if done {
-                self.tree.close_cursor(cursor);
+                self.tree.change().close_cursor(cursor);
                 self.snapshot_cursor = None;
                 return;
             }
@@ -259,7 +259,7 @@ impl Server {
     /// Stops writing this server's own snapshot: the tree is about to be replaced, the disk is full, or the server stops.
     pub(super) fn abandon_snapshot(&mut self) {
         if let Some(cursor) = self.snapshot_cursor.take() {
-            self.tree.close_cursor(cursor);
+            self.tree.change().close_cursor(cursor);
             self.storage.abandon_snapshot();
             self.repeat_ordered_snapshot();
         }

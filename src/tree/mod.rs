@@ -16,6 +16,8 @@ mod loader;
 mod owner;
 pub mod path;
 mod quota;
+pub mod shared;
+mod sync;
 pub mod watch;
 
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};

@@ -8,7 +8,9 @@ use super::settings::{ELECTION, member_list, settings};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl::ids::{ConnId, LinkId, SessionId, Sid};
-use zkctl::server::{Action, Event, PeerPort, ProcessFacts, Server, ServerParts, Settings};
+use zkctl::server::{
+    Action, Event, Front, FrontClient, PeerPort, ProcessFacts, Server, ServerParts, Settings,
+};
 use zkctl::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
 use zkctl::time::{Millis, Now, WallMillis};
 use zkctl::tree::ExtendedTypes;
@@ -26,6 +28,8 @@ pub(crate) fn recovery_options() -> RecoveryOptions {
 pub(crate) struct Heard {
     pub(crate) bytes: Vec<u8>,
     pub(crate) closed: bool,
+    /// Gets the permits of a client that was moved to a front.
+    pub(crate) at_front: FrontClient,
 }
 
 /// What waits to be handed to a server.
@@ -149,12 +153,16 @@ impl Stage {
         self.pump();
     }
 
-    fn clock(&self) -> Now {
+    pub(crate) fn clock(&self) -> Now {
         Now::at(Millis(self.now), WallMillis(1_000_000 + self.now as i64))
     }
 
     pub(crate) fn server(&self, sid: i64) -> &Server {
         &self.servers[&sid].0
+    }
+
+    pub(crate) fn add_front(&mut self, sid: i64) -> Front {
+        self.servers.get_mut(&sid).unwrap().0.add_front()
     }
 
     pub(crate) fn disk(&mut self, sid: i64) -> &mut SimDisk {
@@ -214,6 +222,9 @@ impl Stage {
                     if tell && !self.not_reading.contains(&(sid, conn.0)) {
                         self.due.push_back((sid, Due::ClientDrained(conn)));
                     }
+                }
+                Action::ClientPermit { conn, permit } => {
+                    self.clients.entry((sid, conn.0)).or_default().at_front.on_permit(permit);
                 }
                 Action::ClientClose(conn) => self.clients.entry((sid, conn.0)).or_default().closed = true,
                 Action::PeerDial { link, places } => self.dial(sid, link, &places[0].host, places[0].port),

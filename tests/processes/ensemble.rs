@@ -132,8 +132,9 @@ pub(crate) fn three_servers(dir: &std::path::Path, lines: &str) -> Vec<Server> {
         .map(|(sid, (_, quorum, election))| format!("server.{sid}=127.0.0.1:{quorum}:{election}\n"))
         .collect();
     let make = |(sid, (client, _, _)): (usize, &(u16, u16, u16))| {
-        // One of them reads from its clients in threads of their own, as on a machine with many cores.
-        let fronts = if sid == 2 && !lines.contains("zkctl.fronts") { "zkctl.fronts=2\n" } else { "" };
+        // One has as many fronts as the machine suggests; the others have four, and one.
+        let fronts = ["", "zkctl.fronts=4\n", "zkctl.fronts=1\n"]
+            [if lines.contains("zkctl.fronts") { 0 } else { sid - 1 }];
         let lines = format!("{COMMON}{fronts}{lines}{members}");
         let server = Server::new(dir.join(sid.to_string()), *client, &lines);
         server.identify(sid);

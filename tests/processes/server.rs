@@ -49,6 +49,8 @@ pub(crate) struct Server {
     takes_orders: bool,
     /// More arguments of `zkctl serve`.
     pub(crate) arguments: Vec<String>,
+    /// More variables of its environment.
+    pub(crate) environment: Vec<(&'static str, PathBuf)>,
     child: Option<Child>,
 }
 
@@ -100,6 +102,7 @@ impl Server {
             hosts: None,
             takes_orders: false,
             arguments: Vec::new(),
+            environment: Vec::new(),
             child: None,
         };
         let fronts = std::env::var("FRONTS").ok().filter(|_| !lines.contains("zkctl.fronts="));
@@ -188,7 +191,7 @@ impl Server {
         assert!(self.child.is_none(), "{} runs already", self.dir.display());
         let said = File::options().create(true).append(true).open(self.said_path()).unwrap();
         let mut command = self.program.command(&self.dir.join("zoo.cfg"));
-        command.args(&self.arguments);
+        command.args(&self.arguments).envs(self.environment.clone());
         if self.takes_orders {
             command.arg("--state-file").arg(self.run_dir().join("server.json"));
         }

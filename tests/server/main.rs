@@ -19,6 +19,7 @@ mod leader;
 mod certificates;
 mod digests;
 mod far_behind;
+mod fronts;
 mod full_disk;
 mod long_answers;
 mod lost_leader;

@@ -75,6 +75,8 @@ pub(crate) struct SimClient {
     pub(crate) operations: u64,
     /// Sessions that it found over without having closed them.
     pub(crate) expiries: u64,
+    /// When a server last answered it within its session.
+    pub(crate) served_at: u64,
     prng: Prng,
 }
 
@@ -110,6 +112,7 @@ impl SimClient {
             proofs: (0..2).filter(|nth| held >> nth & 1 == 1).map(|nth| PROOFS[nth]).collect(),
             operations: 0,
             expiries: 0,
+            served_at: 0,
             prng,
         }
     }

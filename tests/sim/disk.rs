@@ -580,7 +580,7 @@ impl Disk for SimDisk {
         if let Some(id) = self.find(file) {
             let now = &self.files[&id].now;
             let behind = now.get(offset as usize..).unwrap_or_default();
-            assert!(behind.iter().all(|b| *b == 0), "{file:?} has bytes behind {offset}");
+            assert!(behind.iter().fold(0, |any, byte| any | byte) == 0, "{file:?} has bytes behind {offset}");
         }
         self.write(file, offset, bytes)
     }

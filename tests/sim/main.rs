@@ -19,6 +19,7 @@ mod budget;
 mod client;
 mod disk;
 mod faults;
+mod fronts;
 mod invariants;
 mod minimise;
 #[cfg(feature = "mutants")]
@@ -83,13 +84,13 @@ fn drive(world: &mut World) -> Result<(), String> {
         world.step()?;
     }
     until(world, "the servers do not become equal", convergence::is_equal)?;
-    let expiries = expiries(world);
+    let lost_sessions = world.lost_sessions;
     let quiet = world.now + world.pause_leader() + QUIET_MS;
     while world.now < quiet {
         world.step()?;
     }
     // A local session ends when its client goes to another server.
-    if !world.options.local_sessions && self::expiries(world) > expiries {
+    if !world.options.local_sessions && world.lost_sessions > lost_sessions {
         return Err("Sessions: a client that kept its session alive lost it".into());
     }
     until(world, "the servers do not stay equal", convergence::is_equal)?;
@@ -99,10 +100,6 @@ fn drive(world: &mut World) -> Result<(), String> {
             .map_err(|e| format!("{e}: {}", no_growth::left(world)))?;
     }
     nothing_lost::check(world)
-}
-
-fn expiries(world: &World) -> u64 {
-    world.clients.values().map(|c| c.expiries).sum()
 }
 
 fn until(world: &mut World, what: &str, reached: impl Fn(&World) -> bool) -> Result<(), String> {
@@ -148,6 +145,17 @@ fn a_server_that_nobody_lists_yet_joins() {
             if let Err((error, world)) = run_in(World::with_newcomer(seed, newcomer)) {
                 panic!("{newcomer:?}: {}", report(seed, &error, &world));
             }
+        }
+    }
+}
+
+/// With `zkctl.leader.silenceMs`, a client of each of these seeds finds no server for longer than its timeout. That was taken for a session
+/// that ended too early.
+#[test]
+fn a_client_that_no_server_serves_may_lose_its_session() {
+    for seed in [8_038_180, 8_041_596, 8_062_324] {
+        if let Err((error, world)) = run(seed) {
+            panic!("{}", report(seed, &error, &world));
         }
     }
 }

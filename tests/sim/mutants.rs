@@ -39,6 +39,20 @@ const OF_LOG_DIFFS: [Mutant; 2] = [Mutant::LogReadOverSnapHole, Mutant::Diverged
 /// Bugs that only observer masters show.
 const OF_OBSERVER_MASTERS: [Mutant; 2] = [Mutant::ObserversInformedEarly, Mutant::ObserversTouchesLost];
 
+/// Bugs that only fronts show.
+const OF_FRONTS: [Mutant; 10] = [
+    Mutant::PermitBeforeAnswer,
+    Mutant::PermitOutlivesWrite,
+    Mutant::LatePermitAccepted,
+    Mutant::ReadOvertakesEvent,
+    Mutant::PermitOutlivesConnection,
+    Mutant::NotedWatchMissesChange,
+    Mutant::NotedWatchNotRemoved,
+    Mutant::WatchOfClosedClientKept,
+    Mutant::FrontTouchesLost,
+    Mutant::FrontKeepsIdentities,
+];
+
 /// A line of the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Row {
@@ -111,13 +125,16 @@ fn keep_panics() {
 }
 
 /// Runs a seed with a mutant; what was seen of it, if anything.
-///
+fn seen(mutant: Option<Mutant>, seed: u64) -> Option<String> {
+    seen_in(world_for(mutant, seed), mutant)
+}
+
 /// There are no strangers: these bugs show among members, and a seed that found one goes on finding it. For the same reason
 /// there are reconfigs and ordered hand-overs only if the mutant is about them.
-fn seen(mutant: Option<Mutant>, seed: u64) -> Option<String> {
+fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
     let is_among = |these: &[Mutant]| mutant.is_none_or(|mutant| these.contains(&mutant));
     let (needs_reconfigs, needs_hand_overs) = (is_among(&OF_RECONFIGS), is_among(&OF_HAND_OVERS));
-    let world = World::changed(seed, |options| {
+    World::changed(seed, |options| {
         options.stranger_every = 0;
         options.compression = None;
         (options.local_sessions, options.read_only) = (false, false);
@@ -128,13 +145,26 @@ fn seen(mutant: Option<Mutant>, seed: u64) -> Option<String> {
         if is_among(&OF_LOG_DIFFS) {
             (options.snapshot_size_factor, options.window) = (Some(0.0), (3, 1 << 20));
         }
+        if !is_among(&OF_FRONTS) {
+            options.fronts = 0;
+        }
+        if mutant == Some(Mutant::PermitOutlivesConnection) {
+            // Servers close their clients often, and these only read.
+            (options.fronts, options.one_writer, options.clients, options.reset_every) = (1, true, 4, 100);
+        }
+        if mutant == Some(Mutant::StaleIncomingEnd) {
+            (options.window, options.torn_snaps, options.slow_disk) = ((3, 1 << 20), true, 0);
+        }
         if !needs_reconfigs {
             options.reconfig_every = 0;
         }
         if !needs_hand_overs {
             options.hand_over_every = 0;
         }
-    });
+    })
+}
+
+fn seen_in(world: World, mutant: Option<Mutant>) -> Option<String> {
     keep_panics();
     PANIC.set(Some(String::new()));
     mutants::choose(mutant);
@@ -241,6 +271,16 @@ fn without_a_mutant_the_same_build_holds() {
     let seeds: Vec<(u64, String)> =
         all.into_iter().filter_map(|seed| seen(None, seed).map(|error| (seed, error))).collect();
     assert!(seeds.is_empty(), "{seeds:?}");
+}
+
+/// A seed that fails for another reason would count as a kill.
+#[test]
+fn each_killing_run_holds_without_its_mutant() {
+    let table = table();
+    let mut failed =
+        for_each(Mutant::ALL, |mutant| seen_in(world_for(Some(mutant), table[&mutant].seed?), None));
+    failed.retain(|(_, error)| error.is_some());
+    assert!(failed.is_empty(), "{failed:?}");
 }
 
 /// `MUTANT_PAGE=1` writes the page's table instead of comparing it.

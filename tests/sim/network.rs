@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use zkctl::ids::LinkId;
 use zkctl::prng::Prng;
 use zkctl::server::{Event, PeerPort};
+use zkctl::wire::quorum::SNAP_SIGNATURE;
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
@@ -146,6 +147,27 @@ impl World {
         Ok(())
     }
 
+    /// Where a link ends within these bytes, if it does.
+    fn ends_within(&mut self, bytes: &[u8]) -> Option<usize> {
+        if self.options.torn_snaps
+            && !self.healed
+            && let Some(at) = memchr::memmem::find(bytes, SNAP_SIGNATURE.as_bytes())
+            && self.prng.chance(1, 2)
+        {
+            return Some(at);
+        }
+        let len = bytes.len() as u64;
+        let every = match self.options.reset_bytes / len.max(1) {
+            0 => 2,
+            every => every + 1,
+        };
+        let lossy = self.options.reset_bytes > 0 && !self.healed;
+        let mut prng = self.chances.draw(if lossy { every } else { 0 })?;
+        // Often near the end, where what is long has all come but for its last word.
+        let near = prng.between(1, 100).min(len);
+        Some(if prng.chance(1, 2) { len - near } else { prng.below(len) } as usize)
+    }
+
     /// Bytes arrive in whatever pieces the network makes of them, the second at once or later. True if later.
     fn hand_over(
         &mut self,
@@ -154,16 +176,8 @@ impl World {
         to: (u64, u64, LinkId),
         mut bytes: Vec<u8>,
     ) -> Result<bool, String> {
-        let every = match self.options.reset_bytes / (bytes.len() as u64).max(1) {
-            0 => 2,
-            every => every + 1,
-        };
-        let lossy = self.options.reset_bytes > 0 && !self.healed;
-        if let Some(mut prng) = self.chances.draw(if lossy { every } else { 0 }) {
-            // Often near the end, where what is long has all come but for its last word.
-            let len = bytes.len() as u64;
-            let near = prng.between(1, 100).min(len);
-            bytes.truncate(if prng.chance(1, 2) { len - near } else { prng.below(len) } as usize);
+        if let Some(at) = self.ends_within(&bytes) {
+            bytes.truncate(at);
             if !bytes.is_empty() {
                 self.give(to.0, Event::PeerBytes { link: to.2, bytes: &bytes })?;
             }

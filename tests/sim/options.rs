@@ -51,6 +51,8 @@ pub(crate) struct Options {
     pub(crate) half_open: bool,
     /// One disk operation in so many is slow; 0 is none.
     pub(crate) slow_disk: u64,
+    /// Links often end between a SNAP and its signature, and the bulk lane is slow. Never drawn: a mutant needs it.
+    pub(crate) torn_snaps: bool,
     /// Clocks run up to a tenth too fast or too slow, and the wall clock jumps by up to a year.
     pub(crate) skew: bool,
     /// Clients are silent for longer than their sessions last.
@@ -69,6 +71,8 @@ pub(crate) struct Options {
     pub(crate) impatient: bool,
     /// How much clients may cost in one turn of a server: as usual, or two requests.
     pub(crate) turn_work: usize,
+    /// How many fronts each server has.
+    pub(crate) fronts: u64,
     pub(crate) snap_count: u64,
     pub(crate) prealloc: u64,
     /// How far behind a learner may be to get a DIFF from the log on disk.
@@ -131,6 +135,7 @@ impl Options {
         let mut quotas = Prng::new(prng.clone().next_u64().rotate_left(47));
         let mut patience = Prng::new(prng.clone().next_u64().rotate_left(37));
         let mut turns = Prng::new(prng.clone().next_u64().rotate_left(23));
+        let mut fronts = Prng::new(prng.clone().next_u64().rotate_left(59));
         Options {
             voters,
             observers,
@@ -157,6 +162,7 @@ impl Options {
             deletes: prng.chance(1, 8),
             half_open: prng.chance(1, 3),
             slow_disk: one_of(prng, &[0, 0, 20, 4]),
+            torn_snaps: false,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),
@@ -186,6 +192,7 @@ impl Options {
             observer_masters: masters.chance(1, 3),
             read_only: scopes.chance(1, 4),
             impatient: patience.chance(1, 5),
+            fronts: one_of(&mut fronts, &[0, 1, 4]),
             turn_work: if turns.chance(1, 4) { 2 << 10 } else { limits::TURN_WORK },
             // Of its own, so that the seeds without go on as they did before.
             expiring: Prng::new(!prng.clone().next_u64()).chance(1, 3),

@@ -17,6 +17,7 @@ struct Totals {
     refused: u64,
     watch_events: u64,
     expired: u64,
+    front_answers: u64,
     faults: BTreeMap<String, u64>,
     /// Failing seeds, each with its first line, and the story of the smallest.
     failed: BTreeMap<u64, String>,
@@ -36,6 +37,7 @@ fn one(seed: u64, totals: &Mutex<Totals>) {
             totals.refused += world.refused;
             totals.watch_events += world.judged.1;
             totals.expired += world.expired;
+            totals.front_answers += world.front_answers;
             for (kind, n) in world.faults {
                 *totals.faults.entry(format!("fault: {kind}")).or_default() += n;
             }
@@ -80,6 +82,7 @@ pub(crate) fn range(from: u64, to: u64) {
         ("client operations", totals.operations),
         ("answers as the model's", totals.answers),
         ("watch events as the model's", totals.watch_events),
+        ("batches of reads that fronts answered", totals.front_answers),
         ("znodes that expired", totals.expired),
         ("writes refused for want of room", totals.refused),
         ("violations", totals.failed.len() as u64),
@@ -93,6 +96,7 @@ pub(crate) fn range(from: u64, to: u64) {
     let seeds = totals.seeds;
     assert!(totals.operations > seeds * 50, "the clients hardly did anything: the run is void");
     assert!(totals.expired > 0 || seeds < 20, "no container or TTL znode was removed: the run is void");
+    assert!(totals.front_answers > seeds || seeds < 20, "fronts hardly answered: the run is void");
     assert!(totals.faults.values().sum::<u64>() > seeds * 5, "hardly anything went wrong: the run is void");
 }
 

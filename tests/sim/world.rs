@@ -3,6 +3,7 @@
 use crate::client::SimClient;
 use crate::disk::SimDisk;
 use crate::faults::Faults;
+use crate::fronts::AtFront;
 use crate::history::model::NEVER_USED_MS;
 use crate::history::{Arrival, History, Outcome};
 use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
@@ -10,13 +11,17 @@ use crate::network::Wire;
 use crate::options::{Newcomer, Options};
 use crate::settings::{OBSERVERS, QUORUM, TICK_MS, member_list, settings};
 use crate::votes;
+use foldhash::fast::FixedState;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::hash::BuildHasher;
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl::config::MemberList;
 use zkctl::ids::{ConnId, LinkId, SessionId, Sid};
 use zkctl::prng::Prng;
-use zkctl::server::{Action, Event, ExpirySettings, Level, ProcessFacts, Server, ServerParts, Settings};
+use zkctl::server::{
+    Action, Event, ExpirySettings, Front, Level, ProcessFacts, Server, ServerParts, Settings,
+};
 use zkctl::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
 };
@@ -50,6 +55,11 @@ pub(crate) enum Happening {
         life: u64,
         conn: u64,
     },
+    /// A message between a connection's front and the core arrives.
+    Front {
+        conn: u64,
+        to_core: bool,
+    },
     HealCuts,
     /// What others had put on a server's disks goes.
     Emptied(u64),
@@ -59,6 +69,7 @@ pub(crate) enum Happening {
 pub(crate) struct Node {
     pub(crate) sid: u64,
     pub(crate) server: Option<Server>,
+    pub(crate) fronts: Vec<Front>,
     pub(crate) disk: SimDisk,
     /// Counts incarnations, so that what belongs to an older one is dropped.
     pub(crate) life: u64,
@@ -130,21 +141,25 @@ impl Node {
     }
 }
 
-struct Conn {
-    client: u64,
-    node: u64,
+pub(crate) struct Conn {
+    pub(crate) client: u64,
+    pub(crate) node: u64,
     life: u64,
-    to_server: VecDeque<Vec<u8>>,
+    pub(crate) to_server: VecDeque<Vec<u8>>,
     to_client: VecDeque<Vec<u8>>,
-    open: bool,
+    pub(crate) at_front: Option<AtFront>,
+    pub(crate) open: bool,
     /// When the client last said something.
     said_at: u64,
 }
 
 pub(crate) struct World {
     pub(crate) now: u64,
-    heap: BinaryHeap<Reverse<(u64, u64)>>,
-    happenings: BTreeMap<u64, Happening>,
+    /// The time and number of each event, and its index in `happenings`.
+    heap: BinaryHeap<Reverse<(u64, u64, usize)>>,
+    happenings: Vec<Option<Happening>>,
+    /// Unused indices of `happenings`.
+    free: Vec<usize>,
     next_event: u64,
     /// Events since time last moved.
     at_once: u64,
@@ -166,7 +181,7 @@ pub(crate) struct World {
     /// When the leader that a session's client is connected to last heard of it.
     contacts: BTreeMap<i64, Contact>,
     pub(crate) clients: BTreeMap<u64, SimClient>,
-    conns: BTreeMap<u64, Conn>,
+    pub(crate) conns: BTreeMap<u64, Conn>,
     current: BTreeMap<u64, u64>,
     pub(crate) prng: Prng,
     pub(crate) options: Options,
@@ -181,6 +196,10 @@ pub(crate) struct World {
     pub(crate) judged: (u64, u64),
     /// Containers and TTL znodes that leaders removed.
     pub(crate) expired: u64,
+    /// Sessions whose clients were told that they have expired, but for clients that no server would serve.
+    pub(crate) lost_sessions: u64,
+    /// How often a front has answered.
+    pub(crate) front_answers: u64,
     pub(crate) events: u64,
     /// The options' steps are not the drawn ones.
     pub(crate) cut_short: bool,
@@ -219,7 +238,8 @@ impl World {
         let mut world = World {
             now: 0,
             heap: BinaryHeap::new(),
-            happenings: BTreeMap::new(),
+            happenings: Vec::new(),
+            free: Vec::new(),
             next_event: 0,
             at_once: 0,
             nodes: BTreeMap::new(),
@@ -244,6 +264,8 @@ impl World {
             refused: 0,
             judged: (0, 0),
             expired: 0,
+            lost_sessions: 0,
+            front_answers: 0,
             events: 0,
             cut_short: false,
             trace: 0,
@@ -261,6 +283,7 @@ impl World {
             let node = Node {
                 sid,
                 server: None,
+                fronts: Vec::new(),
                 disk,
                 life: 0,
                 lanes: BTreeMap::new(),
@@ -290,19 +313,21 @@ impl World {
 
     pub(crate) fn at(&mut self, when: u64, happening: Happening) {
         self.next_event += 1;
-        self.heap.push(Reverse((when.max(self.now), self.next_event)));
-        self.happenings.insert(self.next_event, happening);
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.happenings.push(None);
+            self.happenings.len() - 1
+        });
+        self.happenings[index] = Some(happening);
+        self.heap.push(Reverse((when.max(self.now), self.next_event, index)));
     }
 
     pub(crate) fn after(&mut self, delay: u64, happening: Happening) {
         self.at(self.now + delay, happening);
     }
 
-    /// The trace: FNV-1a over every event's time and number, what is noted, and what peers and clients are sent.
+    /// The trace: a hash of every event's time and number, what is noted, and what peers and clients are sent.
     pub(crate) fn hash(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.trace = (self.trace ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
+        self.trace = FixedState::with_seed(self.trace).hash_one(bytes);
     }
 
     pub(crate) fn note(&mut self, text: String) {
@@ -322,8 +347,9 @@ impl World {
 
     /// One event. False when nothing is left to happen.
     pub(crate) fn step(&mut self) -> Result<bool, String> {
-        let Some(Reverse((when, id))) = self.heap.pop() else { return Ok(false) };
-        let Some(happening) = self.happenings.remove(&id) else { return Ok(true) };
+        let Some(Reverse((when, id, index))) = self.heap.pop() else { return Ok(false) };
+        let happening = self.happenings[index].take().unwrap();
+        self.free.push(index);
         self.at_once = if when > self.now { 0 } else { self.at_once + 1 };
         if self.at_once > 20_000 {
             let wire = match &happening {
@@ -353,6 +379,7 @@ impl World {
                 self.client_bytes(client, conn, to_server)?
             }
             Happening::ClientGone { node, life, conn } => self.client_gone(node, life, conn)?,
+            Happening::Front { conn, to_core } => self.front_step(conn, to_core)?,
             Happening::HealCuts => self.heal_cuts(),
             Happening::Emptied(sid) => self.empty(sid),
             Happening::Cut(links) => self.cut_links(links),
@@ -368,7 +395,9 @@ impl World {
             Happening::Dialled { node, to, .. } => {
                 return [node, to].into_iter().find_map(|sid| self.paused(*sid));
             }
-            Happening::ClientBytes { conn, to_server: true, .. } => self.conns.get(conn)?.node,
+            Happening::ClientBytes { conn, to_server: true, .. } | Happening::Front { conn, .. } => {
+                self.conns.get(conn)?.node
+            }
             _ => return None,
         };
         self.paused(sid)
@@ -430,7 +459,7 @@ impl World {
         RecoveryOptions { seed: sid, extended_types, may_begin: false, trust_empty: false }
     }
 
-    fn clock(&self, sid: u64) -> Now {
+    pub(crate) fn clock(&self, sid: u64) -> Now {
         let node = &self.nodes[&sid];
         let wall = 40_000_000_000 + self.now as i64 + node.wall_offset;
         Now::at(Millis((self.now - node.began) * node.rate / 1000), WallMillis(wall))
@@ -495,6 +524,7 @@ impl World {
         let marks = DiskSpaceMarks { soft: Some(soft), hard: Some(hard) };
         let mut server =
             Server::new(ServerParts { settings, members, recovered }).with_disk_space_marks(marks);
+        node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
         let mut actions = Vec::new();
         server.start(self.clock(sid), &mut actions);
         self.nodes.get_mut(&sid).unwrap().server = Some(server);
@@ -548,6 +578,10 @@ impl World {
         if node.life != life || node.server.is_none() {
             return Ok(());
         }
+        // Among the faults, ticks also come when none is due. A healed server gets only those that it asks for, as from the runtime.
+        if self.healed && node.tick_at.is_some_and(|at| at >= self.now) {
+            return Ok(());
+        }
         node.tick_at = None;
         self.give(sid, Event::Tick)
     }
@@ -556,13 +590,9 @@ impl World {
         let life = self.nodes[&sid].life;
         for action in actions {
             match action {
-                Action::ClientSend { conn, bytes, tell, .. } => {
-                    self.send_to_client(conn.0, bytes);
-                    if tell {
-                        self.give(sid, Event::ClientDrained(conn))?;
-                    }
-                }
-                Action::ClientClose(conn) => self.drop_conn(conn.0, false)?,
+                Action::ClientSend { conn, .. }
+                | Action::ClientPermit { conn, .. }
+                | Action::ClientClose(conn) => self.for_client(sid, conn.0, action)?,
                 Action::PeerDial { link, places } => {
                     let (to, port) = (places[0].host.parse().unwrap(), places[0].port);
                     let delay = self.delay();
@@ -626,7 +656,11 @@ impl World {
     }
 
     fn schedule_disk(&mut self, sid: u64, life: u64, lane: Lane) {
-        let rate = if self.healed { 0 } else { self.options.slow_disk };
+        let rate = match lane {
+            _ if self.healed => 0,
+            Lane::Bulk if self.options.torn_snaps => 3,
+            _ => self.options.slow_disk,
+        };
         let slow = rate > 0 && self.prng.chance(1, rate);
         let delay = match slow {
             true if self.prng.chance(1, 20) => self.prng.between(400, 3000),
@@ -716,11 +750,8 @@ impl World {
         let client = self.clients.get_mut(&id).unwrap();
         if client.is_idle() {
             let bytes = client.act(&mut self.history, self.now, self.quiet);
-            let c = self.conns.get_mut(&conn).unwrap();
-            c.to_server.push_back(bytes);
-            c.said_at = self.now;
-            let delay = self.delay();
-            self.after(delay, Happening::ClientBytes { client: id, conn, to_server: true });
+            self.conns.get_mut(&conn).unwrap().said_at = self.now;
+            self.send_to_server(id, conn, bytes);
         } else if self.options.impatient && self.now > self.conns[&conn].said_at + client.timeout_ms() * 2 / 3
         {
             // As real clients do: others may have replaced a leader that stands still, and would end its clients' sessions.
@@ -751,6 +782,7 @@ impl World {
             life,
             to_server,
             to_client: VecDeque::new(),
+            at_front: None,
             open: true,
             said_at: self.now,
         };
@@ -773,7 +805,7 @@ impl World {
             && self.nodes.values().filter_map(|node| node.server.as_ref()).any(is_further)
     }
 
-    fn send_to_client(&mut self, conn: u64, bytes: Vec<u8>) {
+    pub(crate) fn send_to_client(&mut self, conn: u64, bytes: Vec<u8>) {
         self.hash(&bytes);
         let Some(c) = self.conns.get_mut(&conn) else { return };
         c.to_client.push_back(bytes);
@@ -782,7 +814,7 @@ impl World {
         self.after(delay, Happening::ClientBytes { client, conn, to_server: false });
     }
 
-    fn drop_conn(&mut self, conn: u64, by_client: bool) -> Check {
+    pub(crate) fn drop_conn(&mut self, conn: u64, by_client: bool) -> Check {
         let Some(c) = self.conns.get_mut(&conn) else { return Ok(()) };
         c.open = false;
         let (client, node, life) = (c.client, c.node, c.life);
@@ -816,8 +848,11 @@ impl World {
             let (node, life, open) = (c.node, c.life, c.open);
             while let Some(bytes) = self.conns.get_mut(&conn).and_then(|c| c.to_server.pop_front()) {
                 if open && self.nodes[&node].life == life {
-                    self.contact(id, node);
-                    self.give(node, Event::ClientBytes { conn: ConnId(conn), bytes: &bytes })?;
+                    self.server_reads(id, node, conn, &bytes)?;
+                }
+                // With fronts, each piece arrives at its own time.
+                if self.options.fronts > 0 {
+                    break;
                 }
             }
             return Ok(());
@@ -834,7 +869,7 @@ impl World {
     }
 
     /// A leader hears of a client of its own.
-    fn contact(&mut self, client: u64, sid: u64) {
+    pub(crate) fn contact(&mut self, client: u64, sid: u64) {
         let node = &self.nodes[&sid];
         let leads = node.server.as_ref().is_some_and(|s| s.zab().leading_epoch().is_some());
         let client = &self.clients[&client];
@@ -848,7 +883,17 @@ impl World {
     fn client_receives(&mut self, id: u64, conn: u64, bytes: &[u8]) -> Check {
         let known = self.history.arrivals.get(&id).map_or(0, Vec::len);
         let client = self.clients.get_mut(&id).unwrap();
+        let expiries = client.expiries;
+        let was_unserved = self.now > client.served_at + client.timeout_ms() * 2 / 3;
         let more = client.receive(bytes, &mut self.history, self.now)?;
+        // Impatient learners leave a leader that stands still, and close their clients. A client that finds no server then has not kept
+        // its session alive.
+        if !(self.options.impatient && was_unserved) {
+            self.lost_sessions += client.expiries - expiries;
+        }
+        if client.is_connected() {
+            client.served_at = self.now;
+        }
         for arrival in self.history.arrivals.get(&id).into_iter().flat_map(|a| &a[known..]) {
             let Arrival::Reply(place) = arrival else { continue };
             let record = &self.history.records[*place];
@@ -865,9 +910,7 @@ impl World {
             }
         }
         if !more.is_empty() {
-            self.conns.get_mut(&conn).unwrap().to_server.push_back(more);
-            let delay = self.delay();
-            self.after(delay, Happening::ClientBytes { client: id, conn, to_server: true });
+            self.send_to_server(id, conn, more);
         }
         Ok(())
     }

@@ -3,9 +3,9 @@
 use super::{Exit, HotLoop, STREAMS_PER_TURN, Who};
 use crate::ids::ConnId;
 use crate::runtime::exit_code;
-use crate::runtime::fronts::{Happened, Order, Report};
+use crate::runtime::fronts::{Arrival, Happened, Moved, Order, Report};
 use crate::runtime::streams::{News, READ_BYTES};
-use crate::server::{Action, Event, Intake};
+use crate::server::{Action, Event, Intake, Permit};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ const CORES_MIN: usize = 4;
 /// More are used only if zoo.cfg says so.
 const SUGGESTED_MAX: usize = 16;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Socket {
     /// In the main loop, with this token.
     Here(usize),
@@ -96,7 +96,7 @@ impl Load {
 
 impl HotLoop {
     /// Gives a client that has sent something to a front, if fronts are needed. False if it stays.
-    pub(super) fn moves_to_front(&mut self, token: usize) -> bool {
+    pub(super) fn moves_to_front(&mut self, token: usize, actions: &mut Vec<Action>) -> bool {
         if !self.load.wants_fronts() {
             return false;
         }
@@ -108,7 +108,32 @@ impl HotLoop {
         let Some((_, stream)) = self.streams.remove(token) else { return false };
         let front = self.fronts.take(conn, stream);
         self.conns.insert(conn, Socket::AtFront(front));
+        self.server.handle(self.now(), Event::ClientMoved { conn, to_front: true }, actions);
         true
+    }
+
+    /// A front has answered the order to give a connection back.
+    fn on_returned(
+        &mut self,
+        from: usize,
+        conn: ConnId,
+        moved: Option<Box<Moved>>,
+        actions: &mut Vec<Action>,
+    ) {
+        let may_move = moved.is_some() && self.conns.contains_key(&conn) && !self.held.contains_key(&conn);
+        match self.fronts.end_move(from, conn, moved, may_move) {
+            Arrival::AtFront(front) if may_move => drop(self.conns.insert(conn, Socket::AtFront(front))),
+            Arrival::AtFront(_) => {}
+            Arrival::Here(stream) => {
+                let Some(token) = self.streams.add(Who::Client(conn), *stream) else {
+                    return self.report(Some(News::Ended(Who::Client(conn))), actions);
+                };
+                self.conns.insert(conn, Socket::Here(token));
+                // TLS may hold bytes that bring no event.
+                self.streams.mark_readable(token, false);
+                self.server.handle(self.now(), Event::ClientMoved { conn, to_front: false }, actions);
+            }
+        }
     }
 
     /// Passes to the server what the fronts have read, and what else happened there.
@@ -127,12 +152,23 @@ impl HotLoop {
             self.take_report(&report, actions);
             self.fronts.handled(&report);
             taken += report.happened.len();
+            for (conn, moved) in report.returned {
+                self.on_returned(report.front, conn, moved, actions);
+            }
+            if let Some(mut workload) = report.workload {
+                let is_there = |conn: &ConnId| self.conns.get(conn) == Some(&Socket::AtFront(report.front));
+                workload.busiest.retain(|(conn, _)| is_there(conn));
+                self.fronts.balance(report.front, &workload, !self.load.wants_fronts());
+            }
         }
     }
 
     fn take_report(&mut self, report: &Report, actions: &mut Vec<Action>) {
         if let Some(reason) = &report.failure {
             self.exit = Some(Exit { code: exit_code::ERROR, reason: reason.clone() });
+        }
+        if report.has_many_notes {
+            self.server.handle(self.now(), Event::CollectNotes, actions);
         }
         let mut rest = &report.bytes[..];
         for (conn, happened) in &report.happened {
@@ -165,14 +201,13 @@ impl HotLoop {
             self.server.handle(self.now(), Event::ClientBytes { conn, bytes }, actions);
         } else {
             self.hold(conn).bytes.extend_from_slice(bytes);
-            self.fronts.order(front, Order::Wait(conn));
+            self.fronts.order(front, conn, Order::Wait);
         }
     }
 
     fn on_ended(&mut self, conn: ConnId, actions: &mut Vec<Action>) {
         if let Some(Socket::AtFront(front)) = self.conns.remove(&conn) {
-            self.fronts.forget(front);
-            self.fronts.order(front, Order::Close(conn));
+            self.fronts.close(front, conn);
             self.server.handle(self.now(), Event::ClientClosed(conn), actions);
         }
     }
@@ -219,7 +254,7 @@ impl HotLoop {
         if self.held.remove(&conn).is_some_and(|held| held.is_all) {
             self.on_ended(conn, actions);
         } else if let Some(Socket::AtFront(front)) = self.conns.get(&conn).copied() {
-            self.fronts.order(front, Order::GoOn(conn));
+            self.fronts.order(front, conn, Order::GoOn);
         }
         false
     }
@@ -234,9 +269,15 @@ impl HotLoop {
         match self.conns.get(&conn).copied()? {
             Socket::Here(token) => self.streams.send(token, bytes, events, tell),
             Socket::AtFront(front) => {
-                self.fronts.order(front, Order::Send { conn, bytes, events, tell });
+                self.fronts.order(front, conn, Order::Send { bytes, events, tell });
                 None
             }
+        }
+    }
+
+    pub(super) fn pass_permit(&mut self, conn: ConnId, permit: Permit) {
+        if let Some(Socket::AtFront(front)) = self.conns.get(&conn).copied() {
+            self.fronts.order(front, conn, Order::Permit(permit));
         }
     }
 
@@ -245,8 +286,7 @@ impl HotLoop {
             Some(Socket::Here(token)) => self.streams.close(token),
             Some(Socket::AtFront(front)) => {
                 self.held.remove(&conn);
-                self.fronts.forget(front);
-                self.fronts.order(front, Order::Close(conn));
+                self.fronts.close(front, conn);
             }
             None => {}
         }

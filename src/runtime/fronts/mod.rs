@@ -1,0 +1,253 @@
+//! Fronts: threads that read and write the sockets of clients, and answer their reads. That is most of a server's work.
+//!
+//! This is the main loop's side of them, and the messages in both directions. Deliberately absent: when a front may answer
+//! (`server::front`), and when the main loop gives clients away (`hot_loop::clients`).
+
+mod balance;
+mod worker;
+
+use super::mailbox::{Mailbox, Unhandled};
+use super::sockets::Stream;
+use crate::ids::ConnId;
+use crate::server::{Front, FrontClient, Permit};
+use balance::{Balance, Workload};
+use mio::Waker;
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+use worker::Worker;
+
+/// A connection on its way from one thread to another.
+#[derive(Debug)]
+pub(super) struct Moved {
+    stream: Stream,
+    state: FrontClient,
+}
+
+/// What the main loop wants a front to do with a connection.
+#[derive(Debug)]
+pub(super) enum Order {
+    /// Serve this client from now on.
+    Take(Box<Moved>),
+    /// Give the connection back, unless something is under way on it. `Report::returned` has the answer.
+    GiveBack,
+    Send {
+        bytes: Vec<u8>,
+        /// How many of these bytes are watch events.
+        events: usize,
+        /// Report when everything is sent.
+        tell: bool,
+    },
+    Permit(Permit),
+    /// Close the connection after everything sent to the client is written.
+    Close,
+    /// Do not read this client until `GoOn`: the server cannot take its requests now.
+    Wait,
+    GoOn,
+}
+
+#[derive(Debug)]
+enum Message {
+    Order(ConnId, Order),
+    /// Carry out the orders before this message, and end.
+    End,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Happened {
+    /// So many bytes of the client are for the core.
+    Read(usize),
+    /// Everything sent to the client is written to its socket.
+    Drained,
+    /// The client sends nothing more, and may wait for an answer. The connection stays until `Order::Close`.
+    Finished,
+    /// The connection is lost.
+    Lost,
+}
+
+/// What a turn of a front has brought, in this order.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub(super) front: usize,
+    pub(super) happened: Vec<(ConnId, Happened)>,
+    /// What all of the clients have sent, one after the other.
+    pub(super) bytes: Vec<u8>,
+    /// The answers to `Order::GiveBack`; `None` if the connection stays, or is gone.
+    pub(super) returned: Vec<(ConnId, Option<Box<Moved>>)>,
+    /// The core should collect the front's notes.
+    pub(super) has_many_notes: bool,
+    /// Comes once in each `balance::SPAN` while the front works.
+    pub(super) workload: Option<Workload>,
+    /// Whether one of the clients asks for much.
+    has_long: bool,
+    /// The front has ended, and its clients with it.
+    pub(super) failure: Option<String>,
+}
+
+/// The main loop's side of one front.
+#[derive(Debug)]
+struct Handle {
+    orders: Arc<Mailbox<Message>>,
+    unhandled: Arc<Unhandled>,
+    unhandled_long: Arc<Unhandled>,
+    /// Orders that leave at the end of the turn.
+    new: Vec<Message>,
+    /// Connections that it has.
+    clients: usize,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// A connection that its front was asked to give back.
+#[derive(Debug)]
+struct Moving {
+    /// The next front; `None` for the main loop.
+    to: Option<usize>,
+    /// Orders that wait until it is known where the connection is.
+    orders: Vec<Order>,
+}
+
+/// Where a connection is after a move.
+pub(super) enum Arrival {
+    AtFront(usize),
+    Here(Box<Stream>),
+}
+
+#[derive(Debug)]
+pub(super) struct Fronts {
+    all: Vec<Handle>,
+    balance: Balance,
+    moving: BTreeMap<ConnId, Moving>,
+    reports: Arc<Mailbox<Report>>,
+    /// Kept between turns for its memory.
+    new: Vec<Report>,
+}
+
+impl Fronts {
+    /// Starts a thread for each front. They wake the main loop through `waker`. The core's clock counts from `began`.
+    pub(super) fn start(fronts: Vec<Front>, began: Instant, waker: &Arc<Waker>) -> io::Result<Fronts> {
+        let reports = Arc::new(Mailbox::new(Arc::clone(waker)));
+        let mut all = Vec::with_capacity(fronts.len());
+        for (index, front) in fronts.into_iter().enumerate() {
+            let mut front = Worker::new(index, front, began, &reports)?;
+            let (orders, unhandled) = (Arc::clone(&front.orders), Arc::clone(&front.unhandled));
+            let unhandled_long = Arc::clone(&front.unhandled_long);
+            let name = format!("front-{}", index + 1);
+            let thread = thread::Builder::new().name(name).spawn(move || {
+                if let Err(e) = front.run() {
+                    front.fail(format!("the sockets of clients cannot be watched: {e}"));
+                }
+            })?;
+            let (new, thread) = (Vec::new(), Some(thread));
+            all.push(Handle { orders, unhandled, unhandled_long, new, clients: 0, thread });
+        }
+        Ok(Fronts {
+            balance: Balance::new(all.len(), began),
+            all,
+            moving: BTreeMap::new(),
+            reports,
+            new: Vec::new(),
+        })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Gives a client to the front that has the fewest; returns which one that is.
+    pub(super) fn take(&mut self, conn: ConnId, stream: Stream) -> usize {
+        let fewest = (0..self.all.len()).min_by_key(|index| self.all[*index].clients).unwrap_or(0);
+        self.all[fewest].clients += 1;
+        self.order(fewest, conn, Order::Take(Box::new(Moved { stream, state: FrontClient::default() })));
+        fewest
+    }
+
+    pub(super) fn order(&mut self, front: usize, conn: ConnId, order: Order) {
+        match self.moving.get_mut(&conn) {
+            Some(moving) => moving.orders.push(order),
+            None => self.all[front].new.push(Message::Order(conn, order)),
+        }
+    }
+
+    /// Closes a connection after everything sent to the client is written.
+    pub(super) fn close(&mut self, front: usize, conn: ConnId) {
+        self.all[front].clients -= 1;
+        self.order(front, conn, Order::Close);
+    }
+
+    /// Begins to move clients away from a front that has reported its work. `may_return`: the main loop would take clients back.
+    pub(super) fn balance(&mut self, front: usize, workload: &Workload, may_return: bool) {
+        for (conn, to) in self.balance.moves(Instant::now(), front, workload, may_return) {
+            if !self.moving.contains_key(&conn) {
+                self.order(front, conn, Order::GiveBack);
+                self.moving.insert(conn, Moving { to, orders: Vec::new() });
+            }
+        }
+    }
+
+    /// Ends a move with the answer of the front that had the connection. It stays with that front unless `may_move`.
+    pub(super) fn end_move(
+        &mut self,
+        from: usize,
+        conn: ConnId,
+        moved: Option<Box<Moved>>,
+        may_move: bool,
+    ) -> Arrival {
+        let Moving { to, orders } = self.moving.remove(&conn).expect("a front answers each GiveBack once");
+        let mut front = from;
+        if let Some(moved) = moved {
+            match to {
+                Some(to) if may_move => {
+                    self.all[from].clients -= 1;
+                    self.all[to].clients += 1;
+                    front = to;
+                }
+                None if may_move && orders.is_empty() && moved.state.keeps_nothing() => {
+                    self.all[from].clients -= 1;
+                    return Arrival::Here(Box::new(moved.stream));
+                }
+                _ => {}
+            }
+            self.order(front, conn, Order::Take(moved));
+        }
+        orders.into_iter().for_each(|order| self.order(front, conn, order));
+        Arrival::AtFront(front)
+    }
+
+    /// Hands out the orders of this turn.
+    pub(super) fn flush(&mut self) {
+        for front in self.all.iter_mut().filter(|front| !front.new.is_empty()) {
+            front.orders.put(&mut front.new);
+        }
+    }
+
+    /// Appends what the fronts have reported since the last call.
+    pub(super) fn reports(&mut self, into: &mut VecDeque<Report>) {
+        self.reports.take(&mut self.new);
+        into.extend(self.new.drain(..));
+    }
+
+    /// The main loop has handled a report.
+    pub(super) fn handled(&self, report: &Report) {
+        let front = &self.all[report.front];
+        front.unhandled.handled(report.bytes.len(), &front.orders);
+        if report.has_long {
+            front.unhandled_long.handled(1, &front.orders);
+        }
+    }
+
+    /// Whether the main loop may sleep. Reports wake it from now on.
+    pub(super) fn may_sleep(&self) -> bool {
+        self.all.is_empty() || self.reports.may_sleep()
+    }
+
+    /// Lets all of them send what is left, and ends them.
+    pub(super) fn end(&mut self) {
+        self.all.iter_mut().for_each(|front| front.new.push(Message::End));
+        self.flush();
+        for thread in self.all.iter_mut().filter_map(|front| front.thread.take()) {
+            let _ = thread.join();
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The limits of what a front does without its core. The order of answers and events is the simulator's subject.
+
+use crate::client::{connect, create, exists, request, take};
+use crate::stage::Stage;
+use zkctl::ids::ConnId;
+use zkctl::limits;
+use zkctl::server::{Event, Front, FrontOutput};
+use zkctl::wire::errcode::ErrorCode;
+use zkctl::wire::opcode::OpCode;
+use zkctl::wire::reply::{put_multi_end, put_multi_header};
+use zkctl::wire::request::WatchedRequest;
+
+/// A server with one client, which has made `/a` and is at a front now.
+fn client_at_front() -> (Stage, Front) {
+    let mut stage = Stage::standalone();
+    let front = stage.add_front(1);
+    connect(&mut stage, 1, 1);
+    stage.client_says(1, 1, &create(1, "/a", &[7; 50_000]));
+    take(&mut stage, 1, 1);
+    stage.give(1, Event::ClientMoved { conn: ConnId(1), to_front: true });
+    stage.pass(0);
+    (stage, front)
+}
+
+/// Also returns the bytes that the front forwards.
+fn ask(stage: &mut Stage, front: &Front, bytes: &[u8]) -> (FrontOutput, Vec<u8>) {
+    let (now, mut forward) = (stage.clock().mono, Vec::new());
+    (front.on_bytes(now, &mut stage.clients.get_mut(&(1, 1)).unwrap().at_front, bytes, &mut forward), forward)
+}
+
+fn get_body() -> Vec<u8> {
+    let mut body = Vec::new();
+    WatchedRequest { path: "/a", watch: false }.encode(&mut body);
+    body
+}
+
+fn word(stage: &mut Stage, conn: u64, word: &str) -> String {
+    stage.open_client(1, conn);
+    stage.client_says(1, conn, word.as_bytes());
+    stage.pass(0);
+    String::from_utf8(take(stage, 1, conn)).unwrap()
+}
+
+#[test]
+fn four_letter_words_count_what_a_front_has_answered() {
+    let (mut stage, front) = client_at_front();
+    let reads = [exists(2, "/a", true), exists(3, "/b", true), request(-2, OpCode::Ping, &[])].concat();
+    assert!(ask(&mut stage, &front, &reads).1.is_empty());
+    assert!(word(&mut stage, 2, "wchs").contains("Total watches:2"));
+    let cons = word(&mut stage, 3, "cons");
+    assert!(["recved=4", "sent=5", "lop=PING", "lcxid=0x3"].iter().all(|fact| cons.contains(fact)), "{cons}");
+    assert_eq!(stage.server(1).stats().front_reads, 3);
+}
+
+/// The session expires elsewhere then, and its client must not believe that it still holds its locks.
+#[test]
+fn a_front_answers_no_pings_for_a_core_that_hangs() {
+    let (mut stage, front) = client_at_front();
+    let ping = request(-2, OpCode::Ping, &[]);
+    for _ in 0..10 {
+        stage.pass(2900);
+        assert!(ask(&mut stage, &front, &ping).1.is_empty());
+    }
+    stage.suspend(limits::FRONT_ALONE_MS + 1);
+    assert_eq!(ask(&mut stage, &front, &ping).1, ping);
+}
+
+#[test]
+fn a_front_notes_a_limited_number_of_watches() {
+    let (mut stage, front) = client_at_front();
+    let reads: Vec<u8> = (2..6002).flat_map(|xid| exists(xid, &format!("/{xid}"), true)).collect();
+    let (output, forward) = ask(&mut stage, &front, &reads);
+    assert!(output.has_many_notes && !output.answers.is_empty() && !forward.is_empty());
+    stage.client_says(1, 1, &forward);
+    assert!(word(&mut stage, 2, "wchs").contains("Total watches:6000"));
+}
+
+/// If the rest went to the core, the client's unread answers could reach their limit twice.
+#[test]
+fn a_front_makes_long_answers_a_few_at_a_time() {
+    let (mut stage, front) = client_at_front();
+    let (mut reads, mut answers) = (request(2, OpCode::GetData, &get_body()).repeat(100), 0);
+    while !reads.is_empty() || stage.clients[&(1, 1)].at_front.has_more() {
+        let (output, forward) = ask(&mut stage, &front, &std::mem::take(&mut reads));
+        assert!(output.answers.len() < 2 * limits::FRONT_ANSWERS_MAX && forward.is_empty());
+        answers += output.answers.len() / 50_000;
+    }
+    assert_eq!(answers, 100);
+}
+
+#[test]
+fn a_read_that_comes_in_pieces_stays_at_the_front() {
+    let (mut stage, front) = client_at_front();
+    let read = exists(2, "/a", false);
+    let whole = ask(&mut stage, &front, &read).0.answers;
+    for at in 1..read.len() {
+        assert!(ask(&mut stage, &front, &read[..at]).1.is_empty());
+        assert!(ask(&mut stage, &front, &read[at..]).0.answers == whole && !whole.is_empty());
+    }
+}
+
+/// Each once copied 64 MB before it failed with a short answer. They kept a front busy until other clients' sessions expired.
+#[test]
+fn multi_reads_that_are_too_long_go_to_the_core_and_fail_early() {
+    let (mut stage, front) = client_at_front();
+    let mut body = Vec::new();
+    for _ in 0..1400 {
+        put_multi_header(&mut body, OpCode::GetData.wire(), false, ErrorCode::OK);
+        body.extend(get_body());
+    }
+    put_multi_end(&mut body);
+    let reads = request(2, OpCode::MultiRead, &body).repeat(20);
+    let (output, forward) = ask(&mut stage, &front, &reads);
+    assert!(output.answers.is_empty() && forward == reads);
+    stage.client_says(1, 1, &forward);
+    let mut refusals = take(&mut stage, 1, 1);
+    // A refusal has 20 bytes. About 1 MB was copied for each, and a turn ends at 8 MB.
+    assert!((4..=8).contains(&(refusals.len() / 20)), "{} bytes in the first turn", refusals.len());
+    stage.pass(0);
+    refusals.extend(take(&mut stage, 1, 1));
+    let is_refusal = |reply: &&[u8]| reply.ends_with(&ErrorCode::MARSHALLINGERROR.0.to_be_bytes());
+    assert_eq!(refusals.chunks(20).filter(is_refusal).count(), 20);
+}
