@@ -14,6 +14,7 @@ import argparse
 import ctypes
 import itertools
 import json
+import mmap
 import os
 import random
 import shutil
@@ -30,7 +31,7 @@ PATIENCE = 120
 # With less free space, old logs and snapshots are deleted between two runs.
 DISK_FREE = 16 << 30
 SHAPES = "1x1,1x16,64x1,64x16"
-SECTIONS = ("idle", "loads", "rates", "sessions", "changes", "beside", "steady", "failover", "frozen",
+SECTIONS = ("idle", "loads", "alone", "rates", "sessions", "changes", "beside", "steady", "failover", "frozen",
             "lag", "restart", "million")
 # What else happens while one client reads: flags of `bench`, and whether it comes by TLS.
 NEIGHBOURS = {
@@ -100,6 +101,22 @@ def word(port, text):
             return answer.decode()
     except OSError:
         return ""
+
+
+def sync_ms(directory, blocks=1000):
+    """The median time to write one block of a preallocated file and to sync it, as the log does."""
+    path, block, times = directory / "sync", mmap.mmap(-1, 4096), []
+    path.write_bytes(bytes(4096 * blocks))
+    file = os.open(path, os.O_WRONLY | os.O_DIRECT)
+    os.fsync(file)
+    for at in range(blocks):
+        began = time.perf_counter()
+        os.pwrite(file, block, 4096 * at)
+        os.fdatasync(file)
+        times.append(time.perf_counter() - began)
+    os.close(file)
+    path.unlink()
+    return 1000 * statistics.median(times)
 
 
 class Server:
@@ -294,6 +311,26 @@ class Versus:
         return {"rate": report["per_second"], "p50": latency["p50"], "p99": latency["p99"],
                 "cpu": report["servers_per_100k"], "own": report["generator_per_100k"]}
 
+    def null_ms(self, *flags):
+        """The median latency of a server that does nothing else."""
+        command = [self.binary, "bench", "-o", "json", "--null", *map(str, flags)]
+        return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)["latency"]["p50"]
+
+    def alone(self):
+        """One write at a time needs a round trip to the leader, one to a follower, and one sync."""
+        self.header("a set alone, at the leader")
+        flags = ("-m", "set", "-c", 1, "-p", 1, "-t", self.options.time, "--warm-up", 0.2)
+
+        def measure(ensemble):
+            trip, sync = self.null_ms(*flags), sync_ms(ensemble.dir)
+            took = ensemble.bench(self.binary, *flags, hosts=f"127.0.0.1:{ensemble.leader().port}")["latency"]["p50"]
+            return {"trip": trip, "sync": sync, "p50": took, "ratio": took / (2 * trip + sync)}
+        found = self.rounds(self.options.rounds, measure)
+        self.show("a round trip", "ms", found, "trip", None, 3)
+        self.show("a sync", "ms", found, "sync", None, 3)
+        self.show("latency p50", "ms", found, "p50", False, 3)
+        self.show("to two round trips and a sync", "times", found, "ratio", False)
+
     def rates(self):
         """Fixed rates that both can serve: latency counts from when a request is due."""
         for mix, rate in (("set", 2000), ("mixed", 10_000)):
@@ -352,9 +389,7 @@ class Versus:
         """One change that 5,000 sessions watch, until the last of them has heard."""
         self.header("a change that 5,000 sessions watch")
         flags = ("-m", "watch", "-c", 5000, "-t", self.options.time)
-        limit = json.loads(subprocess.run([self.binary, "bench", "-o", "json", "--null", *map(str, flags)],
-                                          stdout=subprocess.PIPE, check=True).stdout)
-        print(f"a server that does nothing else needs {limit['latency']['p50']:.1f} ms", flush=True)
+        print(f"a server that does nothing else needs {self.null_ms(*flags):.1f} ms", flush=True)
         for title, hosts in (("three servers", None), ("one of them", True)):
             found = self.rounds(self.options.rounds, lambda e: self.figures(
                 e.bench(self.binary, *flags, hosts=hosts and f"127.0.0.1:{e.servers[0].port}")))

@@ -57,7 +57,7 @@ pub(super) struct Bench {
     #[arg(long)]
     null: bool,
     /// Start servers here, one after the other with more threads for clients (zkctl.fronts), and compare them
-    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep"])]
+    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
     #[arg(long)]
@@ -148,7 +148,7 @@ fn stop_on_interrupt(stop: &Arc<AtomicBool>) -> std::io::Result<()> {
 fn compare(options: &BenchOptions, output: Output) -> u8 {
     if !options.mix.is_stream() {
         err(&format!(
-            "zkctl bench: --scaling needs requests, and `{}` is about sessions\n",
+            "zkctl bench: --scaling needs requests, and `{}` is about sessions; use -m get, set, create or mixed\n",
             options.mix.name()
         ));
         return 2;
@@ -175,7 +175,8 @@ fn compare(options: &BenchOptions, output: Output) -> u8 {
             Err(error) => err(&format!("zkctl bench: {error}\n")),
         },
         Ok(scaling) if !scaling.apart => out(&format!(
-            "This machine has {} cores, which the clients use too. So only the CPU times say how far it scales.\n",
+            "Server and clients share the cores of this machine ({}). So only the CPU times say how far it scales:\n\
+             more cores share the time of the fronts, but not that of the main loop, which is the serial part.\n",
             scaling.cores
         )),
         Ok(_) => {}

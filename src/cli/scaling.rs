@@ -1,4 +1,4 @@
-//! `zkctl bench --scaling`: what threads for the sockets of clients (`zkctl.fronts`) bring on this machine.
+//! `zkctl bench --scaling`: what threads for clients (`zkctl.fronts`) bring on this machine.
 //!
 //! One server after the other is started here, each with more of them, and put under the same load. Where the cores are too few to show
 //! the throughput of many, the CPU time of the main loop does: it is the part that no further thread takes over.
@@ -46,8 +46,8 @@ pub(super) struct Row {
     pub(super) main_loop: f64,
     /// Likewise, of the fronts.
     pub(super) sockets: f64,
-    /// Operations in a second that would take all of the main loop's time.
-    pub(super) most: f64,
+    /// The main loop's share of both times, from 0 to 1. No further core takes it over.
+    pub(super) serial: f64,
 }
 
 #[derive(Debug, Serialize)]
@@ -193,15 +193,15 @@ fn row(
         };
         1e6 * (of(&after.1) - of(&before.1)) / operations
     };
-    let main_loop = used("serve-");
+    let (main_loop, sockets) = (used("serve-"), used("front-"));
     Row {
         fronts,
         per_second: operations / seconds,
         p50: 0.0,
         p99: 0.0,
         main_loop,
-        sockets: used("front-"),
-        most: if main_loop > 0.0 { 1e6 / main_loop } else { 0.0 },
+        sockets,
+        serial: if sockets > 0.0 { main_loop / (main_loop + sockets) } else { 1.0 },
     }
 }
 
@@ -275,14 +275,20 @@ pub(super) fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Res
 }
 
 /// The line above the rows.
-pub(super) const HEAD: &str = "                                   CPU us an operation       the main loop
- fronts      ops/s   p50 ms   p99 ms   main loop   fronts    could do, ops/s";
+pub(super) const HEAD: &str = "                                      CPU per operation, us
+ fronts      ops/s   p50 ms   p99 ms   main loop  all fronts    serial";
 
 impl Row {
     pub(super) fn line(&self) -> String {
         format!(
-            "{:>7}{:>11.0}{:>9.3}{:>9.3}{:>12.2}{:>9.2}{:>19.0}",
-            self.fronts, self.per_second, self.p50, self.p99, self.main_loop, self.sockets, self.most
+            "{:>7}{:>11.0}{:>9.3}{:>9.3}{:>12.3}{:>12.3}{:>8.2} %",
+            self.fronts,
+            self.per_second,
+            self.p50,
+            self.p99,
+            self.main_loop,
+            self.sockets,
+            100.0 * self.serial
         )
     }
 }
@@ -292,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_main_loop_s_share_says_how_much_it_could_do() {
+    fn the_serial_share_is_that_of_the_main_loop() {
         let threads = |serve, front| {
             let all = [("serve-1", serve), ("serve-2", 0.5), ("front-1", front), ("disk-bulk", 9.0)];
             all.map(|(name, seconds)| (name.to_owned(), seconds)).into()
@@ -300,6 +306,6 @@ mod tests {
         let row = row(1, 2.0, &(1000, threads(1.0, 1.0)), &(201_000, threads(1.2, 1.8)));
         assert_eq!(row.per_second, 100_000.0);
         assert!((row.main_loop - 1.0).abs() < 1e-9 && (row.sockets - 4.0).abs() < 1e-9, "{row:?}");
-        assert!((row.most - 1e6).abs() < 1.0);
+        assert!((row.serial - 0.2).abs() < 1e-9);
     }
 }

@@ -136,6 +136,12 @@ fn the_program_prints_json_and_refuses_nonsense() {
     let rows = scaling["rows"].as_array().unwrap();
     assert!(rows.len() > 1 && rows.iter().all(|row| row["main_loop"].as_f64().unwrap() > 0.0), "{scaling}");
     assert!(rows[0]["sockets"] == 0.0 && rows[1]["sockets"].as_f64().unwrap() > 0.0, "{scaling}");
+    assert!(rows[0]["serial"] == 1.0 && rows[1]["serial"].as_f64().unwrap() < 0.1, "{scaling}");
+    let with_tls = Command::new(env!("CARGO_BIN_EXE_zkctl"))
+        .args(["bench", "--scaling", "--ca", "ca.pem"])
+        .output()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&with_tls.stderr).contains("cannot be used with"), "{with_tls:?}");
     // `timeout` sends its signal twice.
     let files = std::env::temp_dir().join(format!("zkctl-bench-interrupted-{}", std::process::id()));
     std::fs::create_dir_all(&files).unwrap();
