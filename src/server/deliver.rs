@@ -15,7 +15,7 @@ use crate::ids::{ConnId, SessionId};
 use crate::mutants::{self, Mutant};
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::time::Now;
-use crate::tree::{DigestCheck, Trigger};
+use crate::tree::{DigestCheck, Outcome, Trigger};
 use crate::wire::opcode::OpCode;
 use crate::wire::reply::{EventKind, put_event};
 use crate::wire::txn::{Txn, TxnRecord};
@@ -34,25 +34,7 @@ impl Server {
             Ok(record) => record,
             Err(e) => return self.cannot_apply(&format!("{}: {e}", proposal.zxid), out),
         };
-        if !mutants::on(Mutant::NotedWatchMissesChange) {
-            self.collect_watches();
-        }
-        let Server { tree, watches, clients, dirty, settings, stats, audit, .. } = self;
-        let mut watchers = Vec::new();
-        let ends_session = matches!(record.txn, Txn::CloseSession { .. });
-        let mut outcome = tree.change().apply(&record.header, &record.txn, record.digest, &mut |trigger| {
-            if ends_session && trigger.kind == EventKind::Deleted {
-                audit.ephemeral_deleted(record.header.session, trigger.path);
-            }
-            watches.fire(trigger.kind, trigger.path, &mut watchers);
-            if !watchers.is_empty() {
-                stats.sum_up(watchers_of(trigger.kind), watchers.len() as u64);
-                let (sent, bytes) = send_event(&trigger, &watchers, clients, dirty, &settings.rules);
-                stats.sent += sent;
-                stats.count(Counter::WatchBytes, sent * bytes);
-                watchers.clear();
-            }
-        });
+        let mut outcome = self.apply_to_tree(&record);
         self.measure_delivered(now, proposal);
         self.sessions.apply(&record.header, &record.txn);
         self.is_tree_exact |= outcome.digest == DigestCheck::Match;
@@ -103,6 +85,29 @@ impl Server {
         }
     }
 
+    /// Changes the tree, and sends the watch events.
+    fn apply_to_tree(&mut self, record: &TxnRecord<'_>) -> Outcome {
+        if !mutants::on(Mutant::NotedWatchMissesChange) {
+            self.collect_watches();
+        }
+        let Server { tree, watches, clients, dirty, settings, stats, audit, .. } = self;
+        let mut watchers = Vec::new();
+        let ends_session = matches!(record.txn, Txn::CloseSession { .. });
+        tree.change().apply(&record.header, &record.txn, record.digest, &mut |trigger| {
+            if ends_session && trigger.kind == EventKind::Deleted {
+                audit.ephemeral_deleted(record.header.session, trigger.path);
+            }
+            watches.fire(trigger.kind, trigger.path, &mut watchers);
+            if !watchers.is_empty() {
+                stats.sum_up(watchers_of(trigger.kind), watchers.len() as u64);
+                let (sent, bytes) = send_event(&trigger, &watchers, clients, dirty, &settings.rules);
+                stats.sent += sent;
+                stats.count(Counter::WatchBytes, sent * bytes);
+                watchers.clear();
+            }
+        })
+    }
+
     /// Warns that the digest of the tree after `zxid` is not the leader's. It covers the whole tree, so the digest after
     /// every later txn differs too: these are counted, and reported rarely.
     fn report_mismatch(&mut self, now: Now, zxid: Zxid, out: &mut Vec<Action>) {
@@ -123,7 +128,7 @@ impl Server {
         now: Now,
         conn: ConnId,
         record: &TxnRecord<'_>,
-        outcome: &mut crate::tree::Outcome,
+        outcome: &mut Outcome,
         out: &mut Vec<Action>,
     ) {
         let last = self.tree.last_zxid().wire();

@@ -57,8 +57,8 @@ pub(super) fn observes_by_its_own_list(from: Sid, config: &str) -> bool {
     MemberList::from_dynamic_text("", config).is_ok_and(|list| list.get(from).is_some_and(|m| !m.votes()))
 }
 
-/// Whether a zkctl server votes although the list in its notification gives it no vote. Then a reconfig does, and it names that only to
-/// servers of which it knows that they run zkctl.
+/// Whether a zkctl server votes although the list in its notification gives it no vote. A reconfig may give it one. It names that
+/// only to servers that it knows to run zkctl.
 pub(super) fn votes_by_unnamed_list(from: Sid, n: &Notification) -> bool {
     let has_no_vote = |lists: MemberLists| {
         lists.proposed.is_none() && lists.decided.get(from).is_none_or(|member| !member.votes())

@@ -83,7 +83,7 @@ impl Front {
         };
         let mut output = FrontOutput::default();
         client.has_more = false;
-        while !client.has_more && client.has_permit() && self.next_read(rest).is_some() {
+        while !client.has_more && client.permit.is_some() && self.next_read(rest).is_some() {
             if output.answers.is_empty() {
                 output.answers.reserve(client.last_out.min(limits::CLIENT_BUFFER_EXPECTED));
             }
@@ -100,7 +100,7 @@ impl Front {
             rest.len() <= INCOMPLETE_MAX
                 && matches!(frame::next(rest, self.frame_max), Err(jute::Error::Short(_)))
         };
-        if client.has_more || client.has_permit() && is_incomplete() {
+        if client.has_more || client.permit.is_some() && is_incomplete() {
             client.kept = rest.to_vec();
         } else {
             forward.extend_from_slice(rest);

@@ -84,10 +84,6 @@ impl FrontClient {
         self.kept.is_empty()
     }
 
-    pub(super) fn has_permit(&self) -> bool {
-        self.permit.is_some()
-    }
-
     pub(super) fn on_forwarded(&mut self, bytes: usize) {
         self.forwarded += bytes as u64;
         if bytes > 0 && !mutants::on(Mutant::PermitOutlivesWrite) {
