@@ -38,6 +38,8 @@ fn hash_sources() -> String {
     let mut files = Vec::new();
     collect(&root, &mut files);
     files.retain(|file| NOT_SERVED.iter().all(|module| !file.starts_with(root.join(module))));
+    // The simulator takes the runtime's place.
+    files.retain(|file| env!("CARGO_CRATE_NAME") != "sim" || !file.starts_with(root.join("runtime")));
     files.sort();
     let mut sum = Sha256::new();
     for file in files {
