@@ -229,6 +229,9 @@ impl Learners {
         if let Some(reason) = self.must_come_back(ctx, link, chosen == SyncPlan::Snap) {
             return self.drop(ctx, link, reason);
         }
+        if matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) {
+            self.drop_earlier_attempts(ctx, link);
+        }
         // Without the end of our history, the snapshot could replace a longer database: until the rest has arrived, the
         // learner could not vote. The tree may be ahead of what is committed, as it is after a restart.
         if chosen == SyncPlan::Snap {

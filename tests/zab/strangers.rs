@@ -136,6 +136,27 @@ fn a_follower_whose_old_link_is_dead_gets_in_when_that_is_noticed() {
     z.leads(ZK3, 1);
 }
 
+/// Seed 8109469 of the simulator, QuorumDurability: a follower acknowledged a txn, gave its paused leader up, and joined again. The leader
+/// ordered it to delete the txn, then read the old link, and committed the txn.
+#[test]
+fn an_ack_on_an_old_link_does_not_count_after_a_trunc() {
+    let mut z = Script::established(&three(), ZK3);
+    z.proposes(ZK3, "1:1");
+    z.run();
+    z.crash(ZK1);
+    z.run();
+    let [first, second] = [1, 2].map(|counter| Zxid::new(Epoch(1), counter));
+    let old = comes_by_hand(&mut z, 1, first);
+    z.proposes(ZK3, "1:2");
+    z.disk(ZK3);
+    let new = comes_by_hand(&mut z, 1, second);
+    assert!(z.told(new).unwrap().contains(&"TRUNC 1:1".into()), "{:?}", z.told(new));
+    z.hears(ZK3, old, Message::Ack(Epoch(1).first_zxid()));
+    z.hears(ZK3, old, Message::Ack(second));
+    z.shows(ZK3, "1:1");
+    assert!(z.told(old).is_none() && z.told(new).is_some());
+}
+
 /// It promised epoch 5 to a candidate that never led. Its vote counts again after the next election.
 #[test]
 fn a_voter_that_promised_a_later_epoch_joins_without_its_vote() {

@@ -128,6 +128,17 @@ impl Learners {
         }
     }
 
+    /// A learner is about to delete txns. Closes the other links on which it was being synchronized: acknowledgements of these txns may
+    /// still arrive there (`an_ack_on_an_old_link_does_not_count_after_a_trunc`).
+    pub(in crate::zab) fn drop_earlier_attempts(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let Some(sid) = self.by_link.get(&link).map(|learner| learner.sid) else { return };
+        for other in self.links_at(Stage::Synchronizing) {
+            if other != link && self.by_link.get(&other).is_some_and(|learner| learner.sid == sid) {
+                self.drop(ctx, other, format!("learner {sid} is being synchronized on another connection"));
+            }
+        }
+    }
+
     /// Closes all other links with the id of a learner that has synchronised. They are its old links, or not its own.
     pub(in crate::zab) fn drop_other_links(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid) {
         let others = self.by_link.iter().filter(|(l, p)| **l != link && p.sid == sid).map(|(l, _)| *l);
