@@ -331,6 +331,7 @@ fn no_header_opens_the_admin_server() {
     let lines = format!("admin.enableServer=true\nadmin.serverPort={}\n", free_port());
     let ensemble = Ensemble::standalone("admin-headers", &lines);
     let port = port_of(&ensemble.servers[0], "admin.serverPort");
+    until("the admin port is open", || get(port, "/commands/ruok"));
     for command in ["snapshot", "restore"] {
         for header in ["Host: localhost", "X-Forwarded-For: 127.0.0.1", "Authorization: digest super:secret"]
         {

@@ -174,7 +174,8 @@ const FILE_CALLS: &str = "fdatasync,fsync,sync_file_range,openat,open,read,pread
                           fstat,statx,rename,renameat2,unlink,unlinkat,ftruncate,fallocate,mkdir";
 
 /// Files that belong to the log. While one thread waits for them, the other one serves.
-const LOG_FILES: [&str; 3] = ["/version-2/log.", "/version-2/zkctl.", "/version-2>"];
+const LOG_FILES: [&str; 4] =
+    ["/version-2/log.", "/version-2/zkctl.", "/version-2>", "/version-2\", O_RDONLY"];
 
 /// What a server that leads does in its ordinary life: writes, snapshots, new segments, words, lines of its log.
 #[test]
