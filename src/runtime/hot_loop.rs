@@ -667,7 +667,7 @@ impl HotLoop {
                 Action::Audit(lines) => audit_log::write(&lines),
                 Action::Log(level, text) => logging::log(level, &text),
                 Action::Exit { code, reason } => {
-                    self.fronts.end();
+                    self.fronts.end(std::mem::take(&mut self.reports));
                     self.exit = Some(Exit { code, reason });
                 }
             }

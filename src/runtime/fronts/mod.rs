@@ -16,8 +16,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use worker::Worker;
+
+/// How long a server that stops waits for fronts to answer `Order::GiveBack`. A front that has failed never does.
+const LAST_MOVES: Duration = Duration::from_secs(1);
 
 /// A connection on its way from one thread to another.
 #[derive(Debug)]
@@ -179,10 +182,14 @@ impl Fronts {
     /// Begins to move clients away from a front that has reported its work. `may_return`: the main loop would take clients back.
     pub(super) fn balance(&mut self, front: usize, workload: &Workload, may_return: bool) {
         for (conn, to) in self.balance.moves(Instant::now(), front, workload, may_return) {
-            if !self.moving.contains_key(&conn) {
-                self.order(front, conn, Order::GiveBack);
-                self.moving.insert(conn, Moving { to, orders: Vec::new() });
-            }
+            self.begin_move(front, conn, to);
+        }
+    }
+
+    fn begin_move(&mut self, from: usize, conn: ConnId, to: Option<usize>) {
+        if !self.moving.contains_key(&conn) {
+            self.order(from, conn, Order::GiveBack);
+            self.moving.insert(conn, Moving { to, orders: Vec::new() });
         }
     }
 
@@ -242,12 +249,53 @@ impl Fronts {
         self.all.is_empty() || self.reports.may_sleep()
     }
 
-    /// Lets all of them send what is left, and ends them.
-    pub(super) fn end(&mut self) {
+    /// Returns each moving connection to its front, with the orders that waited for it. All else in the reports is dropped.
+    fn cancel_moves(&mut self, mut reports: VecDeque<Report>) {
+        self.flush();
+        let began = Instant::now();
+        while !self.moving.is_empty() && began.elapsed() < LAST_MOVES {
+            self.reports(&mut reports);
+            let Some(report) = reports.pop_front() else {
+                thread::sleep(Duration::from_millis(1));
+                continue;
+            };
+            for (conn, moved) in report.returned {
+                self.end_move(report.front, conn, moved, false);
+            }
+        }
+    }
+
+    /// Lets all fronts send what is left, and ends them. `unhandled`: the reports that the main loop has taken and not handled.
+    pub(super) fn end(&mut self, unhandled: VecDeque<Report>) {
+        self.cancel_moves(unhandled);
         self.all.iter_mut().for_each(|front| front.new.push(Message::End));
         self.flush();
         for thread in self.all.iter_mut().filter_map(|front| front.thread.take()) {
             let _ = thread.join();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn a_connection_that_moves_while_the_server_stops_gets_its_last_answers() {
+        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
+        let mut fronts = Fronts::start(vec![Front::without_core()], Instant::now(), &waker).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let own = listener.accept().unwrap().0;
+        own.set_nonblocking(true).unwrap();
+        let conn = ConnId(1);
+        let front = fronts.take(conn, Stream::new(mio::net::TcpStream::from_std(own), None));
+        fronts.begin_move(front, conn, None);
+        fronts.order(front, conn, Order::Send { bytes: b"answer".to_vec(), events: 0, tell: false });
+        fronts.close(front, conn);
+        fronts.end(VecDeque::new());
+        drop(fronts);
+        assert_eq!(io::read_to_string(client).unwrap(), "answer");
     }
 }
