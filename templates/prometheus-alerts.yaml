@@ -48,6 +48,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} requests wait at {{ $labels.instance }}. The log names slow operations with what they wait for: `zkctl logs`."
+      - alert: ZooKeeperMainLoopBusy
+        expr: rate(main_loop_cpu_seconds_total{job="zookeeper-@CLUSTER@"}[5m]) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The main loop of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of a core, and cannot use a second one. `zkctl words cons` shows the busy clients. For reads, add cores or observers; writes need a faster core."
       - alert: ZooKeeperDatabaseDiffers
         expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0
         labels: { severity: critical }

@@ -184,6 +184,7 @@ impl HotLoop {
     pub(super) fn new(mut parts: Parts) -> io::Result<HotLoop> {
         let (resolver, resolved) = channel();
         let load = Load::new(parts.fronts);
+        tracing::info!("{load}");
         let fronts = (0..load.threads()).map(|_| parts.server.add_front()).collect();
         let fronts = Fronts::start(fronts, parts.began, &parts.waker)?;
         let mut hot_loop = HotLoop {

@@ -20,6 +20,7 @@ const ALERTS: &[(&str, &[Series])] = &[
         &[("fsynctime_sum", "0+100x20", "0+12000x20"), ("fsynctime_count", "0+100x20", "0+100x20")],
     ),
     ("ZooKeeperRequestsWait", &[("outstanding_requests", "5x20", "500x20")]),
+    ("ZooKeeperMainLoopBusy", &[("main_loop_cpu_seconds_total", "0+40x20", "0+55x20")]),
     ("ZooKeeperDatabaseDiffers", &[("digest_mismatches_count", "0x20", "0+1x20")]),
     (
         "ZooKeeperFewFilesLeft",

@@ -183,6 +183,7 @@ fn requests_that_have_to_wait_come_in_their_order() {
     });
     let metric = |key: &str| ensemble.servers[0].metric(key)?.parse::<f64>().ok();
     assert_eq!(metric("zk_fronts"), Some(3.0));
+    assert!(ensemble.servers[0].said().contains("zkctl.fronts=3, as configured"));
     assert!(metric("zk_main_loop_cpu_seconds_total") > Some(0.0));
 }
 

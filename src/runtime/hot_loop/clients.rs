@@ -6,6 +6,7 @@ use crate::runtime::exit_code;
 use crate::runtime::fronts::{Arrival, Happened, Moved, Order, Report};
 use crate::runtime::streams::{News, READ_BYTES};
 use crate::server::{Action, Event, Intake, Permit};
+use std::fmt;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -91,6 +92,18 @@ impl Load {
     /// Whether fronts are to have the clients that send something now.
     fn wants_fronts(&self) -> bool {
         self.fronts > 0 && (self.is_fixed || self.is_busy)
+    }
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let source = if self.is_fixed { "as configured" } else { "by the number of cores" };
+        let effect = match (self.fronts, self.is_fixed) {
+            (0, _) => "the main loop serves all clients",
+            (_, true) => "these threads serve all clients",
+            (_, false) => "these threads serve clients while the main loop is busy",
+        };
+        write!(f, "zkctl.fronts={}, {source}: {effect}", self.fronts)
     }
 }
 
