@@ -454,10 +454,14 @@ impl Draft {
         self.properties.get(key).map(|e| e.line)
     }
 
-    fn error(&mut self, key: &str, reason: impl Into<String>, fix: impl Into<String>) {
+    fn problem(&self, key: &str, reason: impl Into<String>, fix: impl Into<String>) -> Problem {
         let mut problem = Problem::in_file(&self.config.file, reason).key(key).fix(fix);
         problem.line = self.line_of(key);
-        self.errors.push(problem);
+        problem
+    }
+
+    fn error(&mut self, key: &str, reason: impl Into<String>, fix: impl Into<String>) {
+        self.errors.push(self.problem(key, reason, fix));
     }
 
     fn warn(&mut self, list: &ListSource, key: &str, reason: impl Into<String>, fix: impl Into<String>) {
@@ -684,16 +688,7 @@ impl Draft {
             self.warnings.push(Problem::in_file(&self.config.file, reason));
         }
         self.warn_of_oracle(voters);
-        // Apache's leaders say something each half a tick.
-        let (silence, least) = (self.config.zkctl.leader_silence_ms, u64::from(self.config.tick_ms) * 3 / 4);
-        if silence.is_some_and(|ms| ms < least) {
-            let reason = format!("is shorter than three quarters of tickTime={}", self.config.tick_ms);
-            self.error(
-                "zkctl.leader.silenceMs",
-                reason,
-                format!("set at least {least}, or a shorter tickTime"),
-            );
-        }
+        self.check_leader_silence();
         if self.config.connect_limit == 0 {
             self.config.connect_limit = self.config.init_limit;
         }
@@ -701,6 +696,22 @@ impl Draft {
         let client_known = my_id == MyId::Unchecked || is_open;
         if !client_known && self.errors.is_empty() {
             self.error("clientPort", "is not set, so no client can connect", "add a line clientPort=2181");
+        }
+    }
+
+    fn check_leader_silence(&mut self) {
+        const KEY: &str = "zkctl.leader.silenceMs";
+        let Some(ms) = self.config.zkctl.leader_silence_ms else { return };
+        let tick_ms = u64::from(self.config.tick_ms);
+        // Apache's leaders say something each half a tick.
+        let least = tick_ms * 3 / 4;
+        let sync_ms = tick_ms * u64::from(self.config.sync_limit);
+        if ms < least {
+            let reason = format!("is shorter than three quarters of tickTime={tick_ms}");
+            self.error(KEY, reason, format!("set at least {least}, or a shorter tickTime"));
+        } else if sync_ms > 0 && ms >= sync_ms {
+            let reason = format!("has no effect: syncLimit replaces a silent leader after {sync_ms} ms");
+            self.warnings.push(self.problem(KEY, reason, "set a lower value, or remove the line"));
         }
     }
 
@@ -817,9 +828,7 @@ impl Draft {
             ),
             n => (format!("an oracle is asked only by two voters, and there are {n}"), format!("remove the line and {path}")),
         };
-        let mut problem = Problem::in_file(&self.config.file, reason).key("oraclePath").fix(fix);
-        problem.line = self.line_of("oraclePath");
-        self.warnings.push(problem);
+        self.warnings.push(self.problem("oraclePath", reason, fix));
     }
 
     /// Reports an error if two listeners on the same host have the same port.

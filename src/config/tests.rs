@@ -122,6 +122,15 @@ fn a_server_twice_warns_naming_both_lines() {
 }
 
 #[test]
+fn a_silence_of_the_leader_that_sync_limit_ends_first_warns() {
+    let warnings = |ms: u32| good(&format!("{ARTICLE}zkctl.leader.silenceMs={ms}\n"), "1").1;
+    assert_eq!(warnings(9999), [""; 0]);
+    let expected = "zoo.cfg:10: zkctl.leader.silenceMs: has no effect: syncLimit replaces a silent leader after 10000 ms; \
+                    set a lower value, or remove the line";
+    assert_eq!(warnings(10_000), [expected]);
+}
+
+#[test]
 fn a_whitelist_with_an_unknown_word_warns() {
     let (config, warnings) = good(&format!("{ARTICLE}4lw.commands.whitelist=stat, ruok, cnof, isro\n"), "1");
     assert!(

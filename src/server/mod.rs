@@ -397,9 +397,17 @@ impl Server {
     /// least, no session expires.
     fn detect_pause(&mut self, now: Now) {
         let due = self.zab.next_deadline().into_iter().chain(self.next_idle_check()).min();
-        if due.is_some_and(|due| now.mono > due + PAUSE_MS.min(self.settings.tick_ms / 2)) {
+        let is_late_by = |ms: u64| due.is_some_and(|due| now.mono > due + ms);
+        if is_late_by(PAUSE_MS.min(self.settings.tick_ms / 2)) {
             self.sessions_expire_from = now.mono + self.settings.tick_ms;
             self.zab.on_pause(now.mono);
+        }
+        // Learners may have left and closed their clients. These get a whole timeout to return, as from a new leader
+        // (`clients_of_a_learner_that_left_a_paused_leader_get_a_whole_timeout`).
+        if self.settings.zab.leader_silence_ms.is_some_and(|ms| is_late_by(ms / 2))
+            && let Some(leader_state) = &mut self.leader_state
+        {
+            leader_state.tracker.renew_all(now.mono);
         }
     }
 
@@ -761,7 +769,7 @@ impl Server {
         self.expire_sessions(now);
         self.expire_local_sessions(now, out);
         self.expire_znodes(now);
-        // What follows can take long, and only reads the tree.
+        // Listings and postponed requests can take long. Fronts may read meanwhile.
         self.lend_tree();
         self.continue_listings(now, out);
         self.continue_postponed(now, out);

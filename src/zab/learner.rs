@@ -275,9 +275,10 @@ impl Learner {
     pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
         if ctx.now >= self.deadline {
             return NextRole::looking(format!(
-                "server {} did not answer in time while this server was {}",
+                "server {} did not answer in time while this server was {} ({})",
                 self.source,
-                self.phase.text()
+                self.phase.text(),
+                self.limit(ctx).0
             ));
         }
         if self.retry_at.is_some_and(|at| ctx.now >= at) {
@@ -291,15 +292,20 @@ impl Learner {
         self.retry_at.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
-    fn extend_deadline(&mut self, ctx: &Ctx<'_>) {
+    /// The setting that limits the leader's silence in this phase, and its milliseconds.
+    fn limit(&self, ctx: &Ctx<'_>) -> (&'static str, u64) {
         let cfg = &ctx.shared.cfg;
-        let limit = match self.phase {
-            Phase::Active if self.leader_is_zkctl => cfg.leader_silence_ms(),
+        match self.phase {
+            Phase::Active if self.leader_is_zkctl => cfg.leader_silence(),
             // Apache's leaders say little, and their collectors may stop them for a while.
-            Phase::Active => cfg.sync_ms(),
-            _ => cfg.init_ms(),
-        };
-        (self.deadline, self.is_forgiven) = (ctx.now + limit, false);
+            Phase::Active => ("syncLimit", cfg.sync_ms()),
+            Phase::Dialling => ("connectToLearnerMasterLimit", cfg.connect_ms()),
+            _ => ("initLimit", cfg.init_ms()),
+        }
+    }
+
+    fn extend_deadline(&mut self, ctx: &Ctx<'_>) {
+        (self.deadline, self.is_forgiven) = (ctx.now + self.limit(ctx).1, false);
     }
 
     /// This server was suspended itself: its leader gets more time, though only once.

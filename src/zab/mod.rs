@@ -505,10 +505,15 @@ impl Zab {
     /// nothing, and a follower would serve ever older data. It takes part in elections again once the disk has
     /// answered.
     fn disk_deadline(&self) -> Option<Millis> {
-        let cfg = &self.shared.cfg;
-        let leads = matches!(self.role, Role::Leading(_));
-        let limit = if leads { cfg.leader_silence_ms() } else { cfg.sync_ms() };
-        self.shared.disk_deadline(limit).filter(|_| self.is_in_broadcast())
+        self.shared.disk_deadline(self.disk_limit().1).filter(|_| self.is_in_broadcast())
+    }
+
+    /// The setting that limits how long a write to the disk may take, and its milliseconds.
+    fn disk_limit(&self) -> (&'static str, u64) {
+        match self.role {
+            Role::Leading(_) => self.shared.cfg.leader_silence(),
+            _ => ("syncLimit", self.shared.cfg.sync_ms()),
+        }
     }
 
     fn is_in_broadcast(&self) -> bool {
@@ -526,8 +531,7 @@ impl Zab {
 
     fn on_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
         if self.disk_deadline().is_some_and(|at| now >= at) {
-            let is_impatient = self.shared.cfg.leader_silence_ms.is_some();
-            let limit = if is_impatient { "zkctl.leader.silenceMs or syncLimit" } else { "syncLimit" };
+            let (limit, _) = self.disk_limit();
             let reason = format!("this server's disk has not finished a write within {limit}");
             return self.look(now, &reason, out);
         }

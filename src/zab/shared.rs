@@ -67,14 +67,17 @@ impl Config {
         self.tick_ms * self.sync_limit
     }
 
-    /// How long a leader in broadcast may be silent, or wait for its disk.
-    pub(super) fn leader_silence_ms(&self) -> u64 {
-        self.leader_silence_ms.unwrap_or(u64::MAX).min(self.sync_ms())
+    /// How long a leader in broadcast may be silent, or wait for its disk: the setting that counts, and its milliseconds.
+    pub(super) fn leader_silence(&self) -> (&'static str, u64) {
+        match self.leader_silence_ms {
+            Some(ms) if ms < self.sync_ms() => ("zkctl.leader.silenceMs", ms),
+            _ => ("syncLimit", self.sync_ms()),
+        }
     }
 
     /// How often a leader says something.
     pub(super) fn ping_ms(&self) -> u64 {
-        (self.tick_ms / 2).min(self.leader_silence_ms() / 4).max(1)
+        (self.tick_ms / 2).min(self.leader_silence().1 / 4).max(1)
     }
 }
 
