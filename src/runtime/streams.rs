@@ -192,7 +192,8 @@ impl<W: Copy> Streams<W> {
         let got = stream.read(buffer);
         match got {
             Got::Bytes(len) | Got::Last(len) => {
-                *taken += len;
+                // TLS can make few bytes of many, by padding. Such a peer must not keep the turn.
+                *taken += if got == Got::Bytes(len) { len.max(READ_BYTES / 2) } else { len };
                 if stream.closing {
                     return Brought::Leftovers;
                 }

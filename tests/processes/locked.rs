@@ -8,8 +8,14 @@ use crate::program::installed;
 use crate::server::free_port;
 use crate::state::until;
 use crate::strangers::peer_port;
+use rustls::ClientConnection;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
+use zkctl::config::{Store, TlsSettings};
+use zkctl::tls::Secrets;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 
@@ -238,5 +244,32 @@ fn who_is_no_member_cannot_connect_as_a_server() {
             until("the server closes the connection", || stranger.try_wait().unwrap());
             server.said().contains(&refusal).then_some(())
         });
+    }
+}
+
+/// One such client, without a session, once kept the thread that read it busy for ever.
+#[test]
+fn bytes_after_the_end_of_tls_hold_up_no_server() {
+    for fronts in [0, 1] {
+        let lines = format!("ssl.clientAuth=none\nzkctl.fronts={fronts}\n");
+        let (ensemble, made, port) = locked(&format!("tls-end-{fronts}"), "pem", &lines);
+        let trust_store = Store { location: made.join("ca.pem").display().to_string(), ..Store::default() };
+        let settings = TlsSettings { trust_store, ..TlsSettings::default() };
+        let secrets = Secrets::load(&settings, &|path| std::fs::read(path).map_err(|e| e.to_string()));
+        let mut tls = ClientConnection::new(secrets.unwrap().dial, "127.0.0.1".try_into().unwrap()).unwrap();
+        let mut tcp = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        tcp.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        tls.complete_io(&mut tcp).unwrap();
+        // The other connection is the one that asks.
+        let connections = || ensemble.servers[0].metric("zk_num_alive_connections");
+        until("the handshake is over", || connections().filter(|count| count == "2"));
+
+        let mut last = Vec::new();
+        tls.send_close_notify();
+        tls.write_tls(&mut last).unwrap();
+        last.extend([b'x'; 8192]);
+        tcp.write_all(&last).unwrap();
+        tcp.read_to_end(&mut Vec::new()).expect("the server closes the connection");
+        crate::client::Client::of(ensemble.servers[0].address()).create("/a", b"");
     }
 }

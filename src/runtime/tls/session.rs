@@ -58,21 +58,23 @@ impl Session {
                 Err(_) => return Got::End,
             }
         };
-        let mut is_last = read < READ;
         let mut rest = &wire[..read];
         while !rest.is_empty() {
             let Ok(Ok(state)) = self.0.read_tls(&mut rest).map(|_| self.0.process_new_packets()) else {
                 return Got::End;
             };
-            is_last &= !state.peer_has_closed();
             match self.decrypted(&mut buffer[taken..]) {
                 Ok(n) => taken += n,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {}
                 Err(_) => return Got::End,
             }
+            // rustls takes no bytes after close_notify. The next call reports the end.
+            if state.peer_has_closed() {
+                return Got::Bytes(taken);
+            }
         }
         // It may have been a part of a record only.
-        match (taken, is_last) {
+        match (taken, read < READ) {
             (0, true) => Got::Nothing,
             (n, true) => Got::Last(n),
             (n, false) => Got::Bytes(n),
