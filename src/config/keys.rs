@@ -106,7 +106,9 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
             }
             "fronts" => {
                 let most = limits::FRONTS_MAX;
-                return c.zkctl.fronts = s.number(0..=most as i64, &format!("a number from 0 to {most}"));
+                let expected =
+                    format!("a number from 0 to {most}, or remove the line for the automatic choice");
+                return c.zkctl.fronts = s.number(0..=most as i64, &expected);
             }
             "disk.hardMb" => return c.zkctl.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
             _ => {}
@@ -345,7 +347,7 @@ fn decode(text: &str) -> Option<i64> {
 pub const SESSION_KEY_MIN: usize = 16;
 const PORT: &str = "a port between 1 and 65535";
 const FREE_MB: &str = "free MB, 0 for never";
-const SILENCE_MS: &str = "a number of milliseconds above 0 (to turn it off, remove the line)";
+const SILENCE_MS: &str = "a number of milliseconds above 0, or remove the line to turn it off";
 const MB_MAX: i64 = 1 << 30;
 
 impl Setting<'_> {
@@ -381,7 +383,7 @@ impl Setting<'_> {
                 format!("`{}` is no value: a comment cannot follow one on its line", self.value),
                 format!("put the comment on a line of its own and write {}={before}", self.key),
             ),
-            None => (format!("`{}` is not {expected}", self.value), format!("write {expected}")),
+            None => (format!("`{}` is not valid", self.value), format!("write {expected}")),
         };
         if self.is_property {
             reason += ", so the line has no effect";

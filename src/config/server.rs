@@ -809,8 +809,10 @@ impl Draft {
     fn report_unused(&mut self) {
         let Some(first) = self.config.unused.first() else { return };
         let line = self.line_of(first);
-        let reason =
-            format!("{} tune parts of the original that zkctl does not have", self.config.unused.join(", "));
+        let reason = format!(
+            "settings for parts of Apache ZooKeeper that zkctl does not have: {}",
+            self.config.unused.join(", ")
+        );
         let mut problem = Problem::in_file(&self.config.file, reason)
             .fix("remove them, or leave them for an Apache server");
         problem.line = line;

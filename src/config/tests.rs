@@ -131,6 +131,13 @@ fn a_silence_of_the_leader_that_sync_limit_ends_first_warns() {
 }
 
 #[test]
+fn a_wrong_number_of_fronts_is_told_how_to_get_the_automatic_choice() {
+    let expected = "zoo.cfg:10: zkctl.fronts: `auto` is not valid; write a number from 0 to 64, or remove the line for the \
+                    automatic choice";
+    assert_eq!(bad(&format!("{ARTICLE}zkctl.fronts=auto\n"), "1"), [expected]);
+}
+
+#[test]
 fn a_whitelist_with_an_unknown_word_warns() {
     let (config, warnings) = good(&format!("{ARTICLE}4lw.commands.whitelist=stat, ruok, cnof, isro\n"), "1");
     assert!(
@@ -272,7 +279,10 @@ fn tls_needs_its_files() {
         ("", "ssl.keyStore.location is not set"),
         (key, "ssl.trustStore.location is not set"),
         ("ssl.keyStore.location=/k\n", "ssl.keyStore.type is not set: the name of the file"),
-        ("ssl.keyStore.location=/k\nssl.keyStore.type=BCFKS\n", "`BCFKS` is not JKS, PEM or PKCS12"),
+        (
+            "ssl.keyStore.location=/k\nssl.keyStore.type=BCFKS\n",
+            "`BCFKS` is not valid; write JKS, PEM or PKCS12",
+        ),
     ] {
         let errors = bad(&format!("{ARTICLE}secureClientPort=2281\n{lines}"), "1");
         assert!(errors.iter().any(|e| e.contains(part)), "{lines}: {errors:?}");
