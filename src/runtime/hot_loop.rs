@@ -358,7 +358,8 @@ impl HotLoop {
             let Some(token) = self.streams.next_ready() else { break };
             self.read(token, now, actions);
         }
-        if let Some(token) = self.streams.next_for_long() {
+        for _ in 0..self.streams.long_per_turn() {
+            let Some(token) = self.streams.next_for_long() else { break };
             self.read(token, now, actions);
         }
         self.take_reports(actions);

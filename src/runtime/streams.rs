@@ -19,8 +19,10 @@ pub(super) const FIRST_STREAM: usize = 16;
 pub(super) const READ_BYTES: usize = 64 << 10;
 /// Bytes read from one stream before the others have their turn.
 const READ_SLICE: usize = 256 << 10;
-/// Clients that get their watch events in one turn, or an eighth of those that wait. A change that thousands watch would hold up all others.
+/// Clients that get their watch events in one turn, at least. A change that thousands watch would hold up all others.
 const EVENTS_PER_TURN: usize = 64;
+/// A turn serves this part of the connections that wait for events or long answers. So none waits for more than a few turns.
+const PARTS: usize = 8;
 /// A client that was sent this much at once probably asks for as much again.
 const LONG_ANSWER: usize = 128 << 10;
 /// How long to wait for the peer to close the connection after our last byte.
@@ -60,7 +62,7 @@ pub(super) struct Streams<W> {
     all: HashMap<usize, (W, Stream), FixedState>,
     /// Those that can be read, in the order of their turns.
     ready: VecDeque<usize>,
-    /// Likewise, those of clients that ask for much. There is one of them in each turn.
+    /// Likewise, those of clients that ask for much. A turn has only some of them.
     ready_for_long: VecDeque<usize>,
     /// Those whose watch events wait for one of the next turns.
     unwritten: VecDeque<usize>,
@@ -176,6 +178,11 @@ impl<W: Copy> Streams<W> {
         self.ready_for_long.len()
     }
 
+    /// How many clients that ask for much are read in this turn. Their next request may be a ping, which must not wait for long.
+    pub(super) fn long_per_turn(&self) -> usize {
+        self.ready_for_long.len().div_ceil(PARTS)
+    }
+
     /// These streams had to wait, and can be read now.
     pub(super) fn are_ready(&mut self, tokens: impl Iterator<Item = usize>) {
         self.ready.extend(tokens);
@@ -257,7 +264,7 @@ impl<W: Copy> Streams<W> {
     /// Writes the watch events that are due in this turn.
     pub(super) fn write_events(&mut self) -> Vec<News<W>> {
         let mut news = Vec::new();
-        for _ in 0..(self.unwritten.len() / 8).max(EVENTS_PER_TURN) {
+        for _ in 0..(self.unwritten.len() / PARTS).max(EVENTS_PER_TURN) {
             let Some(token) = self.unwritten.pop_front() else { break };
             let Some((_, stream)) = self.all.get_mut(&token) else { continue };
             stream.waits_to_write = false;
@@ -440,5 +447,20 @@ mod tests {
         assert_eq!([streams.next_ready(), streams.next_ready()], [Some(tokens[3]), Some(tokens[2])]);
         assert_eq!(streams.next_ready(), None);
         assert!(streams.next_for_long().is_some() && streams.ready() == 1);
+    }
+
+    /// With one of them in each turn, the sessions of thousands that had once read a large znode expired beside an ordinary load.
+    #[test]
+    fn many_clients_that_had_long_answers_are_all_read_in_few_turns() {
+        let (mut streams, tokens, _others) = streams(300);
+        for token in tokens {
+            streams.get_mut(token).unwrap().1.asks_for_much = true;
+            streams.mark_readable(token, false);
+        }
+        let mut shares = Vec::new();
+        while streams.ready() > 0 {
+            shares.push((0..streams.long_per_turn()).filter_map(|_| streams.next_for_long()).count());
+        }
+        assert!(shares.len() < 40 && shares[0] < 40 && shares.ends_with(&[1; PARTS - 1]), "{shares:?}");
     }
 }

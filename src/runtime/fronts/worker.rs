@@ -37,11 +37,11 @@ pub(super) struct Worker {
     pub(super) orders: Arc<Mailbox<Message>>,
     reports: Arc<Mailbox<Report>>,
     pub(super) unhandled: Arc<Unhandled>,
-    /// Counts clients that ask for much. The main loop gets requests of the next one when it has handled those of the last one.
+    /// Counts reports with clients that ask for much. The main loop gets the next one when it has handled the last one.
     pub(super) unhandled_long: Arc<Unhandled>,
     /// What this turn has brought.
     report: Report,
-    /// Bytes of the answers that this front has made in this turn.
+    /// Bytes of the answers that this front has made in this `read_some`.
     answered: usize,
     meter: Meter,
     buffer: Vec<u8>,
@@ -165,21 +165,26 @@ impl Worker {
     }
 
     fn read_all(&mut self) {
+        self.read_some(self.streams.ready().min(STREAMS_PER_TURN), |front| {
+            if front.unhandled.is_full() { None } else { front.streams.next_ready() }
+        });
+        if self.streams.ready_for_long() > 0 && !self.unhandled_long.is_full() {
+            let before = self.report.happened.len();
+            self.read_some(self.streams.long_per_turn(), |front| front.streams.next_for_long());
+            self.report.has_long = self.report.happened.len() > before;
+        }
+    }
+
+    /// Reads up to `count` streams, until their requests and answers are enough for a turn.
+    fn read_some(&mut self, count: usize, next: impl Fn(&mut Worker) -> Option<usize>) {
+        let enough = self.report.bytes.len() + limits::FRONT_BYTES_MAX;
         self.answered = 0;
-        for _ in 0..self.streams.ready().min(STREAMS_PER_TURN) {
-            if self.unhandled.is_full() || self.report.bytes.len() + self.answered > limits::FRONT_BYTES_MAX {
+        for _ in 0..count {
+            if self.report.bytes.len() + self.answered > enough {
                 break;
             }
-            let Some(token) = self.streams.next_ready() else { break };
+            let Some(token) = next(self) else { break };
             self.read(token);
-        }
-        if self.streams.ready_for_long() > 0
-            && !self.unhandled_long.is_full()
-            && let Some(token) = self.streams.next_for_long()
-        {
-            let before = self.report.happened.len();
-            self.read(token);
-            self.report.has_long = self.report.happened.len() > before;
         }
     }
 
