@@ -579,9 +579,9 @@ impl HotLoop {
                 }
                 Brought::Leftovers => {}
                 Brought::Nothing => return,
-                Brought::End(_) => {
-                    let news = self.streams.lose(token);
-                    return self.report(news, actions);
+                Brought::End(who) => {
+                    self.streams.on_end(token);
+                    return self.report(Some(News::Ended(who)), actions);
                 }
             }
         }

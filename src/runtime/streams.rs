@@ -215,7 +215,10 @@ impl<W: Copy> Streams<W> {
                 Brought::Nothing
             }
             Got::End if stream.closing => {
-                self.remove(token);
+                // The peer may still read. The stream is read again when everything is sent.
+                if stream.backlog() == 0 {
+                    self.remove(token);
+                }
                 Brought::Nothing
             }
             Got::End => Brought::End(*who),
@@ -307,6 +310,14 @@ impl<W: Copy> Streams<W> {
     pub(super) fn lose(&mut self, token: usize) -> Option<News<W>> {
         let (who, stream) = self.remove(token)?;
         (!stream.closing).then_some(News::Ended(who))
+    }
+
+    /// Ends a connection after `Brought::End`. What is unsent is still written, since the peer may read on.
+    pub(super) fn on_end(&mut self, token: usize) {
+        match self.all.get(&token) {
+            Some((_, stream)) if stream.backlog() > 0 => self.close(token),
+            _ => drop(self.remove(token)),
+        }
     }
 
     /// Ends a connection after its last answer. Closing it now could cause a reset that destroys the answer, if the peer
@@ -462,5 +473,27 @@ mod tests {
             shares.push((0..streams.long_per_turn()).filter_map(|_| streams.next_for_long()).count());
         }
         assert!(shares.len() < 40 && shares[0] < 40 && shares.ends_with(&[1; PARTS - 1]), "{shares:?}");
+    }
+
+    /// As `echo wchc | nc -N` does. The answer was once cut off where the socket had been full.
+    #[test]
+    fn a_peer_that_sends_nothing_more_gets_all_that_is_unsent() {
+        const ANSWER: usize = 16 << 20;
+        let (mut streams, tokens, mut others) = streams(1);
+        let (token, other) = (tokens[0], &mut others[0]);
+        streams.send(token, vec![7; ANSWER], 0, false);
+        other.shutdown(std::net::Shutdown::Write).unwrap();
+        let read = |streams: &mut Streams<usize>| streams.read(token, &mut 0, &mut [0; 64]);
+        while !matches!(read(&mut streams), Brought::End(_)) {}
+        streams.on_end(token);
+        let mut got = Vec::new();
+        while other.read_to_end(&mut got).is_err() {
+            // Each event of such a socket also says that it can be read.
+            read(&mut streams);
+            streams.on_writable(token);
+        }
+        assert_eq!(got.len(), ANSWER);
+        read(&mut streams);
+        assert!(streams.get(token).is_none());
     }
 }
