@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 #[path = "../src/runtime/mailbox.rs"]
+#[allow(dead_code, reason = "the check for a thread that hangs depends on no order")]
 mod mailbox;
 #[path = "../src/tree/shared.rs"]
 #[allow(unreachable_pub, reason = "the library exports it")]

@@ -9,12 +9,19 @@ pub(super) struct Mailbox<T> {
     messages: Mutex<Vec<T>>,
     /// The thread sleeps, or is about to, and nobody has woken it yet.
     sleeps: AtomicBool,
+    /// The thread has called `take` since the last `is_neglected`.
+    was_emptied: AtomicBool,
     waker: Arc<Waker>,
 }
 
 impl<T> Mailbox<T> {
     pub(super) fn new(waker: Arc<Waker>) -> Mailbox<T> {
-        Mailbox { messages: Mutex::new(Vec::new()), sleeps: AtomicBool::new(false), waker }
+        Mailbox {
+            messages: Mutex::new(Vec::new()),
+            sleeps: AtomicBool::new(false),
+            was_emptied: AtomicBool::new(false),
+            waker,
+        }
     }
 
     fn messages(&self) -> MutexGuard<'_, Vec<T>> {
@@ -44,7 +51,13 @@ impl<T> Mailbox<T> {
     /// Takes all messages. `into` must be empty.
     pub(super) fn take(&self, into: &mut Vec<T>) {
         self.sleeps.store(false, Ordering::SeqCst);
+        self.was_emptied.store(true, Ordering::Relaxed);
         std::mem::swap(&mut *self.messages(), into);
+    }
+
+    /// Whether messages wait, and the thread has not looked for any since the last call.
+    pub(super) fn is_neglected(&self) -> bool {
+        !self.was_emptied.swap(false, Ordering::Relaxed) && !self.messages().is_empty()
     }
 
     /// Whether the thread may sleep. Messages that arrive from now on wake it.

@@ -19,8 +19,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use worker::Worker;
 
-/// How long a server that stops waits for fronts to answer `Order::GiveBack`. A front that has failed never does.
-const LAST_MOVES: Duration = Duration::from_secs(1);
+/// How long a server that stops waits for fronts to answer `Order::GiveBack`, and then for them to end. A front that hangs does neither.
+const LAST_ORDERS: Duration = Duration::from_secs(1);
+/// A front hangs if it has left its orders lying at so many checks, a second or more apart. Checks are counted instead of time, because
+/// the whole process may be paused.
+const HANGS_AFTER_CHECKS: u32 = 20;
 
 /// A connection on its way from one thread to another.
 #[derive(Debug)]
@@ -99,7 +102,9 @@ struct Handle {
     new: Vec<Message>,
     /// Connections that it has.
     clients: usize,
-    thread: Option<JoinHandle<()>>,
+    /// At how many checks in a row it had not taken its orders.
+    missed_checks: u32,
+    thread: JoinHandle<()>,
 }
 
 /// A connection that its front was asked to give back.
@@ -125,6 +130,8 @@ pub(super) struct Fronts {
     reports: Arc<Mailbox<Report>>,
     /// Kept between turns for its memory.
     new: Vec<Report>,
+    /// When `check` last looked at the fronts.
+    checked: Instant,
 }
 
 impl Fronts {
@@ -142,8 +149,15 @@ impl Fronts {
                     front.fail(format!("the sockets of clients cannot be watched: {e}"));
                 }
             })?;
-            let (new, thread) = (Vec::new(), Some(thread));
-            all.push(Handle { orders, unhandled, unhandled_long, new, clients: 0, thread });
+            all.push(Handle {
+                orders,
+                unhandled,
+                unhandled_long,
+                new: Vec::new(),
+                clients: 0,
+                missed_checks: 0,
+                thread,
+            });
         }
         Ok(Fronts {
             balance: Balance::new(all.len(), began),
@@ -151,6 +165,7 @@ impl Fronts {
             moving: BTreeMap::new(),
             reports,
             new: Vec::new(),
+            checked: began,
         })
     }
 
@@ -244,6 +259,24 @@ impl Fronts {
         }
     }
 
+    /// Fails if a front hangs. The server must end then: it would seem healthy, and leave a part of its clients unanswered.
+    pub(super) fn check(&mut self, now: Instant) -> Result<(), String> {
+        if now < self.checked + Duration::from_secs(1) {
+            return Ok(());
+        }
+        self.checked = now;
+        for (number, front) in (1..).zip(&mut self.all) {
+            front.missed_checks = if front.orders.is_neglected() { front.missed_checks + 1 } else { 0 };
+            if front.missed_checks >= HANGS_AFTER_CHECKS {
+                return Err(format!(
+                    "thread front-{number} has not served its clients for {HANGS_AFTER_CHECKS} s. Start the server again; with \
+                     zkctl.fronts=0 it has no such threads"
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the main loop may sleep. Reports wake it from now on.
     pub(super) fn may_sleep(&self) -> bool {
         self.all.is_empty() || self.reports.may_sleep()
@@ -253,7 +286,7 @@ impl Fronts {
     fn cancel_moves(&mut self, mut reports: VecDeque<Report>) {
         self.flush();
         let began = Instant::now();
-        while !self.moving.is_empty() && began.elapsed() < LAST_MOVES {
+        while !self.moving.is_empty() && began.elapsed() < LAST_ORDERS {
             self.reports(&mut reports);
             let Some(report) = reports.pop_front() else {
                 thread::sleep(Duration::from_millis(1));
@@ -270,8 +303,9 @@ impl Fronts {
         self.cancel_moves(unhandled);
         self.all.iter_mut().for_each(|front| front.new.push(Message::End));
         self.flush();
-        for thread in self.all.iter_mut().filter_map(|front| front.thread.take()) {
-            let _ = thread.join();
+        let began = Instant::now();
+        while !self.all.iter().all(|front| front.thread.is_finished()) && began.elapsed() < LAST_ORDERS {
+            thread::sleep(Duration::from_millis(1));
         }
     }
 }
@@ -297,5 +331,31 @@ mod tests {
         fronts.end(VecDeque::new());
         drop(fronts);
         assert_eq!(io::read_to_string(client).unwrap(), "answer");
+    }
+
+    /// Such a server once said `imok`, gave new clients to that front, and did not end at SIGTERM.
+    #[test]
+    fn a_front_that_hangs_is_noticed_and_not_waited_for() {
+        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
+        let began = Instant::now();
+        let mut fronts = Fronts::start(vec![Front::without_core()], began, &waker).unwrap();
+        // The front's thread never looks into this one.
+        let orders = Arc::new(Mailbox::new(waker));
+        fronts.all[0].orders = Arc::clone(&orders);
+        // An hour between two checks counts as one of them.
+        let mut times = (1..).map(|hours| began + Duration::from_secs(3600 * hours));
+        let mut first_failure = |fronts: &mut Fronts, checks: u32| {
+            fronts.flush();
+            (1..=checks).find(|_| fronts.check(times.next().unwrap()).is_err())
+        };
+        assert_eq!(first_failure(&mut fronts, 100), None, "an idle front");
+        for _ in 0..3 {
+            fronts.order(0, ConnId(1), Order::GoOn);
+            assert_eq!(first_failure(&mut fronts, HANGS_AFTER_CHECKS - 1), None, "a slow front");
+            orders.take(&mut Vec::new());
+        }
+        fronts.order(0, ConnId(1), Order::GoOn);
+        assert_eq!(first_failure(&mut fronts, 100), Some(1 + HANGS_AFTER_CHECKS));
+        fronts.end(VecDeque::new());
     }
 }

@@ -154,6 +154,9 @@ impl HotLoop {
         if self.fronts.is_empty() {
             return;
         }
+        if let Err(reason) = self.fronts.check(Instant::now()) {
+            self.exit = Some(Exit { code: exit_code::ERROR, reason });
+        }
         // Before new requests, which could else use up every turn. This also ends clients that send nothing more, at the earliest one
         // turn after their last request: the answer has left by then.
         self.serve_held(actions);
