@@ -50,13 +50,14 @@ pub(super) struct Bench {
     /// Requests per second in all, sent when due; latency counts from then
     #[arg(short, long, value_name = "N")]
     rate: Option<u64>,
-    /// Report the CPU time of these processes (on this host)
+    /// Report the CPU time and memory of these processes of this host, such as 812,813
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
     /// Measure a server that does nothing: the price of the kernel alone
     #[arg(long)]
     null: bool,
-    /// Start servers here, one after the other with more threads for clients (zkctl.fronts), and compare them
+    /// Compare servers with 0, 1, 2, 4 ... threads for clients (zkctl.fronts). It starts them here, with their data in TMPDIR, and
+    /// uses neither the inventory nor TLS. For get, set, create and mixed
     #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
@@ -175,8 +176,9 @@ fn compare(options: &BenchOptions, output: Output) -> u8 {
             Err(error) => err(&format!("zkctl bench: {error}\n")),
         },
         Ok(scaling) if !scaling.apart => out(&format!(
-            "Server and clients share the cores of this machine ({}). So only the CPU times say how far it scales:\n\
-             more cores share the time of the fronts, but not that of the main loop, which is the serial part.\n",
+            "Server and clients share the {} cores of this machine, so ops/s shows no gain.\n\
+             Read `serial` in a row with fronts: it is the main loop's part of the work,\n\
+             which more cores cannot share.\n",
             scaling.cores
         )),
         Ok(_) => {}
@@ -226,6 +228,7 @@ pub(super) fn run(wanted: &Bench, arguments: &Arguments) -> u8 {
     match run_load(&options) {
         Ok(report) if arguments.output == Output::Json => out(&format!("{}\n", report.to_json())),
         Ok(report) => out(&report.to_table()),
+        Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),
         Err(error @ BenchError::Interrupted) => return fail(&error.to_string(), 130),
         Err(error) => return fail(&error.to_string(), 1),
     }

@@ -71,6 +71,7 @@ fn sessions_that_open_watch_and_idle_are_measured() {
     assert!(idle.errors.is_empty() && idle.operations == 0, "{idle:?}");
     let grown: u64 = idle.servers.iter().map(|server| server.grown_kib).sum();
     assert!(idle.to_table().contains("memory for each session"), "{grown} KiB for 300 sessions");
+    assert!(idle.to_table().contains("too short for CPU times"), "no session has pinged in 200 ms");
     assert_clean(&ensemble);
 }
 
@@ -79,7 +80,16 @@ fn sessions_that_open_watch_and_idle_are_measured() {
 fn a_limit_of_connections_is_named() {
     let ensemble = Ensemble::standalone("bench-limit", "maxClientCnxns=4\n");
     let error = run(&options(&ensemble, Mix::Get)).unwrap_err().to_string();
-    assert!(error.contains("the 4 of 6 that are open") && error.contains("maxClientCnxns"), "{error}");
+    assert!(error.contains("only 4 of 6 sessions are open") && error.contains("maxClientCnxns"), "{error}");
+}
+
+/// It once blamed the server, and advised to set maxClientCnxns.
+#[test]
+fn a_limit_of_its_own_files_is_named() {
+    let script = "ulimit -n 100 && exec \"$0\" bench --null -m idle -c 200";
+    let refused = Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_zkctl")]).output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(2) && said.contains("may have 100; raise `ulimit -n`"), "{said}");
 }
 
 #[test]
@@ -157,7 +167,7 @@ fn the_program_prints_json_and_refuses_nonsense() {
         [["-c", "0"], ["-p", "0"], ["--keys", "0"], ["--size", "2000000"], ["--rate", "0"], ["-m", "idle"]]
     {
         let refused = bench(&nonsense);
-        assert_eq!(refused.status.code(), Some(1), "{nonsense:?}");
+        assert_eq!(refused.status.code(), Some(2), "{nonsense:?}");
         assert!(String::from_utf8_lossy(&refused.stderr).starts_with("zkctl bench: "), "{nonsense:?}");
     }
     assert_clean(&ensemble);

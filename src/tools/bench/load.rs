@@ -37,7 +37,7 @@ const DRAIN_NS: u64 = 10_000_000_000;
 /// Longest time between two rounds of connecting and pinging.
 const SWEEP_NS: u64 = 1_000_000_000;
 /// A session pings if it has sent nothing for this long.
-const QUIET_NS: u64 = 8_000_000_000;
+const QUIET_NS: u64 = super::PING_SECONDS * 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {

@@ -32,6 +32,7 @@ pub use usage::thread_seconds;
 
 use load::Load;
 use null_server::NullServer;
+use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -163,8 +164,8 @@ pub enum BenchError {
     },
     /// Servers grant some sessions and refuse the others.
     #[error(
-        "{server}: refuses more sessions than the {open} of {all} that are open: {reason}. From one address a server accepts 60 \
-         connections, or as many as its maxClientCnxns says; 0 is no limit"
+        "only {open} of {all} sessions are open, and {server} refuses more: {reason}. By default each server accepts 60 connections \
+         from one address. To lift that limit, set `maxClientCnxns: 0` under `config` in the inventory and deploy"
     )]
     TooMany {
         /// A server that refuses one.
@@ -188,7 +189,7 @@ pub enum BenchError {
         reason: String,
     },
     /// The CPU time of a process in `server_pids` cannot be read.
-    #[error("process {pid}: {error}")]
+    #[error("--server-pids: cannot look at process {pid} on this host: {error}")]
     Process { pid: u32, error: io::Error },
     /// A server has sent something that is not allowed by the protocol.
     #[error("{server} does not speak the protocol: {reason}")]
@@ -199,6 +200,10 @@ pub enum BenchError {
 
 /// Largest number of sessions. Each takes a file descriptor.
 const CONNECTIONS_MAX: usize = 50_000;
+/// File descriptors that a run needs besides those of its sessions.
+const OTHER_FILES: usize = 32;
+/// A session pings if it has sent nothing for so many seconds.
+const PING_SECONDS: u64 = 8;
 /// Longest data that a server accepts by default, together with a path.
 const VALUE_MAX: usize = crate::limits::JUTE_MAX_BUFFER - 1024;
 
@@ -206,6 +211,14 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     let refuse = |text: String| Err(BenchError::Option(text));
     if options.connections == 0 || options.connections > CONNECTIONS_MAX {
         return refuse(format!("connections: 1 to {CONNECTIONS_MAX}, not {}", options.connections));
+    }
+    // The null server's ends of the connections are in this process, too.
+    let files = options.connections * (1 + usize::from(options.null)) + OTHER_FILES;
+    if let Some(limit) = getrlimit(Resource::Nofile).current.filter(|limit| *limit < files as u64) {
+        return refuse(format!(
+            "{} connections need {files} open files, and this process may have {limit}; raise `ulimit -n`, or lower -c",
+            options.connections
+        ));
     }
     if options.pipeline == 0 {
         return refuse("a pipeline of 0 requests asks nothing".into());
@@ -222,7 +235,9 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
         return refuse(format!("{} has neither a pipeline nor a rate", mix.name()));
     }
     if mix == Mix::Idle && matches!(options.length, Length::Operations(_)) {
-        return refuse("idle sessions have no operations to count: say how long they are to stay".into());
+        return refuse(
+            "idle sessions have no operations to count: say with -t how long they are to stay".into(),
+        );
     }
     if options.rate == Some(0) {
         return refuse("a rate of 0 asks nothing".into());

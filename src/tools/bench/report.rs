@@ -2,7 +2,7 @@
 
 use super::connection::{InFlight, Kind};
 use super::usage;
-use super::{BenchError, BenchOptions, Mix};
+use super::{BenchError, BenchOptions, Mix, PING_SECONDS};
 use crate::wire::errcode::ErrorCode;
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -324,18 +324,47 @@ impl BenchReport {
     }
 
     fn write_table(&self, out: &mut String) -> std::fmt::Result {
-        let target = if self.null { ", null server" } else { "" };
-        let rate = self.rate.map_or_else(String::new, |r| format!(" at {r}/s"));
-        writeln!(
-            out,
-            "{} of {} bytes{rate}, {} connections x {} in flight{target}",
-            self.mix, self.value_bytes, self.connections, self.pipeline
-        )?;
+        writeln!(out, "{}{}", self.title(), if self.null { ", null server" } else { "" })?;
         if self.mix != Mix::Idle.name() {
             self.write_operations(out)?;
         }
         writeln!(out, "  all sessions were open after {:.1} ms", 1e3 * self.opening.seconds)?;
-        self.write_usage(out)
+        self.write_usage(out)?;
+        self.write_hints(out)
+    }
+
+    fn title(&self) -> String {
+        let BenchReport { mix, value_bytes, connections, pipeline, .. } = *self;
+        if mix == Mix::Idle.name() {
+            format!("{connections} idle sessions")
+        } else if mix == Mix::Watch.name() {
+            format!("changes that {connections} sessions watch")
+        } else {
+            let rate = self.rate.map_or_else(String::new, |r| format!(" at {r}/s"));
+            format!("{mix} of {value_bytes} bytes{rate}, {connections} connections x {pipeline} in flight")
+        }
+    }
+
+    /// Says what the figures alone would let the reader misunderstand.
+    fn write_hints(&self, out: &mut String) -> std::fmt::Result {
+        if self.mix == Mix::Watch.name() {
+            writeln!(
+                out,
+                "\nAn operation is one change, until the last session has its event. Before each,"
+            )?;
+            writeln!(out, "all sessions set their watch again. That counts for ops/s, but not for latency.")?;
+        } else if self.mix == Mix::Idle.name() && self.servers.is_empty() && !self.null {
+            writeln!(
+                out,
+                "\nFor the servers' CPU time and memory, run this on their host with --server-pids."
+            )?;
+        } else if self.mix == Mix::Idle.name() && self.seconds < (PING_SECONDS + 1) as f64 {
+            writeln!(
+                out,
+                "\nSessions ping every {PING_SECONDS} s, so this run was too short for CPU times. Use -t 20."
+            )?;
+        }
+        Ok(())
     }
 
     fn write_operations(&self, out: &mut String) -> std::fmt::Result {
