@@ -53,7 +53,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The main loop of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of a core, and cannot use a second one. `zkctl words cons` shows the busy clients. For reads, add cores or observers; writes need a faster core."
+          summary: "The main loop of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of a core, and cannot use a second one. `zkctl ui` shows the busy clients under Sessions. For reads, add observers, or cores (and raise `zkctl.fronts` if it is set); writes need a faster core."
       - alert: ZooKeeperDatabaseDiffers
         expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0
         labels: { severity: critical }
@@ -64,7 +64,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has opened more than 80 % of the files that it may. `zkctl words cons` shows which clients have many connections; or raise the limit (`LimitNOFILE` in its unit)."
+          summary: "{{ $labels.instance }} has opened more than 80 % of the files that it may. `zkctl ui` shows under Sessions which clients have many connections; or raise the limit (`LimitNOFILE` in its unit)."
       - alert: ZooKeeperCertificateEnds
         expr: certificate_left_seconds{job="zookeeper-@CLUSTER@"} < @CERTIFICATE_DAYS@ * 86400
         labels: { severity: warning }

@@ -114,6 +114,11 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
             for warning in warnings {
                 logging::warn(&warning.to_string());
             }
+            if let Some(ms) = config.zkctl.leader_silence_ms {
+                tracing::info!(
+                    "zkctl.leader.silenceMs={ms}: a zkctl leader that is silent for longer is replaced"
+                );
+            }
             Ok(config)
         }
         Err(errors) => {

@@ -56,6 +56,7 @@ fn a_frozen_leader_is_replaced_after_the_silence_that_is_allowed() {
     const SILENCE: Duration = Duration::from_millis(1500);
     let lines = format!("zkctl.leader.silenceMs={}\n", SILENCE.as_millis());
     let ensemble = Ensemble::three("frozen", &lines);
+    assert!(ensemble.servers[0].said().contains(lines.trim_end()), "the log names the setting");
     let leader = ensemble.leader();
     let others: Vec<_> = (0..3).filter(|i| *i != leader).map(|i| ensemble.servers[i].address()).collect();
     let mut client = Client::with_session(&others, SESSION * 5);
