@@ -57,7 +57,7 @@ pub(super) struct Bench {
     #[arg(long)]
     null: bool,
     /// Compare servers with 0, 1, 2, 4 ... threads for clients (zkctl.fronts). It starts them here, with their data in TMPDIR, and
-    /// uses neither the inventory nor TLS. For get, set, create and mixed
+    /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
     #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert"])]
     scaling: bool,
     /// Leave the znodes of the run where they are

@@ -235,6 +235,8 @@ pub struct BenchReport {
     pub rate: Option<u64>,
     /// Whether the null server was measured.
     pub null: bool,
+    /// Whether the connections were encrypted.
+    pub tls: bool,
     pub opening: Opening,
     /// Length of the measurement.
     pub seconds: f64,
@@ -290,6 +292,7 @@ impl BenchReport {
             value_bytes: options.value_bytes,
             rate: options.rate,
             null: options.null,
+            tls: options.tls.is_some(),
             opening,
             seconds,
             operations,
@@ -324,7 +327,8 @@ impl BenchReport {
     }
 
     fn write_table(&self, out: &mut String) -> std::fmt::Result {
-        writeln!(out, "{}{}", self.title(), if self.null { ", null server" } else { "" })?;
+        let target = if self.null { ", null server" } else { "" };
+        writeln!(out, "{}{target}{}", self.title(), if self.tls { ", with TLS" } else { "" })?;
         if self.mix != Mix::Idle.name() {
             self.write_operations(out)?;
         }
@@ -429,7 +433,7 @@ impl BenchReport {
         }
         if self.mix == Mix::Idle.name() && !self.servers.is_empty() {
             let grown: u64 = self.servers.iter().map(|server| server.grown_kib).sum();
-            writeln!(out, "  memory for each session, in KiB: {:.1}", grown as f64 / sessions)?;
+            writeln!(out, "\n  memory for each session, in KiB: {:.1}", grown as f64 / sessions)?;
         }
         Ok(())
     }
