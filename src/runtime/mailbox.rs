@@ -55,15 +55,19 @@ impl<T> Mailbox<T> {
         std::mem::swap(&mut *self.messages(), into);
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages().is_empty()
+    }
+
     /// Whether messages wait, and the thread has not looked for any since the last call.
     pub(super) fn is_neglected(&self) -> bool {
-        !self.was_emptied.swap(false, Ordering::Relaxed) && !self.messages().is_empty()
+        !self.was_emptied.swap(false, Ordering::Relaxed) && !self.is_empty()
     }
 
     /// Whether the thread may sleep. Messages that arrive from now on wake it.
     pub(super) fn may_sleep(&self) -> bool {
         self.sleeps.store(true, Ordering::SeqCst);
-        self.messages().is_empty()
+        self.is_empty()
     }
 }
 

@@ -21,6 +21,8 @@ pub(super) const READ_BYTES: usize = 64 << 10;
 const READ_SLICE: usize = 256 << 10;
 /// Clients that get their watch events in one turn, at least. A change that thousands watch would hold up all others.
 const EVENTS_PER_TURN: usize = 64;
+/// So many bytes of watch events are worth a write of their own, however many other clients wait.
+const EVENT_BYTES_WAITING_MAX: usize = 16 << 10;
 /// A turn serves this part of the connections that wait for events or long answers. So none waits for more than a few turns.
 const PARTS: usize = 8;
 /// A client that was sent this much at once probably asks for as much again.
@@ -253,7 +255,7 @@ impl<W: Copy> Streams<W> {
         if !stream.add(bytes) {
             return self.lose(token);
         }
-        if is_one_of_many {
+        if is_one_of_many && stream.backlog() <= EVENT_BYTES_WAITING_MAX {
             // It may wait already.
             if !std::mem::replace(&mut stream.waits_to_write, true) {
                 self.unwritten.push_back(token);
@@ -495,5 +497,22 @@ mod tests {
         assert_eq!(got.len(), ANSWER);
         read(&mut streams);
         assert!(streams.get(token).is_none());
+    }
+
+    /// A front that had many orders at once never tried to write, and then closed clients for not reading their events.
+    #[test]
+    fn events_that_pile_up_within_a_turn_are_written() {
+        const EVENT: usize = 1000;
+        let (mut streams, tokens, mut others) = streams(1);
+        let (mut sent, mut got) = (0, 0);
+        while sent <= 2 * limits::CLIENT_EVENTS_BYTES_MAX {
+            assert!(
+                streams.send(tokens[0], vec![7; EVENT], EVENT, false).is_none(),
+                "closed after {sent} bytes"
+            );
+            sent += EVENT;
+            got += arrived(&mut others[0]).len();
+        }
+        assert!(sent - got <= EVENT_BYTES_WAITING_MAX, "{got} of {sent}");
     }
 }

@@ -19,8 +19,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use worker::Worker;
 
-/// How long a server that stops waits for fronts to answer `Order::GiveBack`, and then for them to end. A front that hangs does neither.
-const LAST_ORDERS: Duration = Duration::from_secs(1);
+/// The longest that the main loop waits for a front at a time. The front may hang.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// After so many bytes for a front's clients, the main loop waits until the front has taken its earlier orders. Else watch events could
+/// pile up without limit: a write costs the main loop less than its events cost the front.
+const ORDER_BYTES_MAX: usize = 4 << 20;
 /// A front hangs if it has left its orders lying at so many checks, a second or more apart. Checks are counted instead of time, because
 /// the whole process may be paused.
 const HANGS_AFTER_CHECKS: u32 = 20;
@@ -100,6 +103,8 @@ struct Handle {
     unhandled_long: Arc<Unhandled>,
     /// Orders that leave at the end of the turn.
     new: Vec<Message>,
+    /// Bytes to be sent in the orders since the main loop last waited for this front.
+    ordered_bytes: usize,
     /// Connections that it has.
     clients: usize,
     /// At how many checks in a row it had not taken its orders.
@@ -154,6 +159,7 @@ impl Fronts {
                 unhandled,
                 unhandled_long,
                 new: Vec::new(),
+                ordered_bytes: 0,
                 clients: 0,
                 missed_checks: 0,
                 thread,
@@ -184,7 +190,13 @@ impl Fronts {
     pub(super) fn order(&mut self, front: usize, conn: ConnId, order: Order) {
         match self.moving.get_mut(&conn) {
             Some(moving) => moving.orders.push(order),
-            None => self.all[front].new.push(Message::Order(conn, order)),
+            None => {
+                let front = &mut self.all[front];
+                if let Order::Send { bytes, .. } = &order {
+                    front.ordered_bytes += bytes.len();
+                }
+                front.new.push(Message::Order(conn, order));
+            }
         }
     }
 
@@ -240,6 +252,10 @@ impl Fronts {
     /// Hands out the orders of this turn.
     pub(super) fn flush(&mut self) {
         for front in self.all.iter_mut().filter(|front| !front.new.is_empty()) {
+            if front.ordered_bytes > ORDER_BYTES_MAX {
+                wait_until(|| front.orders.is_empty());
+                front.ordered_bytes = 0;
+            }
             front.orders.put(&mut front.new);
         }
     }
@@ -285,17 +301,15 @@ impl Fronts {
     /// Returns each moving connection to its front, with the orders that waited for it. All else in the reports is dropped.
     fn cancel_moves(&mut self, mut reports: VecDeque<Report>) {
         self.flush();
-        let began = Instant::now();
-        while !self.moving.is_empty() && began.elapsed() < LAST_ORDERS {
+        wait_until(|| {
             self.reports(&mut reports);
-            let Some(report) = reports.pop_front() else {
-                thread::sleep(Duration::from_millis(1));
-                continue;
-            };
-            for (conn, moved) in report.returned {
-                self.end_move(report.front, conn, moved, false);
+            for report in reports.drain(..) {
+                for (conn, moved) in report.returned {
+                    self.end_move(report.front, conn, moved, false);
+                }
             }
-        }
+            self.moving.is_empty()
+        });
     }
 
     /// Lets all fronts send what is left, and ends them. `unhandled`: the reports that the main loop has taken and not handled.
@@ -303,10 +317,15 @@ impl Fronts {
         self.cancel_moves(unhandled);
         self.all.iter_mut().for_each(|front| front.new.push(Message::End));
         self.flush();
-        let began = Instant::now();
-        while !self.all.iter().all(|front| front.thread.is_finished()) && began.elapsed() < LAST_ORDERS {
-            thread::sleep(Duration::from_millis(1));
-        }
+        wait_until(|| self.all.iter().all(|front| front.thread.is_finished()));
+    }
+}
+
+/// Waits for fronts, for `PATIENCE` at most.
+fn wait_until(mut is_done: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !is_done() && began.elapsed() < PATIENCE {
+        thread::sleep(Duration::from_micros(50));
     }
 }
 
@@ -333,15 +352,20 @@ mod tests {
         assert_eq!(io::read_to_string(client).unwrap(), "answer");
     }
 
+    /// Its orders go into the returned mailbox, which its thread does not know.
+    fn with_a_front_that_hangs(began: Instant) -> (Fronts, Arc<Mailbox<Message>>) {
+        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
+        let mut fronts = Fronts::start(vec![Front::without_core()], began, &waker).unwrap();
+        let orders = Arc::new(Mailbox::new(waker));
+        fronts.all[0].orders = Arc::clone(&orders);
+        (fronts, orders)
+    }
+
     /// Such a server once said `imok`, gave new clients to that front, and did not end at SIGTERM.
     #[test]
     fn a_front_that_hangs_is_noticed_and_not_waited_for() {
-        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
         let began = Instant::now();
-        let mut fronts = Fronts::start(vec![Front::without_core()], began, &waker).unwrap();
-        // The front's thread never looks into this one.
-        let orders = Arc::new(Mailbox::new(waker));
-        fronts.all[0].orders = Arc::clone(&orders);
+        let (mut fronts, orders) = with_a_front_that_hangs(began);
         // An hour between two checks counts as one of them.
         let mut times = (1..).map(|hours| began + Duration::from_secs(3600 * hours));
         let mut first_failure = |fronts: &mut Fronts, checks: u32| {
@@ -357,5 +381,18 @@ mod tests {
         fronts.order(0, ConnId(1), Order::GoOn);
         assert_eq!(first_failure(&mut fronts, 100), Some(1 + HANGS_AFTER_CHECKS));
         fronts.end(VecDeque::new());
+    }
+
+    /// A burst of writes with 200 watchers once piled up 1.5 GB of events.
+    #[test]
+    fn the_main_loop_waits_for_a_front_that_lags() {
+        let (mut fronts, _orders) = with_a_front_that_hangs(Instant::now());
+        let mut waits = |bytes: usize| {
+            fronts.order(0, ConnId(1), Order::Send { bytes: vec![0; bytes], events: bytes, tell: false });
+            let began = Instant::now();
+            fronts.flush();
+            began.elapsed() >= PATIENCE
+        };
+        assert_eq!([ORDER_BYTES_MAX - 1, 1, 1, 1].map(&mut waits), [false, false, true, false]);
     }
 }
