@@ -503,9 +503,12 @@ impl Zab {
 
     /// When a server in broadcast gives up on its own disk: a leader with a stalled disk would answer PINGs but apply
     /// nothing, and a follower would serve ever older data. It takes part in elections again once the disk has
-    /// answered.
+    /// answered. With `zkctl.leader.silenceMs` this also holds for a leader that is not established yet: the disk of an
+    /// idle follower may have hung unnoticed before its election.
     fn disk_deadline(&self) -> Option<Millis> {
-        self.shared.disk_deadline(self.disk_limit().1).filter(|_| self.is_in_broadcast())
+        let (_, limit_ms) = self.disk_limit();
+        let is_impatient = limit_ms < self.shared.cfg.sync_ms();
+        self.shared.disk_deadline(limit_ms).filter(|_| self.is_in_broadcast() || is_impatient)
     }
 
     /// The setting that limits how long a write to the disk may take, and its milliseconds.

@@ -1,7 +1,7 @@
 //! A disk that stalls: its leader hands over, its follower leaves, and neither votes before it has answered.
 
 use crate::members::Members;
-use crate::script::{SYNC_MS, Script, ZK1, ZK2, ZK3};
+use crate::script::{INIT_MS, SYNC_MS, Script, ZK1, ZK2, ZK3};
 
 /// zk3 leads.
 fn established() -> Script {
@@ -62,6 +62,19 @@ fn an_impatient_ensemble_does_not_wait_for_its_leader_s_disk() {
     z.proposes(ZK2, "1:1");
     live_without_zk3_s_disk(&mut z, SYNC_MS - 100);
     z.follows(ZK3, ZK2);
+}
+
+/// The disk of an idle follower hangs unnoticed, and that follower is elected. The others once waited for initLimit, twice.
+#[test]
+fn an_impatient_ensemble_does_not_wait_for_the_disk_of_a_new_leader() {
+    let members = Members::voters(&[ZK1, ZK2, ZK3]).with_leader_silence(SYNC_MS / 4);
+    let mut z = Script::established(&members, ZK2);
+    z.crash(ZK2);
+    z.start(ZK2);
+    live_without_zk3_s_disk(&mut z, INIT_MS * 3 / 4);
+    z.awaits(ZK3, "acceptedEpoch 2");
+    z.looks(ZK3);
+    z.follows(ZK1, ZK2);
 }
 
 #[test]
