@@ -229,3 +229,23 @@ fn what_many_clients_have_sent_is_done_in_several_turns() {
     let most: f64 = server.metric("zk_max_sync_processor_batch_size").unwrap().parse().unwrap();
     assert!(most < 20_000.0, "{most} writes in one turn");
 }
+
+/// Its ephemerals once stayed until the session expired: the closeSession waited at the front, and was dropped with the connection.
+#[test]
+fn a_client_that_leaves_before_its_long_answers_still_ends_its_session() {
+    let ensemble = Ensemble::standalone(
+        "fronts-farewell",
+        "zkctl.fronts=1\nminSessionTimeout=600000\nmaxSessionTimeout=600000\n",
+    );
+    let server = &ensemble.servers[0];
+    let mut stays = Client::of(server.address());
+    stays.create("/a", &vec![7; 1_000_000]);
+    let read = request(2, OpCode::GetData, &get_body("/a"));
+    let last = [read.repeat(2), request(3, OpCode::CloseSession, &[])].concat();
+    for _ in 0..10 {
+        let (mut stream, _) = attach(server.address(), 0, [0; 16]);
+        stream.write_all(&last).unwrap();
+        drop(stream);
+        until("its session has ended", || (number(server, "zk_global_sessions") == 1).then_some(()));
+    }
+}

@@ -158,7 +158,11 @@ impl Worker {
             None => {}
             Some(News::Drained(conn)) => self.report.happened.push((conn, Happened::Drained)),
             Some(News::Ended(conn)) => {
-                self.clients.remove(&conn);
+                let left = self.clients.remove(&conn).map(|client| client.state.into_unanswered());
+                if let Some(left) = left.filter(|left| !left.is_empty()) {
+                    self.report.bytes.extend_from_slice(&left);
+                    self.report.happened.push((conn, Happened::Read(left.len())));
+                }
                 self.report.happened.push((conn, Happened::Lost));
             }
         }

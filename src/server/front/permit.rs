@@ -84,6 +84,11 @@ impl FrontClient {
         self.kept.is_empty()
     }
 
+    /// The connection is lost. Returns the requests that had to wait; the core must get them, since a closeSession may be among them.
+    pub fn into_unanswered(self) -> Vec<u8> {
+        self.kept
+    }
+
     pub(super) fn on_forwarded(&mut self, bytes: usize) {
         self.forwarded += bytes as u64;
         if bytes > 0 && !mutants::on(Mutant::PermitOutlivesWrite) {
