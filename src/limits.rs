@@ -17,6 +17,10 @@ pub const PEER_MESSAGE_BYTES_MIN: usize = 64 << 10;
 pub const IDENTITIES_BYTES_MAX: usize = 64 << 10;
 /// The most entries of a stored ACL. An `auth` entry becomes one entry for each identity of the client.
 pub const ACL_ENTRIES_MAX: usize = 4096;
+/// How much the ACL checks of one read may cost (`auth::check_cost`): about half a second.
+pub const READ_ACL_COST_MAX: usize = 100_000_000;
+/// Likewise for one batch of reads at a front: a millisecond or two. The core may be waiting for the tree.
+pub const FRONT_ACL_COST_MAX: usize = 250_000;
 /// The largest stored ACL, in bytes.
 pub const ACL_BYTES_MAX: usize = JUTE_MAX_BUFFER;
 /// How many delivered txns stay in memory for DIFFs. Apache keeps 500 (`zookeeper.commitLogCount`). With more of them,

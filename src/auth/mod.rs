@@ -280,6 +280,15 @@ pub fn masked(acl: AclList<'_>) -> AclBuf {
     out
 }
 
+/// What `AuthRules::allows` costs at most beyond an ordinary check, in comparisons of an entry with an identity. 0 for up to 30 entries
+/// and two identities.
+pub fn check_cost(acl: AclList<'_>, identities: &[AuthInfo]) -> usize {
+    /// To parse an entry, such as an IP range, costs as much as so many comparisons.
+    const ENTRY: usize = 32;
+    const ORDINARY: usize = 1024;
+    (acl.len() * (ENTRY + identities.len())).saturating_sub(ORDINARY)
+}
+
 /// Whether a watch event may be sent to a client with these identities: it needs READ in `acl`, the one that
 /// `tree::Trigger` carries.
 pub fn may_read(rules: &AuthRules, acl: AclList<'_>, identities: &[AuthInfo]) -> bool {

@@ -12,12 +12,13 @@ use crate::jute;
 use crate::limits;
 use crate::mutants::{self, Mutant};
 use crate::tree::{Tree, WatchMode, WatchTable, WatcherType, Znode};
-use crate::wire::acl::perms;
+use crate::wire::acl::{AclList, perms};
 use crate::wire::errcode::ErrorCode;
 use crate::wire::opcode::{OpCode, xid};
 use crate::wire::quorum::AuthInfo;
 use crate::wire::reply::{self, EventKind, ReplyFrame, Stat};
 use crate::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWatches, WatchedRequest};
+use std::cell::Cell;
 
 /// When the answer to a multiRead is longer than so many bytes, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
@@ -48,11 +49,33 @@ pub struct Reads<'a, W> {
     pub discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
     pub multi_max: usize,
+    /// What the checks of ACLs have cost (`auth::check_cost`).
+    pub acl_cost: Cell<usize>,
+    /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
+    pub acl_cost_max: usize,
 }
 
 impl<'a, W> Reads<'a, W> {
     pub fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reads<'a, W> {
-        Reads { tree, watches, rules, visited: 0, discarded: 0, multi_max: limits::MULTI_READ_BYTES_MAX }
+        Reads {
+            tree,
+            watches,
+            rules,
+            visited: 0,
+            discarded: 0,
+            multi_max: limits::MULTI_READ_BYTES_MAX,
+            acl_cost: Cell::new(0),
+            acl_cost_max: limits::READ_ACL_COST_MAX,
+        }
+    }
+
+    pub fn are_acls_too_costly(&self) -> bool {
+        self.acl_cost.get() > self.acl_cost_max
+    }
+
+    fn allows(&self, request: &ReadRequest<'_>, acl: AclList<'_>, wanted: i32) -> bool {
+        self.acl_cost.set(self.acl_cost.get() + auth::check_cost(acl, request.identities));
+        self.rules.allows(acl, wanted, request.identities)
     }
 }
 
@@ -95,7 +118,8 @@ impl Reads<'_, WatchTable> {
                 self.tree.last_zxid().wire(),
                 result.err().unwrap_or_default(),
             );
-            return After::Keep;
+            // Clients ignore errors here, and would wait for events in vain.
+            return if self.are_acls_too_costly() { After::Close } else { After::Keep };
         }
         let frame = ReplyFrame::begin(out, request.xid);
         let err = self.body(request, out).err().unwrap_or_default();
@@ -177,10 +201,10 @@ impl Reads<'_, WatchTable> {
             [(set.data, WatchMode::Data), (set.exist, WatchMode::Data), (set.child, WatchMode::Child)];
         for (which, (paths, mode)) in lists.into_iter().enumerate() {
             for path in paths.iter() {
+                if self.are_acls_too_costly() {
+                    return Err(ErrorCode::MARSHALLINGERROR);
+                }
                 let node = self.tree.find(path);
-                let may_read = |n: Znode<'_>| self.rules.allows(n.acl(), perms::READ, request.identities);
-                let mut hidden = node.is_some_and(|n| !may_read(n));
-                mutants::replace(Mutant::HiddenChangeTold, &mut hidden, false);
                 let event = match (which, node.map(Znode::stored)) {
                     (0 | 2, None) => Some(EventKind::Deleted),
                     (0, Some(stat)) if stat.mzxid > since => Some(EventKind::DataChanged),
@@ -188,8 +212,11 @@ impl Reads<'_, WatchTable> {
                     (2, Some(stat)) if stat.pzxid > since => Some(EventKind::ChildrenChanged),
                     _ => None,
                 };
+                let may_read = |n: Znode<'_>| {
+                    self.allows(request, n.acl(), perms::READ) || mutants::on(Mutant::HiddenChangeTold)
+                };
                 match event {
-                    Some(kind) if !hidden => reply::put_event(out, kind, path, -1),
+                    Some(kind) if node.is_none_or(may_read) => reply::put_event(out, kind, path, -1),
                     _ => self.watches.add(request.conn, path, mode),
                 }
             }
@@ -233,7 +260,7 @@ impl<W: AddWatch> Reads<'_, W> {
     /// The znode at `path`. Fails with NONODE if there is none, and with NOAUTH if the client may not READ it.
     fn readable(&self, request: &ReadRequest<'_>, path: &str) -> Result<Znode<'_>, ErrorCode> {
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
-        if !self.rules.allows(node.acl(), perms::READ, request.identities) {
+        if !self.allows(request, node.acl(), perms::READ) {
             return Err(ErrorCode::NOAUTH);
         }
         Ok(node)
@@ -298,10 +325,10 @@ impl<W: AddWatch> Reads<'_, W> {
         let path = request::decode_path(request.body).map_err(marshalling_error)?;
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
         let acl = node.acl();
-        if !self.rules.allows(acl, perms::READ | perms::ADMIN, request.identities) {
+        if !self.allows(request, acl, perms::READ | perms::ADMIN) {
             return Err(ErrorCode::NOAUTH);
         }
-        if self.rules.allows(acl, perms::ADMIN, request.identities) {
+        if self.allows(request, acl, perms::ADMIN) {
             out.extend_from_slice(acl.raw());
         } else {
             out.extend_from_slice(auth::masked(acl).list().raw());
@@ -310,11 +337,11 @@ impl<W: AddWatch> Reads<'_, W> {
         Ok(())
     }
 
-    /// Whether a multiRead will outgrow its limit by the data of its znodes alone. This is found without copying them.
+    /// Whether a multiRead will outgrow its limits by the data and ACLs of its znodes alone. This is found without copying them.
     fn has_too_much_data(&self, request: &ReadRequest<'_>) -> bool {
         let mut len = 0;
         for op in MultiOps::new(request.body).map_while(Result::ok) {
-            if len > self.multi_max {
+            if len > self.multi_max || self.are_acls_too_costly() {
                 return true;
             }
             if let MultiOp::GetData(get) = op {
@@ -330,7 +357,10 @@ impl<W: AddWatch> Reads<'_, W> {
             let op = op.map_err(marshalling_error)?;
             let len = out.len() - from;
             let sizes_now = len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true);
-            if len > self.multi_max || sizes_now && self.has_too_much_data(request) {
+            if len > self.multi_max
+                || self.are_acls_too_costly()
+                || sizes_now && self.has_too_much_data(request)
+            {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {

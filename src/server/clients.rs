@@ -587,7 +587,7 @@ impl Server {
         let before = client.out.len();
         let after = reads.answer(&request, &mut client.out);
         let len = client.out.len() - before;
-        self.turn_work.add_answer(len + reads.discarded, reads.visited);
+        self.turn_work.add_answer(len, &reads);
         self.stats.reply.record_frame(len);
         after
     }

@@ -6,6 +6,7 @@
 use super::Server;
 use super::event::Action;
 use crate::ids::ConnId;
+use crate::pipeline::Reads;
 use crate::time::Now;
 use std::collections::VecDeque;
 
@@ -13,6 +14,8 @@ use std::collections::VecDeque;
 const REQUEST: usize = 1 << 10;
 /// Likewise, the cost of a znode that is visited for an answer and is not in it.
 const ZNODE: usize = 64;
+/// Likewise, the cost of one unit of `auth::check_cost`.
+const ACL_COMPARISON: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct TurnWork {
@@ -38,9 +41,9 @@ impl TurnWork {
         self.done += REQUEST + bytes;
     }
 
-    /// Adds an answer of so many bytes, for which so many znodes were visited besides those in it.
-    pub(super) fn add_answer(&mut self, bytes: usize, visited: usize) {
-        self.done += bytes + visited * ZNODE;
+    /// Adds an answer of so many bytes, and what else `reads` has done for it.
+    pub(super) fn add_answer<W>(&mut self, bytes: usize, reads: &Reads<'_, W>) {
+        self.done += bytes + reads.discarded + reads.visited * ZNODE + reads.acl_cost.get() * ACL_COMPARISON;
     }
 
     /// Whether the next request has to wait for the next turn.

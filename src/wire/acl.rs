@@ -86,6 +86,10 @@ impl<'a> AclList<'a> {
         self.is_null() || self.raw == [0; 4]
     }
 
+    pub fn len(self) -> usize {
+        self.entries().left
+    }
+
     pub fn entries(self) -> AclEntries<'a> {
         let mut reader = Reader::new(self.raw);
         let left = reader.i32().map_or(0, |n| n.max(0) as usize);

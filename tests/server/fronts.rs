@@ -3,12 +3,13 @@
 use crate::client::{connect, create, exists, request, take};
 use crate::stage::Stage;
 use zkctl::ids::ConnId;
-use zkctl::limits;
 use zkctl::server::{Event, Front, FrontOutput};
+use zkctl::wire::acl::{AclBuf, AclEntry, perms};
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::reply::{put_multi_end, put_multi_header};
-use zkctl::wire::request::WatchedRequest;
+use zkctl::wire::request::{SetAclRequest, WatchedRequest};
+use zkctl::{jute, limits};
 
 /// A server with one client, which has made `/a` and is at a front now.
 fn client_at_front() -> (Stage, Front) {
@@ -32,6 +33,17 @@ fn get_body() -> Vec<u8> {
     let mut body = Vec::new();
     WatchedRequest { path: "/a", watch: false }.encode(&mut body);
     body
+}
+
+/// One request that reads `/a` so many times.
+fn multi_read(count: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    for _ in 0..count {
+        put_multi_header(&mut body, OpCode::GetData.wire(), false, ErrorCode::OK);
+        body.extend(get_body());
+    }
+    put_multi_end(&mut body);
+    request(2, OpCode::MultiRead, &body)
 }
 
 fn word(stage: &mut Stage, conn: u64, word: &str) -> String {
@@ -103,13 +115,7 @@ fn a_read_that_comes_in_pieces_stays_at_the_front() {
 #[test]
 fn multi_reads_that_are_too_long_go_to_the_core_and_fail_early() {
     let (mut stage, front) = client_at_front();
-    let mut body = Vec::new();
-    for _ in 0..1400 {
-        put_multi_header(&mut body, OpCode::GetData.wire(), false, ErrorCode::OK);
-        body.extend(get_body());
-    }
-    put_multi_end(&mut body);
-    let reads = request(2, OpCode::MultiRead, &body).repeat(20);
+    let reads = multi_read(1400).repeat(20);
     let (output, forward) = ask(&mut stage, &front, &reads);
     assert!(output.answers.is_empty() && forward == reads);
     stage.client_says(1, 1, &forward);
@@ -120,4 +126,41 @@ fn multi_reads_that_are_too_long_go_to_the_core_and_fail_early() {
     refusals.extend(take(&mut stage, 1, 1));
     let is_refusal = |reply: &&[u8]| reply.ends_with(&ErrorCode::MARSHALLINGERROR.0.to_be_bytes());
     assert_eq!(refusals.chunks(20).filter(is_refusal).count(), 20);
+}
+
+/// A multiRead of 5 KB once held the tree for 8 s: each of its reads compared 4,096 entries with 1,000 identities.
+#[test]
+fn reads_with_costly_acls_go_to_the_core_and_have_a_limit() {
+    let (mut stage, front) = client_at_front();
+    let mut acl = AclBuf::new();
+    for n in 0..2000 {
+        acl.push(AclEntry { perms: perms::READ, scheme: b"digest", id: format!("{n}:x").as_bytes() });
+    }
+    let mut body = Vec::new();
+    SetAclRequest { path: "/a", acl: acl.list(), version: -1 }.encode(&mut body);
+    let (_, change) = ask(&mut stage, &front, &request(2, OpCode::SetAcl, &body));
+    stage.client_says(1, 1, &change);
+    stage.pass(0);
+    take(&mut stage, 1, 1);
+
+    // Each is refused, with 20 bytes.
+    let reads = request(3, OpCode::GetData, &get_body()).repeat(100);
+    let (output, forward) = ask(&mut stage, &front, &reads);
+    assert_eq!(output.answers.len() / 20, 4);
+    stage.client_says(1, 1, &forward);
+    assert_eq!(take(&mut stage, 1, 1).len() / 20, 33, "answers in the first turn");
+    stage.pass(0);
+    assert_eq!(take(&mut stage, 1, 1).len() / 20, 63);
+
+    let many = multi_read(2000);
+    assert_eq!(ask(&mut stage, &front, &many).1, many);
+    stage.client_says(1, 1, &many);
+    let refusal = take(&mut stage, 1, 1);
+    assert!(refusal.len() == 20 && refusal.ends_with(&ErrorCode::MARSHALLINGERROR.0.to_be_bytes()));
+
+    let mut watches = vec![0; 8];
+    [2000, 0, 0].into_iter().for_each(|count| jute::put_strings(&mut watches, vec!["/a"; count].into_iter()));
+    stage.client_says(1, 1, &request(-8, OpCode::SetWatches, &watches));
+    stage.pass(0);
+    assert!(stage.clients[&(1, 1)].closed, "it must not believe that its watches are set");
 }

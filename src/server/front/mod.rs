@@ -133,8 +133,11 @@ impl Front {
             return false;
         };
         let (watches, activity) = notes.of(permit, &mut client.note);
-        let mut reads =
-            Reads { multi_max: limits::FRONT_ANSWERS_MAX, ..Reads::new(tree, watches, &self.rules) };
+        let mut reads = Reads {
+            multi_max: limits::FRONT_ANSWERS_MAX,
+            acl_cost_max: limits::FRONT_ACL_COST_MAX,
+            ..Reads::new(tree, watches, &self.rules)
+        };
         let holder = &*permit.holder;
         let (conn, session, identities) = (holder.conn, holder.session, &holder.identities[..]);
         let enough = output.answers.len() + BATCH_BYTES;
@@ -150,6 +153,9 @@ impl Front {
             }
             activity.count(now, &read, tree.last_zxid(), output.answers.len() - before);
             *rest = &rest[len..];
+            if reads.are_acls_too_costly() {
+                return false;
+            }
             if output.answers.len() >= enough {
                 break;
             }
