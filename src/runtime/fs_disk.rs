@@ -33,7 +33,13 @@ pub(super) struct FsDisk {
     appending: Option<(FileRef, Option<DirectLog>)>,
     /// Do not use direct IO: the file system refuses it, or it was turned off.
     cached_only: bool,
+    /// Bytes that `write` has put into the page cache since it last synced.
+    unsynced: usize,
 }
+
+/// `write` syncs after so many bytes. A large snapshot that is synced only at its end keeps the disk busy for seconds, and the syncs of
+/// the log wait behind it.
+const UNSYNCED_MAX: usize = 4 << 20;
 
 /// The most files that are kept open. If another one is opened, all are closed. Usually there are three: a log segment,
 /// a preallocated one, and a snapshot.
@@ -42,7 +48,7 @@ const OPEN_MAX: usize = 16;
 impl FsDisk {
     /// `direct`: write the log with direct IO, if the file system supports it.
     pub(super) fn new(dirs: Directories, direct: bool) -> FsDisk {
-        FsDisk { dirs, open: HashMap::new(), appending: None, cached_only: !direct }
+        FsDisk { dirs, open: HashMap::new(), appending: None, cached_only: !direct, unsynced: 0 }
     }
 
     fn dir(&self, dir: Dir) -> &Path {
@@ -188,7 +194,13 @@ impl Disk for FsDisk {
 
     fn write(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.forget_appending(file);
-        self.with(file, "write", true, |f| f.write_all_at(bytes, offset))
+        self.with(file, "write", true, |f| f.write_all_at(bytes, offset))?;
+        self.unsynced += bytes.len();
+        if self.unsynced < UNSYNCED_MAX {
+            return Ok(());
+        }
+        self.unsynced = 0;
+        self.with(file, "fdatasync", false, File::sync_data)
     }
 
     fn append(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
