@@ -31,8 +31,8 @@ PATIENCE = 120
 # With less free space, old logs and snapshots are deleted between two runs.
 DISK_FREE = 16 << 30
 SHAPES = "1x1,1x16,64x1,64x16"
-SECTIONS = ("idle", "loads", "alone", "rates", "sessions", "changes", "beside", "steady", "failover", "frozen",
-            "lag", "restart", "million")
+SECTIONS = ("idle", "loads", "alone", "rates", "sessions", "changes", "beside", "failover", "frozen", "lag",
+            "restart", "million", "steady")
 # What else happens while one client reads: flags of `bench`, and whether it comes by TLS.
 NEIGHBOURS = {
     "changes that 5,000 watch": ("-m watch -c 5000", False),
@@ -159,9 +159,9 @@ class Server:
             raise SystemExit(f"{self.dir}: the server ended:\n{(self.dir / 'log').read_text()[-2000:]}")
         return None
 
-    def resident_mib(self):
+    def resident_mib(self, kind="VmRSS"):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
-        return int(status.split("VmRSS:")[1].split()[0]) / 1024
+        return int(status.split(f"{kind}:")[1].split()[0]) / 1024
 
 
 class Ensemble:
@@ -283,8 +283,9 @@ class Versus:
 
     def idle(self):
         self.header("idle servers, nothing stored")
-        self.show("resident, the largest of three", "MiB",
-                  self.rounds(1, lambda e: {"v": max(s.resident_mib() for s in e.servers)}), "v", False, 1)
+        for title, kind in (("resident, the largest of three", "VmRSS"), ("without pages of programs", "RssAnon")):
+            found = self.rounds(1, lambda e: {"v": max(s.resident_mib(kind) for s in e.servers)})
+            self.show(title, "MiB", found, "v", False, 1)
 
     def warm(self):
         """Compilers need their time, and both shall begin with segments on disk."""
@@ -342,11 +343,13 @@ class Versus:
             self.show("CPU of three servers, per 100k", "s", found, "cpu", False, 3)
 
     def steady(self):
-        """Writes for minutes, with snapshots and new log files."""
+        """Writes for minutes, with snapshots and new log files. After `million` the snapshots are large."""
         self.header(f"sets for {self.options.steady_time} s, 1 KB, 64 connections x 16 in flight")
         flags = ("-m", "set", "-c", 64, "-p", 16, "-t", self.options.steady_time)
 
         def measure(ensemble):
+            # Else the system writes the files of a build or of the other ensemble in the middle of the run.
+            os.sync()
             load = subprocess.Popen(ensemble.bench_command(self.binary, *flags), stdout=subprocess.PIPE)
             while load.poll() is None:
                 time.sleep(1)
@@ -356,11 +359,13 @@ class Versus:
                 raise SystemExit(f"void: {ensemble.name}: the load failed\n{logs}")
             report = json.loads(load.stdout.read())
             slowest, median = report["slowest_second"], report["median_second"]
-            return {"slowest": slowest, "median": median, "share": 100 * slowest / median}
-        found = self.rounds(1, measure)
+            return {"slowest": slowest, "median": median, "share": 100 * slowest / median,
+                    "pause": report["longest_pause"]}
+        found = self.rounds(self.options.steady_rounds, measure)
         self.show("in the median second", "ops", found, "median", True, 0)
         self.show("in the slowest second", "ops", found, "slowest", True, 0)
         self.show("the slowest to the median", "%", found, "share", True, 0)
+        self.show("longest time without an answer", "ms", found, "pause", False, 0)
 
     def sessions(self):
         """Idle sessions, and others that are opened and closed."""
@@ -514,6 +519,9 @@ class Versus:
         self.restart(f"all three killed with -9 and started, {count:,} znodes")
 
     def run(self):
+        if not self.rival:
+            print("zkctl is measured alone: neither ZK_CLASSPATH nor --other names another server", flush=True)
+        os.sync()
         for ensemble in self.ensembles:
             print(f"{ensemble.name}: three servers serve after {ensemble.start() * 1000:.0f} ms", flush=True)
             version = word(ensemble.servers[0].port, "srvr").splitlines()[0]
@@ -542,6 +550,7 @@ def arguments():
     parser.add_argument("--znodes", type=int, default=1_000_000)
     parser.add_argument("--idle-sessions", type=int, default=10_000)
     parser.add_argument("--steady-time", type=int, default=600, help="seconds of writes without a pause")
+    parser.add_argument("--steady-rounds", type=int, default=1, help="runs of that length")
     parser.add_argument("--idle-time", type=float, default=20, help="seconds in which idle sessions are measured")
     parser.add_argument("--only", default=",".join(SECTIONS), help="of: " + ", ".join(SECTIONS))
     parser.add_argument("--tls", action="store_true", help="encrypt all connections")
@@ -553,7 +562,9 @@ def main():
     options = arguments()
     unknown = set(options.only.split(",")) - set(SECTIONS)
     if unknown:
-        raise SystemExit(f"no such section: {', '.join(sorted(unknown))}")
+        raise SystemExit(f"no such section: {', '.join(sorted(unknown))}; there are {', '.join(SECTIONS)}")
+    if "sessions" in options.only and options.idle_time < 9:
+        raise SystemExit("idle sessions ping every 8 s: --idle-time must be 9 or more")
     base = ROOT / "target/versus" / str(os.getpid())
     base.mkdir(parents=True)
     versus = Versus(options, base)
