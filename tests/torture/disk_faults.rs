@@ -27,7 +27,7 @@ use zkctl::wire::words::Mode;
 const WRITERS: u64 = 3;
 /// Acknowledged writes that show that an ensemble goes on.
 const GOES_ON: u64 = 60;
-/// Writes that fill what little room is left.
+/// Writes that may be made beyond those that a test waits for.
 const SLACK: u64 = 2000;
 /// What the core ends a server with whose disk failed.
 const DISK_FAILED: i32 = 1;
@@ -61,8 +61,12 @@ fn trace_file(server: &Server) -> PathBuf {
 }
 
 /// The server ends by itself, saying which file and why.
-fn assert_ends(server: &mut Server, words: &str, said_before: usize) {
-    let status = until("the server whose disk failed ends", || server.ended());
+fn assert_ends(server: &mut Server, writers: &Writers, words: &str, said_before: usize) {
+    let status = until("the server whose disk failed ends", || {
+        // Writers that hold back must go on: a server that finds no room for a snapshot skips it, and only its log fills the disk.
+        writers.wait_for(1);
+        server.ended()
+    });
     let said = server.said()[said_before..].to_owned();
     assert_eq!(status.code(), Some(DISK_FAILED), "{said}");
     let reason = said.lines().find(|l| l.starts_with("zkctl serve: ")).unwrap_or_else(|| panic!("{said}"));
@@ -88,7 +92,7 @@ fn strike(ensemble: &mut Ensemble, writers: &Writers, victim: usize, fault: Faul
     let server = &mut ensemble.servers[victim];
     let before = server.said().len();
     let strace = Strace::of_process(server.pid(), fault.calls, fault.how, &trace_file(server));
-    assert_ends(server, fault.words, before);
+    assert_ends(server, writers, fault.words, before);
     assert_not_retried(&strace);
     drop(strace);
     writers.wait_for(GOES_ON);
@@ -234,7 +238,7 @@ fn reads_go_on_while_the_leaders_disk_hangs() {
 
 #[test]
 fn a_full_disk_ends_the_server_and_room_brings_it_back() {
-    // Nobody looks at the room that is left: it comes as it does between two looks.
+    // Without marks the server does not leave in time, as when its disk fills up between two measurements.
     let blind = "zkctl.disk.softMb=0\nzkctl.disk.hardMb=0\n";
     let mut rig = Rig::three("full", &format!("snapCount=100\npreAllocSize=64\n{blind}"));
     let writers = Writers::start(&rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
@@ -243,7 +247,7 @@ fn a_full_disk_ends_the_server_and_room_brings_it_back() {
         let victim = if round % 2 == 0 { rig.ensemble.follower() } else { rig.ensemble.leader() };
         let before = rig.ensemble.servers[victim].said().len();
         let ballast = fill(&rig.ensemble.servers[victim].data(), 200 << 10);
-        assert_ends(&mut rig.ensemble.servers[victim], "No space left on device", before);
+        assert_ends(&mut rig.ensemble.servers[victim], &writers, "No space left on device", before);
         writers.wait_for(GOES_ON);
         fs::remove_file(ballast).unwrap();
         rig.ensemble.servers[victim].start();
