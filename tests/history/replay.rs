@@ -57,7 +57,8 @@ struct Replay<'a> {
     last: i64,
     done: BTreeSet<usize>,
     alive: BTreeSet<i64>,
-    closed: BTreeSet<i64>,
+    /// By session: the zxid of its first closeSession.
+    closed: BTreeMap<i64, i64>,
     checked: Checked,
 }
 
@@ -81,7 +82,7 @@ impl<'a> Replay<'a> {
             last: 0,
             done: BTreeSet::new(),
             alive: BTreeSet::new(),
-            closed: BTreeSet::new(),
+            closed: BTreeMap::new(),
             checked: Checked::default(),
         }
     }
@@ -140,7 +141,7 @@ impl<'a> Replay<'a> {
         let place = self.asked.get(&(witness.session, witness.cxid)).copied();
         if witness.kind == CLOSE_SESSION {
             // A second close, by the leader behind the client's own, changes nothing.
-            self.closed.insert(witness.session);
+            self.closed.entry(witness.session).or_insert(witness.zxid);
             self.model.close(at);
             if let Some(place) = place.filter(|p| self.history.records[*p].op == Op::CloseSession) {
                 self.done.insert(place);
@@ -164,7 +165,11 @@ impl<'a> Replay<'a> {
         }
         // What nobody may ask for is refused without a look at the session.
         if !self.is_alive(record.session) && ![UNIMPLEMENTED, RECONFIG_DISABLED].contains(&witness.err) {
-            return Err(format!("Sessions: {} is done for a session that is over", name(record)));
+            let closed = self.closed.get(&record.session);
+            return Err(format!(
+                "Sessions: {} is done for a session that is over: {witness:x?}; closed at {closed:x?}",
+                name(record)
+            ));
         }
         let at = Place { who: &record.who, ..at };
         let expected = match (witness.err, &record.returned) {
@@ -200,7 +205,7 @@ impl<'a> Replay<'a> {
 
     fn is_alive(&self, session: i64) -> bool {
         let began = self.history.local_sessions || self.alive.contains(&session);
-        began && !self.closed.contains(&session)
+        began && !self.closed.contains_key(&session)
     }
 
     /// Acknowledged writes that the sequence does not hold; unknown ones may be missing.
@@ -234,7 +239,7 @@ impl Replay<'_> {
             let arrivals = self.history.arrivals.get(&record.client).map_or(&[][..], Vec::as_slice);
             let connections = arrivals.iter().filter(|a| matches!(a, Arrival::Connected)).count();
             let wrong = match back.outcome.error() {
-                SESSION_EXPIRED => !self.closed.contains(&record.session),
+                SESSION_EXPIRED => !self.closed.contains_key(&record.session),
                 SESSION_MOVED => connections < 2,
                 _ => false,
             };
