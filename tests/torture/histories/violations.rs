@@ -323,3 +323,24 @@ fn logs_that_disagree_or_have_holes_are_seen() {
     rest.extend([body((2 * epoch) | 1, 1)]);
     is_named(merged(&[alone, rest.clone(), rest]), "Agreement");
 }
+
+/// Of five servers, two can have txns that are never committed, such as the closeSession of a leader that is cut off. A SNAP leaves them
+/// in the log. The check once took them for a part of the sequence.
+#[test]
+fn txns_that_a_snapshot_has_replaced_are_no_part_of_the_sequence() {
+    const LOST: i64 = 0x2_0000_0001;
+    const LATER: i64 = 0x3_0000_0001;
+    let log = |txns: &[(i64, i64)]| {
+        (txns.iter().map(|(zxid, _)| (*zxid, Vec::new())).collect(), txns.iter().copied().collect())
+    };
+    let whole = log(&[(1, -1), (LATER, 1), (LATER + 1, LATER)]);
+    let replaced = log(&[(1, -1), (LOST, 1), (LATER + 1, LATER)]);
+    let not_cut = log(&[(1, -1), (LOST, 1), (LATER, LOST), (LATER + 1, LATER)]);
+    let kept = witnesses::without_replaced(vec![replaced, whole.clone()]);
+    assert_eq!(kept[0].keys().collect::<Vec<_>>(), [&1, &(LATER + 1)]);
+    assert_eq!(kept[1].len(), 3);
+    assert!(
+        witnesses::without_replaced(vec![not_cut, whole])[0].contains_key(&LOST),
+        "no snapshot explains it"
+    );
+}

@@ -1,16 +1,20 @@
 //! The committed sequence, read back from the servers' txn logs by the product's reader.
 //!
 //! A server that was given a snapshot has a hole in its log; another has what it lacks. All logs must hold
-//! the same bytes under the same zxid, and together they are one sequence without holes.
+//! the same bytes under the same zxid, and together they are one sequence without holes. Only before a hole may a log have txns that
+//! were never committed: the snapshot has replaced them.
 
 use crate::history::Witness;
 use crate::server::Server;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use zkctl::format::txn_log;
 
 /// The records of one server's logs by zxid.
 type Log = BTreeMap<i64, Vec<u8>>;
+
+/// By zxid, the txn that comes before it in one server's logs. A log file names the txn before its first one.
+type Predecessors = BTreeMap<i64, i64>;
 
 /// The sequence of servers that do not run any more, and how many records were compared.
 ///
@@ -18,29 +22,42 @@ type Log = BTreeMap<i64, Vec<u8>>;
 /// Where the logs disagree.
 pub(crate) fn read(servers: &[Server]) -> Result<(Vec<Witness>, u64), String> {
     let logs = servers.iter().map(log_of).collect::<Result<Vec<_>, _>>()?;
-    merge(&logs)
+    merge(&without_replaced(logs))
 }
 
-fn log_of(server: &Server) -> Result<Log, String> {
-    let mut log = Log::new();
+/// Drops the txns that do not lead to the newest one, where a snapshot from a leader has replaced them.
+pub(crate) fn without_replaced(logs: Vec<(Log, Predecessors)>) -> Vec<Log> {
+    let all: Predecessors = logs.iter().flat_map(|(_, before)| before.clone()).collect();
+    let newest = all.keys().next_back();
+    let sequence: BTreeSet<&i64> = std::iter::successors(newest, |zxid| all.get(zxid)).collect();
+    let one = |(mut log, before): (Log, Predecessors)| {
+        let snapshot = before.into_values().filter(|zxid| !log.contains_key(zxid)).max();
+        log.retain(|zxid, _| Some(*zxid) > snapshot || sequence.contains(zxid));
+        log
+    };
+    logs.into_iter().map(one).collect()
+}
+
+fn log_of(server: &Server) -> Result<(Log, Predecessors), String> {
+    let (mut log, mut before) = (Log::new(), Predecessors::new());
     for path in server.files("log.") {
         let bytes = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
         let start = txn_log::HEADER_LEN;
         let Some(rest) = bytes.get(start..) else { continue };
-        txn_log::read_header(&bytes).map_err(|e| format!("{}: {e}", path.display()))?;
-        let mut last = i64::MIN;
+        let mut last = txn_log::read_header(&bytes).map_err(|e| format!("{}: {e}", path.display()))?;
         for (_, body) in txn_log::Records::new(rest, start as u64) {
             let zxid = Witness::of(body).map_err(|e| e.to_string())?.zxid;
             if zxid <= last {
                 return Err(format!("TotalOrder: {}: {zxid:#x} behind {last:#x}", path.display()));
             }
+            before.insert(zxid, last);
             last = zxid;
             if log.insert(zxid, body.to_vec()).is_some_and(|other| other != body) {
                 return Err(format!("Agreement: {}: two txns {zxid:#x}", path.display()));
             }
         }
     }
-    Ok(log)
+    Ok((log, before))
 }
 
 /// One sequence of all logs.
