@@ -5,7 +5,7 @@
 #[path = "../src/runtime/mailbox.rs"]
 #[allow(dead_code, reason = "the check for a thread that hangs depends on no order")]
 mod mailbox;
-#[path = "../src/tree/shared.rs"]
+#[path = "../src/core/tree/shared.rs"]
 #[allow(unreachable_pub, reason = "the library exports it")]
 mod shared;
 

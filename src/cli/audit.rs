@@ -7,9 +7,9 @@ use super::arguments::nodes;
 use super::everywhere::missing;
 use super::operate::Screen;
 use super::{complete, out, show};
-use crate::ops::audit::Entry;
-use crate::ops::failure::Failure;
-use crate::ops::verbs::{self, Context};
+use zkctl_ops::audit::Entry;
+use zkctl_ops::failure::Failure;
+use zkctl_ops::verbs::{self, Context};
 
 /// `audit`.
 #[derive(Debug, Args)]

@@ -14,12 +14,13 @@ use serde_json::json;
 use super::arguments::{Dry, Output};
 use super::operate::Screen;
 use super::{complete, err, out, refuse, show};
-use crate::format::backup::{Contents, Digest, Manifest};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::verbs::{self, Context, Outcome};
-use crate::runtime::{Database, Until};
-use crate::tools::archive::{pack, unpack};
-use crate::zxid::Zxid;
+use zkctl_ops::backup::archive::{pack, unpack};
+use zkctl_ops::backup::manifest::Manifest;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::verbs::{self, Context, Outcome};
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::zxid::Zxid;
+use zkctl_runtime::{Database, Until};
 
 /// `backup`.
 #[derive(Debug, Args)]

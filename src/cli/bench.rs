@@ -13,9 +13,9 @@ use super::arguments::{Arguments, Output};
 use super::scaling::{self, Row};
 use super::tls::Files;
 use super::{block_on, err, operate, out};
-use crate::client::{ServerList, Tls, mismatch};
-use crate::ops::event::Question;
-use crate::tools::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
+use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
+use zkctl_client::{ServerList, Tls, mismatch};
+use zkctl_ops::event::Question;
 
 /// `bench`.
 #[derive(Debug, Args)]
@@ -201,7 +201,7 @@ pub(super) fn run(wanted: &Bench, arguments: &Arguments) -> u8 {
         Ok(options) => options,
         Err(text) => return fail(&text, 2),
     };
-    crate::runtime::raise_file_limit();
+    zkctl_runtime::raise_file_limit();
     if let Err(error) = stop_on_interrupt(&options.stop) {
         return fail(&error.to_string(), 1);
     }

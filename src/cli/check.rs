@@ -4,9 +4,9 @@ use serde_json::json;
 
 use super::operate::Screen;
 use super::{out, show};
-use crate::ops::check::{Finding, Severity, exit_code};
-use crate::ops::failure::Failure;
-use crate::ops::verbs::{self, Checked, Context};
+use zkctl_ops::check::{Finding, Severity, exit_code};
+use zkctl_ops::failure::Failure;
+use zkctl_ops::verbs::{self, Checked, Context};
 
 /// Checks the hosts and shows each finding with its fix.
 pub(super) async fn check(context: &Context, names: &[String], screen: &Screen) -> Result<u8, Failure> {

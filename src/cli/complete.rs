@@ -11,8 +11,8 @@ use clap_complete::env::{CompleteEnv, Shells};
 
 use super::arguments;
 use super::out;
-use crate::ops::inventory::{load, locate};
-use crate::wire::words;
+use zkctl_ops::inventory::{load, locate};
+use zkctl_proto::wire::words;
 
 /// Set by a shell that asks what to complete.
 const VARIABLE: &str = "ZKCTL_COMPLETE";
@@ -76,7 +76,7 @@ fn node_names(current: &OsStr) -> Vec<CompletionCandidate> {
         .ok()
         .and_then(|directory| locate(&directory, named_inventory().as_deref(), environment.as_deref()).ok());
     let Some(inventory) = located.and_then(|(path, _)| load(&path).ok()) else { return Vec::new() };
-    let candidate = |node: &crate::ops::inventory::Node| {
+    let candidate = |node: &zkctl_ops::inventory::Node| {
         CompletionCandidate::new(format!("{before}{}", node.name)).help(Some(node.host.clone().into()))
     };
     inventory.ensemble.nodes.iter().filter(|node| node.name.starts_with(last)).map(candidate).collect()

@@ -10,11 +10,11 @@ use serde_json::json;
 use super::arguments::{Exec, Words, nodes};
 use super::operate::Screen;
 use super::{complete, err, out, show};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::transport::Output;
-use crate::ops::verbs::{self, Context, Said};
-use crate::time::rfc3339;
-use crate::wire::order::Order;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::transport::Output;
+use zkctl_ops::verbs::{self, Context, Said};
+use zkctl_proto::time::rfc3339;
+use zkctl_proto::wire::order::Order;
 
 /// Shows what a command says on each host, each line behind the names of its nodes.
 pub(super) async fn exec(context: &Context, wanted: &Exec, screen: &Screen) -> Result<u8, Failure> {

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::arguments::Output;
 use super::everywhere::Running;
 use super::{out, refuse, show};
-use crate::format::compressed::Expander;
-use crate::format::files::SnapshotName;
-use crate::format::snapshot::NodeRecord;
-use crate::ops::failure::exit;
-use crate::tools::snapshot_file::{Difference, Size, Snapshot, differences, read};
-use crate::tools::txn_log_file::{self, Repaired, damage, describe_header, repair};
-use crate::wire::txn::{CreateKind, Txn};
+use zkctl_ops::failure::exit;
+use zkctl_ops::files::snapshot_file::{Difference, Size, Snapshot, differences, read};
+use zkctl_ops::files::txn_log_file::{self, Repaired, damage, describe_header, repair};
+use zkctl_proto::format::compressed::Expander;
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::format::snapshot::NodeRecord;
+use zkctl_proto::wire::txn::{CreateKind, Txn};
 
 /// `snapshot`.
 #[derive(Debug, Subcommand)]

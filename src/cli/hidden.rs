@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::arguments::Host;
 use super::{block_on, err, out, shell};
-use crate::ops::agent::{self, DropIn, Request};
-use crate::ops::render::SCRIPTS;
+use zkctl_ops::agent::{self, DropIn, Request};
+use zkctl_ops::render::SCRIPTS;
 
 fn print(value: &impl Serialize) -> u8 {
     match serde_json::to_string(value) {

@@ -9,10 +9,10 @@ use serde_json::json;
 use super::init::{host, name, user, write_new};
 use super::operate::Screen;
 use super::{err, out, show};
-use crate::ops::agent::protocol::Answer;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::import::{Finding, Found, Login, Weight, has_secrets, version};
-use crate::ops::verbs::{self, Context, ImportOptions};
+use zkctl_ops::agent::protocol::Answer;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::import::{Finding, Found, Login, Weight, has_secrets, version};
+use zkctl_ops::verbs::{self, Context, ImportOptions};
 
 /// `import`.
 #[derive(Debug, Args)]

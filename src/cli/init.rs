@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::prompt::Prompt;
 use super::{out, refuse};
-use crate::ops::failure::exit;
-use crate::ops::inventory::{Draft, SCHEMA, refuse_host, refuse_name, refuse_path, refuse_user};
+use zkctl_ops::failure::exit;
+use zkctl_ops::inventory::{Draft, SCHEMA, refuse_host, refuse_name, refuse_path, refuse_user};
 
 /// `init`.
 #[derive(Debug, Args)]

@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::arguments::{Lint, Output, is_inventory};
 use super::{err, out, show};
-use crate::config::lint::{LintInput, lint};
-use crate::config::{Draft, text_of};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::verbs;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::verbs;
+use zkctl_proto::config::lint::{LintInput, lint};
+use zkctl_proto::config::{Draft, text_of};
 
 /// Checks files; answers the exit code.
 pub(super) fn run(arguments: &Lint, output: Output) -> u8 {

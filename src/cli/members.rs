@@ -4,9 +4,9 @@ use clap::{Args, ValueEnum, value_parser};
 
 use super::arguments::{Change, Dry};
 use super::complete;
-use crate::config::Role;
-use crate::ops::inventory::Engine;
-use crate::ops::verbs::{MemberChange, NewMember, Ports};
+use zkctl_ops::inventory::Engine;
+use zkctl_ops::verbs::{MemberChange, NewMember, Ports};
+use zkctl_proto::config::Role;
 
 /// The server that nodes run.
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -62,7 +62,7 @@ use arguments::{Arguments, Output, Verb};
 use backup::{Backup, BackupVerb};
 use files::SnapshotVerb;
 
-use crate::config::nearest;
+use zkctl_proto::config::nearest;
 
 /// Runs the command line.
 pub fn main() -> ExitCode {

@@ -10,16 +10,16 @@ use super::files::SnapshotVerb;
 use super::progress::{Plans, Progress};
 use super::prompt::Prompt;
 use super::{audit, backup, block_on, check, err, everywhere, import, out, show, tls, ui};
-use crate::client::{ServerList, Tls};
-use crate::ids::Sid;
-use crate::ops::event::Question;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::plan::Action;
-use crate::ops::plan::converge::AllowedChanges;
-use crate::ops::status::Status;
-use crate::ops::transport::OwnSsh;
-use crate::ops::verbs::{self, Context, ControlOptions, ConvergeOptions, NOT_BEGUN, Outcome};
-use crate::wire::order::Order;
+use zkctl_client::{ServerList, Tls};
+use zkctl_ops::event::Question;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::plan::Action;
+use zkctl_ops::plan::converge::AllowedChanges;
+use zkctl_ops::status::Status;
+use zkctl_ops::transport::OwnSsh;
+use zkctl_ops::verbs::{self, Context, ControlOptions, ConvergeOptions, NOT_BEGUN, Outcome};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::order::Order;
 
 /// Runs one of them; answers the exit code.
 pub(super) fn run(arguments: &Arguments) -> u8 {

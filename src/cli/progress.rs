@@ -7,7 +7,7 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::{err, show};
-use crate::ops::event::{Event, Reporter};
+use zkctl_ops::event::{Event, Reporter};
 
 /// Where plans are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

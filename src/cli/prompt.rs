@@ -8,7 +8,7 @@ use dialoguer::Input;
 use signal_hook::consts::SIGINT;
 
 use super::err;
-use crate::ops::event::{Approval, Approver, Question};
+use zkctl_ops::event::{Approval, Approver, Question};
 
 /// Asks the person at the terminal, or has agreed beforehand.
 pub(super) struct Prompt {

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::{out, refuse};
-use crate::config::{Draft, MyId};
-use crate::ops::failure::exit;
-use crate::time::rfc3339;
-use crate::tools::purge::{PurgeError, find, remove};
+use zkctl_ops::failure::exit;
+use zkctl_ops::files::purge::{PurgeError, find, remove};
+use zkctl_proto::config::{Draft, MyId};
+use zkctl_proto::time::rfc3339;
 
 /// `purge`.
 #[derive(Debug, Args)]

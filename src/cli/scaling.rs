@@ -18,9 +18,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::block_on;
-use crate::client::four_letter_word;
-use crate::limits;
-use crate::tools::bench::{BenchOptions, Length, thread_seconds};
+use zkctl_client::bench::{BenchOptions, Length, thread_seconds};
+use zkctl_client::four_letter_word;
+use zkctl_proto::limits;
 
 /// With fewer cores, the clients run on the same ones as the server.
 const APART_FROM: usize = 4;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::arguments::Serve;
 use super::err;
-use crate::config::MemberList;
-use crate::ids::Sid;
-use crate::ops::agent::{Unit, note_members, write_state};
-use crate::runtime::{Record, ServeOptions, serve};
+use zkctl_ops::agent::{Unit, note_members, write_state};
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::Sid;
+use zkctl_runtime::{Record, ServeOptions, serve};
 
 /// Runs a server until it ends; answers the exit code.
 pub(super) fn run(arguments: &Serve) -> u8 {

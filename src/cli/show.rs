@@ -8,10 +8,10 @@ use comfy_table::{Cell, CellAlignment, Color, ContentArrangement, Table, presets
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::ops::failure::Failure;
-use crate::ops::plan::{FileChange, Need, NodePlan, Plan};
-use crate::ops::status::{NodeState, Row, Status, duration};
-use crate::ops::verbs::Rendering;
+use zkctl_ops::failure::Failure;
+use zkctl_ops::plan::{FileChange, Need, NodePlan, Plan};
+use zkctl_ops::status::{NodeState, Row, Status, duration};
+use zkctl_ops::verbs::Rendering;
 
 pub(super) fn paint(colour: bool, code: &str, text: &str) -> String {
     if colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
@@ -318,8 +318,8 @@ fn error(failure: &Failure) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::plan::Refusal;
-    use crate::ops::status::Health;
+    use zkctl_ops::plan::Refusal;
+    use zkctl_ops::status::Health;
 
     /// Each host that could not be reached stood there twice.
     #[test]

@@ -12,10 +12,9 @@ use serde_json::json;
 use super::everywhere::missing;
 use super::operate::Screen;
 use super::{out, show};
-use crate::client;
-use crate::config::{Store, TlsSettings};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::verbs::{self, Context};
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::verbs::{self, Context};
+use zkctl_proto::config::{Store, TlsSettings};
 
 /// `tls`.
 #[derive(Debug, Subcommand)]
@@ -133,7 +132,7 @@ pub(super) struct Files {
 
 impl Files {
     /// Reads the files. `None` if TLS is not asked for.
-    pub(super) fn load(&self) -> Result<Option<client::Tls>, String> {
+    pub(super) fn load(&self) -> Result<Option<zkctl_client::Tls>, String> {
         let Some(ca) = &self.ca else { return Ok(None) };
         let store = |file: &str| Store {
             location: file.into(),
@@ -146,6 +145,6 @@ impl Files {
             ..TlsSettings::default()
         };
         let read = |path: &str| std::fs::read(path).map_err(|e| format!("cannot read {path}: {e}"));
-        client::Tls::load(&settings, &read).map(Some)
+        zkctl_client::Tls::load(&settings, &read).map(Some)
     }
 }

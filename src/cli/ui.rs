@@ -8,9 +8,9 @@ use serde_json::json;
 use super::operate::Screen;
 use super::tls::Files;
 use super::{complete, err, out, show};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::verbs::Context;
-use crate::ui::serve;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::verbs::Context;
+use zkctl_web::serve;
 
 pub(super) const HELP: &str = "\
 Examples

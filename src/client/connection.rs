@@ -8,11 +8,11 @@ use tokio::time::timeout;
 use super::servers::name;
 use super::session::Options;
 use super::stream::{Stream, connect};
-use crate::jute::{self, Reader};
-use crate::limits;
-use crate::wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_LEN};
-use crate::wire::frame;
-use crate::wire::reply::{REPLY_HEADER_LEN, ReplyHeader};
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::limits;
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_LEN};
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::reply::{REPLY_HEADER_LEN, ReplyHeader};
 
 /// What a client sends in the handshake to open a session, or to continue it on another server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -136,7 +136,7 @@ pub(super) async fn read_frame(stream: &mut (impl AsyncReadExt + Unpin)) -> std:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::errcode::ErrorCode;
+    use zkctl_proto::wire::errcode::ErrorCode;
 
     #[test]
     fn a_refused_session_is_told_with_its_reason() {

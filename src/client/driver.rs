@@ -16,13 +16,13 @@ use super::servers::name;
 use super::session::Options;
 use super::stream::Stream;
 use super::watches::{Effect, SharedWatches, WatchKind};
-use crate::jute::{self, Reader};
-use crate::limits;
-use crate::wire::errcode::ErrorCode;
-use crate::wire::frame;
-use crate::wire::opcode::{OpCode, xid};
-use crate::wire::reply::{EventKind, ReplyHeader, WatcherEvent};
-use crate::wire::request::{AuthPacket, RequestHeader};
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::limits;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::{OpCode, xid};
+use zkctl_proto::wire::reply::{EventKind, ReplyHeader, WatcherEvent};
+use zkctl_proto::wire::request::{AuthPacket, RequestHeader};
 
 /// Length of the queue of requests; senders wait when it is full.
 pub(super) const QUEUE: usize = 1024;

@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-use crate::jute;
-use crate::wire::errcode::ErrorCode;
+use zkctl_proto::jute;
+use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

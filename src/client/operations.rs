@@ -7,12 +7,12 @@ use super::error::ClientError;
 use super::path;
 use super::session::Client;
 use super::watches::{Effect, WatchKind};
-use crate::jute::{self, Reader};
-use crate::wire::acl::{AclBuf, AclEntry, AclList};
-use crate::wire::errcode::ErrorCode;
-use crate::wire::opcode::OpCode;
-use crate::wire::reply::{Stat, put_multi_end};
-use crate::wire::request::{
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::{Stat, put_multi_end};
+use zkctl_proto::wire::request::{
     AuthPacket, CreateRequest, MultiOp, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
     WatchedRequest,
 };

@@ -12,7 +12,7 @@ use super::error::ClientError;
 use super::servers::ServerList;
 use super::stream::Tls;
 use super::watches::{Effect, SharedWatches};
-use crate::wire::opcode::OpCode;
+use zkctl_proto::wire::opcode::OpCode;
 
 /// Timeouts and other options of a client.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::config::TlsSettings;
-use crate::tls::{ReadFile, Secrets, check_names};
+use zkctl_proto::config::TlsSettings;
+use zkctl_security::{ReadFile, Secrets, check_names};
 
 /// What both kinds of connection can do.
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -8,9 +8,9 @@ use tokio::time::sleep;
 
 use super::connection::{framed, read_frame};
 use super::{Client, ErrorCode, Link, Options, ServerList};
-use crate::jute::{self, Reader};
-use crate::wire::connect::ConnectResponse;
-use crate::wire::reply::ReplyHeader;
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::connect::ConnectResponse;
+use zkctl_proto::wire::reply::ReplyHeader;
 
 /// The session timeout.
 const SESSION: Duration = Duration::from_secs(9);

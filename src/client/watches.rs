@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::jute;
-use crate::wire::errcode::ErrorCode;
-use crate::wire::opcode::OpCode;
-use crate::wire::reply::EventKind;
+use zkctl_proto::jute;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::EventKind;
 
 /// Kinds of watches, as removeWatches distinguishes them. Values are the numbers on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,7 +169,7 @@ fn set_watches(part: &[Vec<&str>; 5], last_zxid: i64) -> (OpCode, Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::request::SetWatches;
+    use zkctl_proto::wire::request::SetWatches;
 
     fn set(watches: &Watches) -> Vec<(OpCode, [Vec<String>; 5])> {
         let owned = |s: jute::Strings<'_>| s.iter().map(str::to_owned).collect::<Vec<_>>();

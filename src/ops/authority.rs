@@ -11,7 +11,7 @@ use rcgen::{
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::tls::{check_identity, check_names, validity};
+use zkctl_security::{check_identity, check_names, validity};
 
 const DAY: u64 = 24 * 60 * 60;
 /// How long certificates of servers and clients are valid.
@@ -151,7 +151,7 @@ pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tls::subject;
+    use zkctl_security::subject;
 
     const NOW: u64 = 1_800_000_000;
 

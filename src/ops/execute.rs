@@ -26,9 +26,9 @@ use super::plan::converge::Goal;
 use super::plan::model::Effect;
 use super::plan::{Action, Plan, Step};
 use super::transport::{Fleet, Patience, Program, Target};
-use crate::config::{Member, MemberList};
-use crate::ids::Sid;
-use crate::wire::order::{self, Order};
+use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::order::{self, Order};
 
 /// How long a server may take until it serves again. After some changes the original needs initLimit ticks.
 const SERVE: Duration = Duration::from_secs(60);

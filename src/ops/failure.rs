@@ -27,9 +27,9 @@ pub mod exit {
     /// Declined, or `--yes` is needed.
     pub const DECLINED: u8 = 9;
     /// `status`: serving, but something is wrong.
-    pub const DEGRADED: u8 = 10;
+    pub const DEGRADED: u8 = zkctl_web_assets::ensemble::EXIT_DEGRADED;
     /// `status`: no writes are acknowledged.
-    pub const NO_QUORUM: u8 = 11;
+    pub const NO_QUORUM: u8 = zkctl_web_assets::ensemble::EXIT_NO_QUORUM;
     /// The operator interrupted.
     pub const INTERRUPTED: u8 = 130;
 }

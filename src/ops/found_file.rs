@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::agent::configuration;
 use super::inventory::secrets::is_secret;
-use crate::config::{Properties, names_members};
+use zkctl_proto::config::{Properties, names_members};
 
 /// What the original takes where a line is missing, for the settings that every inventory has.
 const DEFAULTS: [(&str, &str); 4] = [

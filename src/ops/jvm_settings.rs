@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::inventory::secrets;
-use crate::config::{Draft, MyId, Properties, ServerConfig};
+use zkctl_proto::config::{Draft, MyId, Properties, ServerConfig};
 
 /// The file with the users that log in by SASL.
 const SASL: &str = "java.security.auth.login.config";

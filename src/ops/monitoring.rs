@@ -28,7 +28,7 @@ pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::inventory::parse;
+    use crate::inventory::parse;
     use std::path::Path;
 
     fn ensemble(line: &str) -> Ensemble {

@@ -103,7 +103,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::ops::inventory::parse;
+    use crate::inventory::parse;
 
     /// As root, with a user who may not read a file: both are told, each with its node.
     #[test]
@@ -124,7 +124,7 @@ mod tests {
         let ask = || {
             let values =
                 named(&nodes[0]).into_iter().flat_map(|(_, path)| ["nobody".to_owned(), path.to_owned()]);
-            let said = crate::ops::transport::simulated::run_here(&Command::script(SCRIPT, values));
+            let said = crate::transport::simulated::run_here(&Command::script(SCRIPT, values));
             problems(&nodes, &said.stdout).into_iter().map(|(_, what, _)| what).collect::<Vec<_>>()
         };
         set_mode(0o600);

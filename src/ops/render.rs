@@ -15,7 +15,7 @@ use thiserror::Error;
 
 use super::inventory::{Apache, Engine, Ensemble, Node, SETTINGS, Scope, secrets};
 use super::template::environment;
-use crate::config::{Draft, Member, MemberList, MyId, Problem, names_members};
+use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, names_members};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -376,7 +376,7 @@ fn read_back(node: &Node, members: &MemberList, rendered: &Rendered) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::inventory::parse;
+    use crate::inventory::parse;
 
     fn ensemble(text: &str) -> Ensemble {
         parse("inv", text, Path::new("/w/inventories")).unwrap().0

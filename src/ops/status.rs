@@ -3,55 +3,14 @@
 use super::agent::protocol::{Answer, NodeFacts};
 use super::agent::{Mode, Srvr, configuration};
 use super::facts::{NodeView, Service, live_members};
-use super::failure::exit;
 use super::inventory::{Ensemble, Node};
 use super::plan::connections::{self, Adoption};
 use super::plan::{several_leaders, split};
-use crate::config::{MemberList, Role};
-use crate::ids::Sid;
-pub use crate::page::ensemble::{Health, NodeState, Row, Status, TlsState, TlsStates};
+use zkctl_proto::config::{MemberList, Role};
+use zkctl_proto::ids::Sid;
+pub use zkctl_web_assets::ensemble::{Health, NodeState, Row, Status, TlsState, TlsStates};
 
 const DAY_S: i64 = 24 * 60 * 60;
-
-impl NodeState {
-    /// The word for people.
-    pub fn word(self) -> &'static str {
-        match self {
-            NodeState::Serving => "serving",
-            NodeState::NoQuorum => "no quorum",
-            NodeState::Silent => "no answer",
-            NodeState::Stopped => "stopped",
-            NodeState::NotDeployed => "not deployed",
-            NodeState::Foreign => "foreign",
-            NodeState::Unreachable => "unreachable",
-            NodeState::Unknown => "unknown",
-        }
-    }
-}
-
-impl TlsState {
-    /// For people.
-    pub fn word(self) -> &'static str {
-        match self {
-            TlsState::Off => "off",
-            TlsState::Accepted => "accepted",
-            TlsState::Used => "used, not required",
-            TlsState::Required => "required",
-            TlsState::Changing => "not the same on all nodes; `zkctl deploy` completes the change",
-        }
-    }
-}
-
-impl Status {
-    /// The exit code of `status`.
-    pub fn exit(&self) -> u8 {
-        match self.health {
-            Health::Healthy | Health::Unknown => 0,
-            Health::Degraded => exit::DEGRADED,
-            Health::NoQuorum => exit::NO_QUORUM,
-        }
-    }
-}
 
 /// Judges the facts.
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
@@ -59,18 +18,21 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
     let mut nodes: Vec<Row> = views.iter().map(|view| row(ensemble, view, live.as_ref())).collect();
     if let Some(text) = several_leaders(views) {
         let leaders = views.iter().zip(&mut nodes).filter(|(view, _)| view.says_it_leads());
-        leaders.for_each(|(_, row)| row.add_remark(&text));
+        leaders.for_each(|(_, row)| add_remark(row, &text));
     }
     let leader = views.iter().find(|view| view.says_it_leads());
     if let Some((leader, count)) = leader.and_then(|leader| Some((leader, strangers(leader, views)?)))
         && let Some(row) = nodes.iter_mut().find(|row| row.id == leader.node.sid.0)
     {
         let (servers, follow) = if count == 1 { ("server", "follows") } else { ("servers", "follow") };
-        row.add_remark(&format!(
-            "{count} {servers} {follow} it that no inventory or host here knows of, such as one that was removed with --gone \
+        add_remark(
+            row,
+            &format!(
+                "{count} {servers} {follow} it that no inventory or host here knows of, such as one that was removed with --gone \
              and has come back; `zkctl logs {}` names them",
-            leader.node.name
-        ));
+                leader.node.name
+            ),
+        );
     }
     let writes = nodes.iter().any(|r| r.writes == Some(true));
     let unasked = nodes.iter().all(|r| r.writes.is_none()) && leader.is_some();
@@ -150,120 +112,117 @@ fn strangers(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
     learners.checked_sub(known).filter(|count| *count > 0)
 }
 
-impl Row {
-    /// A node of which nothing is known yet.
-    fn of(node: &Node) -> Row {
-        Row {
-            node: node.name.clone(),
-            id: node.sid.0,
-            host: node.host.clone(),
-            role: node.role.to_string(),
-            state: NodeState::Unreachable,
-            client_port: node.client_port,
-            quorum_port: node.quorum_port,
-            election_port: node.election_port,
-            ..Row::default()
-        }
+/// A node of which nothing is known yet.
+fn empty_row(node: &Node) -> Row {
+    Row {
+        node: node.name.clone(),
+        id: node.sid.0,
+        host: node.host.clone(),
+        role: node.role.to_string(),
+        state: NodeState::Unreachable,
+        client_port: node.client_port,
+        quorum_port: node.quorum_port,
+        election_port: node.election_port,
+        ..Row::default()
     }
+}
 
-    /// Takes over what its host and the server say of how it serves.
-    fn serves_as(&mut self, facts: &NodeFacts) {
-        self.state = state(facts);
-        self.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
-        match &facts.session {
-            Some(Ok(ms)) => {
-                self.writes = Some(true);
-                self.write_ms = Some(*ms);
-            }
-            Some(Err(reason)) => {
-                self.writes = Some(false);
-                self.add_remark(reason);
-            }
-            None => {}
+/// Takes over what its host and the server say of how it serves.
+fn serves_as(row: &mut Row, facts: &NodeFacts) {
+    row.state = state(facts);
+    row.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
+    match &facts.session {
+        Some(Ok(ms)) => {
+            row.writes = Some(true);
+            row.write_ms = Some(*ms);
         }
-        match &facts.answer {
-            Answer::Serving(srvr) => {
-                self.served_by(srvr);
-            }
-            Answer::Refused if facts.process.is_some() => {
-                self.add_remark("its process runs, but does not listen on its client port yet");
-            }
-            Answer::Silent(why) if facts.process.is_some() => self.add_remark(why),
-            Answer::Strange(text) => {
-                self.add_remark(&format!("its client port answers: {}", text.trim()));
-            }
-            _ => {}
+        Some(Err(reason)) => {
+            row.writes = Some(false);
+            add_remark(row, reason);
         }
+        None => {}
     }
+    match &facts.answer {
+        Answer::Serving(srvr) => {
+            served_by(row, srvr);
+        }
+        Answer::Refused if facts.process.is_some() => {
+            add_remark(row, "its process runs, but does not listen on its client port yet");
+        }
+        Answer::Silent(why) if facts.process.is_some() => add_remark(row, why),
+        Answer::Strange(text) => {
+            add_remark(row, &format!("its client port answers: {}", text.trim()));
+        }
+        _ => {}
+    }
+}
 
-    /// Says what is wrong with a node apart from how it serves.
-    fn add_remarks(
-        &mut self,
-        ensemble: &Ensemble,
-        view: &NodeView,
-        facts: &NodeFacts,
-        live: Option<&MemberList>,
-    ) {
-        if let Some(text) = view.of_other_cluster(&ensemble.name) {
-            self.add_remark(&text);
-            return;
-        }
-        // Apache's servers log some txns twice, and count that, too.
-        if facts.digest_mismatches > 0 && !view.runs_apache() {
-            self.add_remark(
-                "its znodes are not the leader's; docs/operations.md says how it takes them anew",
-            );
-        }
-        let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
-            (Some(..0), _) => Some("has ended".to_owned()),
-            (_, Some(why)) => Some(format!("cannot be used: {why}")),
-            (Some(left), None) if left < ensemble.renewal_due_days() * DAY_S => {
-                Some(format!("ends in {} days", left / DAY_S))
-            }
-            _ => None,
-        };
-        if let Some(what) = certificate.filter(|_| view.uses_certificate()) {
-            let next =
-                if ensemble.makes_certificates() { "`zkctl deploy` renews it" } else { "deploy a new one" };
-            self.add_remark(&format!("its certificate {what}; {next}"));
-        }
-        if facts.unit_alone {
-            self.add_remark(
-                "systemd starts it, but no server stays; `zkctl logs` shows why, `zkctl stop` ends it",
-            );
-        }
-        if let Some(dir) = view.unit_elsewhere() {
-            self.add_remark(&format!("its unit runs a server in {dir}, not in {}", view.node.paths.dir));
-        }
-        for text in deviations(ensemble, view, facts, live) {
-            self.add_remark(&text);
-        }
-        if let Some(taken) = facts.taken_ports.first().filter(|_| facts.process.is_none()) {
-            let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
-            self.add_remark(&format!("port {} is taken{by}", taken.port));
-        }
+/// Says what is wrong with a node apart from how it serves.
+fn add_remarks(
+    row: &mut Row,
+    ensemble: &Ensemble,
+    view: &NodeView,
+    facts: &NodeFacts,
+    live: Option<&MemberList>,
+) {
+    if let Some(text) = view.of_other_cluster(&ensemble.name) {
+        add_remark(row, &text);
+        return;
     }
+    // Apache's servers log some txns twice, and count that, too.
+    if facts.digest_mismatches > 0 && !view.runs_apache() {
+        add_remark(row, "its znodes are not the leader's; docs/operations.md says how it takes them anew");
+    }
+    let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
+        (Some(..0), _) => Some("has ended".to_owned()),
+        (_, Some(why)) => Some(format!("cannot be used: {why}")),
+        (Some(left), None) if left < ensemble.renewal_due_days() * DAY_S => {
+            Some(format!("ends in {} days", left / DAY_S))
+        }
+        _ => None,
+    };
+    if let Some(what) = certificate.filter(|_| view.uses_certificate()) {
+        let next =
+            if ensemble.makes_certificates() { "`zkctl deploy` renews it" } else { "deploy a new one" };
+        add_remark(row, &format!("its certificate {what}; {next}"));
+    }
+    if facts.unit_alone {
+        add_remark(
+            row,
+            "systemd starts it, but no server stays; `zkctl logs` shows why, `zkctl stop` ends it",
+        );
+    }
+    if let Some(dir) = view.unit_elsewhere() {
+        add_remark(row, &format!("its unit runs a server in {dir}, not in {}", view.node.paths.dir));
+    }
+    for text in deviations(ensemble, view, facts, live) {
+        add_remark(row, &text);
+    }
+    if let Some(taken) = facts.taken_ports.first().filter(|_| facts.process.is_none()) {
+        let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
+        add_remark(row, &format!("port {} is taken{by}", taken.port));
+    }
+}
 
-    fn served_by(&mut self, srvr: &Srvr) {
-        self.mode = Some(srvr.mode.text().into());
-        self.zxid = Some(srvr.zxid.clone());
-        // The connection on which `srvr` was asked is one of them.
-        self.clients = Some(srvr.connections.saturating_sub(1));
-        self.outstanding = Some(srvr.outstanding);
-        self.received = Some(srvr.received);
-        self.latency_ms = Some(srvr.latency);
-        // The rest of an Apache version is a commit.
-        let apache = || format!("Apache {}", srvr.version.split('-').next().unwrap_or_default());
-        self.version = Some(if srvr.version.contains("zkctl") { srvr.version.clone() } else { apache() });
-    }
+fn served_by(row: &mut Row, srvr: &Srvr) {
+    row.mode = Some(srvr.mode.text().into());
+    row.zxid = Some(srvr.zxid.clone());
+    // The connection on which `srvr` was asked is one of them.
+    row.clients = Some(srvr.connections.saturating_sub(1));
+    row.outstanding = Some(srvr.outstanding);
+    row.received = Some(srvr.received);
+    row.latency_ms = Some(srvr.latency);
+    // The rest of an Apache version is a commit.
+    let apache = || format!("Apache {}", srvr.version.split('-').next().unwrap_or_default());
+    row.version = Some(if srvr.version.contains("zkctl") { srvr.version.clone() } else { apache() });
+}
 
-    fn add_remark(&mut self, text: &str) {
-        let remark = self.remark.get_or_insert_default();
-        if !remark.is_empty() {
-            remark.push_str("; ");
-        }
-        remark.push_str(text);
+fn add_remark(row: &mut Row, text: &str) {
+    let remark = row.remark.get_or_insert_default();
+    if !remark.is_empty() {
+        remark.push_str("; ");
     }
+    remark.push_str(text);
 }
 
 /// Why no write is acknowledged, and what to do where that is plain.
@@ -313,17 +272,17 @@ fn hanging(nodes: &[Row]) -> String {
 }
 
 fn row(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Row {
-    let mut row = Row::of(&view.node);
+    let mut row = empty_row(&view.node);
     match &view.facts {
         Ok(facts) => {
-            row.serves_as(facts);
-            row.add_remarks(ensemble, view, facts, live);
+            serves_as(&mut row, facts);
+            add_remarks(&mut row, ensemble, view, facts, live);
         }
         Err(gone) => {
-            row.add_remark(&gone.reason);
+            add_remark(&mut row, &gone.reason);
             if let Some(srvr) = &gone.srvr {
                 row.state = NodeState::Serving;
-                row.served_by(srvr);
+                served_by(&mut row, srvr);
                 row.remark = Some(format!("it answers clients, but {gone}"));
             }
         }
@@ -406,8 +365,8 @@ pub fn duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::agent::Srvr;
-    use crate::ops::agent::protocol::ProcessFacts;
+    use crate::agent::Srvr;
+    use crate::agent::protocol::ProcessFacts;
 
     #[test]
     fn durations() {
@@ -420,7 +379,7 @@ mod tests {
     fn without_quorum_the_way_on_is_named() {
         let ensemble = ensemble(THREE);
         let summary = |facts: &[Option<NodeFacts>]| {
-            let gone = || crate::ops::facts::Unreachable::new("x".into());
+            let gone = || crate::facts::Unreachable::new("x".into());
             let view = |(node, facts): (&Node, &Option<NodeFacts>)| NodeView {
                 node: node.clone(),
                 in_inventory: true,
@@ -458,7 +417,7 @@ mod tests {
         for view in &mut views {
             view.facts.as_mut().unwrap().session = Some(Err("no answer".into()));
         }
-        views[1].facts = Err(crate::ops::facts::Unreachable::new("x".into()));
+        views[1].facts = Err(crate::facts::Unreachable::new("x".into()));
         let summary = status(&ensemble, &views).summary;
         assert!(summary.ends_with("b leads and does not answer; `zkctl restart b` replaces it"), "{summary}");
     }
@@ -486,7 +445,7 @@ mod tests {
     }
 
     fn ensemble(text: &str) -> Ensemble {
-        crate::ops::inventory::parse("f", text, std::path::Path::new("/")).unwrap().0
+        crate::inventory::parse("f", text, std::path::Path::new("/")).unwrap().0
     }
 
     /// A client has removed a voter with `reconfig`. Its server still runs.

@@ -2,13 +2,13 @@
 
 use super::logging;
 use super::startup::{ServeFailure, exit_code, read_text};
-use crate::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
-use crate::config::{Jaas, JaasSection, Problem, ServerConfig};
-use crate::server::PeerLogins;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
+use zkctl_core::server::PeerLogins;
+use zkctl_proto::config::{Jaas, JaasSection, Problem, ServerConfig};
 
 type Result<T> = std::result::Result<T, ServeFailure>;
 

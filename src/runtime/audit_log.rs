@@ -4,12 +4,12 @@
 //! lost, with a warning.
 
 use super::logging;
-use crate::server::AuditLine;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
+use zkctl_core::server::AuditLine;
 
 const NAME: &str = "zookeeper_audit.log";
 

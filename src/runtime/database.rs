@@ -4,21 +4,21 @@
 //! Deliberately absent: archives (`tools::archive`), and reaching hosts (`ops`).
 
 use super::fs_disk::{Directories, FsDisk};
-use crate::format::backup::{Contents, Digest};
-use crate::format::{files, snapshot, txn_log};
-use crate::ids::SessionId;
-use crate::session::SessionTable;
-use crate::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, SnapshotName};
-use crate::time::rfc3339;
-use crate::tree::{ExtendedTypes, Tree};
-use crate::wire::opcode::OpCode;
-use crate::wire::txn::{DIGEST_VERSION, Txn, TxnHeader, TxnRecord};
-use crate::zxid::{Epoch, Zxid};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
+use zkctl_core::session::SessionTable;
+use zkctl_core::storage::{self, Dir, Disk, FileRef, LogReader, RecoveryOptions, SnapshotName};
+use zkctl_core::tree::{ExtendedTypes, Tree};
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::format::{files, snapshot, txn_log};
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::time::rfc3339;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{DIGEST_VERSION, Txn, TxnHeader, TxnRecord};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// Which txns count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -271,7 +271,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("zkctl-database-{}-{name}", std::process::id()));
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(dir.join("version-2")).unwrap();
-        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden");
         for file in files {
             fs::copy(golden.join(file), dir.join("version-2").join(file)).unwrap();
         }

@@ -5,7 +5,6 @@
 
 use super::fs_disk::Directories;
 use super::tls;
-use crate::server::ProcessFacts;
 use mio::Waker;
 use rustix::process::{Resource, getrlimit};
 use std::fs;
@@ -15,6 +14,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
+use zkctl_core::server::ProcessFacts;
 
 /// How long `conf` and `mntr` wait for fresh values before they are answered with the last ones.
 pub(super) const PATIENCE: Duration = Duration::from_millis(50);

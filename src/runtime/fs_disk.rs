@@ -1,7 +1,6 @@
 //! Implements `Disk` on the file system. Files that are written stay open between operations.
 
 use super::direct_log::{self, DirectLog};
-use crate::storage::{Dir, Disk, DiskError, FileRef, Space, Spaces, TEMPORARY, write_zeros};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 use std::collections::HashMap;
@@ -11,6 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
+use zkctl_core::storage::{Dir, Disk, DiskError, FileRef, Space, Spaces, TEMPORARY, write_zeros};
 
 /// A server's directories.
 #[derive(Clone, Debug)]

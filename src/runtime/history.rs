@@ -3,12 +3,12 @@
 //! A thread of its own looks at the server's counters once a second. Changes of znodes are not kept here: the txn log has them.
 
 use super::inspector::Inspector;
-use crate::server::Load;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use zkctl_core::server::Load;
 
 /// An hour takes 72 KB.
 const SAMPLES_MAX: usize = 3600;

@@ -3,14 +3,14 @@
 //! A look is a function that the hot loop calls between two events. It must take less than a millisecond. All looks together
 //! get at most a tenth of the hot loop's time.
 
-use crate::server::{Listing, Server};
-use crate::time::Now;
 use mio::Waker;
 use std::io;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+use zkctl_core::server::{Listing, Server};
+use zkctl_proto::time::Now;
 
 /// How long to wait for the hot loop.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -4,7 +4,6 @@
 //! The file is rotated each day and when it is too large; a limited number of old files is kept. A restarted server
 //! appends to the current file. Deliberately absent: what is logged (`server`).
 
-use crate::server::Level;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -15,6 +14,7 @@ use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Registry, reload};
+use zkctl_core::server::Level;
 
 /// A log file is rotated before it grows beyond this size.
 const FILE_BYTES_MAX: u64 = 64 << 20;

@@ -4,14 +4,14 @@
 //! This server itself goes by what is in its database directory. So a failure is only reported.
 
 use super::{Record, logging};
-use crate::config::{Draft, MemberList, MyId, names_members, text_of, without};
-use crate::ids::Sid;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
+use zkctl_proto::config::{Draft, MemberList, MyId, names_members, text_of, without};
+use zkctl_proto::ids::Sid;
 
 pub(super) struct MemberFiles {
     me: Sid,

@@ -6,9 +6,6 @@
 use super::history::History;
 use super::inspector::Inspector;
 use super::logging;
-use crate::server::{Listing, OrderId};
-use crate::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_through};
-use crate::wire::words::{NOT_SERVING, Word};
 use mio::Waker;
 use rustix::process::geteuid;
 use std::collections::HashMap;
@@ -22,6 +19,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
+use zkctl_core::server::{Listing, OrderId};
+use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_through};
+use zkctl_proto::wire::words::{NOT_SERVING, Word};
 
 /// How long a connection may take to say what it wants.
 const LINE_WAIT: Duration = Duration::from_secs(10);

@@ -1,10 +1,10 @@
 //! Where a server listens: for clients, for elections, and for learners while it leads.
 
 use super::addresses;
-use crate::config::{ClientAddress, HostPort, Member, ServerConfig};
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use zkctl_proto::config::{ClientAddress, HostPort, Member, ServerConfig};
 
 /// An address to listen at; without a host, all addresses of the machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,10 +4,6 @@
 
 use super::logging;
 use super::places::{Listeners, Place, Places};
-use crate::config::{MemberList, ServerConfig};
-use crate::ids::Sid;
-use crate::limits;
-use crate::server::Level;
 use mio::Waker;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -15,6 +11,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
+use zkctl_core::server::Level;
+use zkctl_proto::config::{MemberList, ServerConfig};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::limits;
 
 /// How long to wait before a port that could not be opened is tried again.
 const RETRY: Duration = Duration::from_secs(5);

@@ -1,11 +1,11 @@
 //! A non-blocking TCP connection, encrypted or not, with the bytes that are not sent yet.
 
 use super::tls::Session;
-use crate::limits;
 use mio::net::TcpStream;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use zkctl_proto::limits;
 
 /// Sends small packets at once, and lets the system probe the connection while it is idle: firewalls on the way may forget it,
 /// and a host that lost its power ends none. Without that the connection works too.

@@ -6,17 +6,6 @@ use super::accounts;
 use super::fs_disk::{Directories, FsDisk};
 use super::logging;
 use super::places::{Listeners, Place, Places};
-use crate::auth::AuthRules;
-use crate::config::{Draft, DynamicFile, KeyedSessions, MyId, SESSION_KEY_MIN, ServerConfig, text_of};
-use crate::ids::Sid;
-use crate::limits;
-use crate::server::{ConfFacts, ExpirySettings, ServerParts, Settings, VERSION};
-use crate::session::password::Passwords;
-use crate::storage::{self, DiskError, DiskSpaceMarks, Recovered, RecoveryOptions, StorageOptions};
-use crate::time::build_date;
-use crate::tree::ExtendedTypes;
-use crate::zab;
-use crate::zxid::Zxid;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -28,6 +17,17 @@ use std::net::TcpListener;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use zkctl_core::auth::AuthRules;
+use zkctl_core::server::{ConfFacts, ExpirySettings, ServerParts, Settings, VERSION};
+use zkctl_core::session::password::Passwords;
+use zkctl_core::storage::{self, DiskError, DiskSpaceMarks, Recovered, RecoveryOptions, StorageOptions};
+use zkctl_core::tree::ExtendedTypes;
+use zkctl_core::zab;
+use zkctl_proto::config::{Draft, DynamicFile, KeyedSessions, MyId, SESSION_KEY_MIN, ServerConfig, text_of};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::limits;
+use zkctl_proto::time::build_date;
+use zkctl_proto::zxid::Zxid;
 
 /// Exit codes of `zkctl serve`. Those below 64 are the same as in Apache ZooKeeper.
 pub mod exit_code {
@@ -131,7 +131,7 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
 }
 
 /// Raises the limit of open files as far as the system allows. Every connection needs one.
-pub(crate) fn raise_file_limit() {
+pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Some(maximum) = limit.maximum
         && limit.current.is_some_and(|now| now < maximum)
@@ -499,7 +499,7 @@ pub(super) fn server_parts(
         recovery: recovery_options(config, seed),
         seed,
     };
-    let port = |a: &Option<crate::config::ClientAddress>| a.as_ref().map_or(-1, |a| i32::from(a.port));
+    let port = |a: &Option<zkctl_proto::config::ClientAddress>| a.as_ref().map_or(-1, |a| i32::from(a.port));
     let (accounts, peer_logins) = accounts::read(config)?;
     let settings = Settings {
         me,
@@ -550,7 +550,7 @@ pub(super) fn server_parts(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ClientAddress;
+    use zkctl_proto::config::ClientAddress;
 
     fn config(lines: &str, my_id: &str) -> ServerConfig {
         let text = format!("dataDir=/d\nclientPort=2181\n{lines}");

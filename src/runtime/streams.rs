@@ -5,13 +5,13 @@
 
 use super::logging;
 use super::sockets::{Got, Stream, Wrote};
-use crate::limits;
 use foldhash::fast::FixedState;
 use mio::event::Event;
 use mio::{Events, Interest, Poll, Registry, Token};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::time::{Duration, Instant};
+use zkctl_proto::limits;
 
 /// Lower tokens are free for other things than streams.
 pub(super) const FIRST_STREAM: usize = 16;

@@ -11,7 +11,6 @@
 use super::fs_disk::FsDisk;
 use super::hot_loop::{Exit, HotLoop};
 use super::logging;
-use crate::storage::{Batch, BatchDone, execute};
 use mio::{Events, Waker};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
@@ -23,6 +22,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+use zkctl_core::storage::{Batch, BatchDone, execute};
 
 /// How long clients and peers may wait for a log batch before the standby serves them.
 const PATIENCE: Duration = Duration::from_millis(2);

@@ -1,7 +1,7 @@
 //! Access control lists as text: `scheme:id:perms`, joined by commas.
 
-use crate::client::AclItem;
-use crate::wire::acl::perms;
+use zkctl_client::AclItem;
+use zkctl_proto::wire::acl::perms;
 
 /// Permissions and their letters, in the order in which the original prints them.
 const LETTERS: [(char, i32); 5] = [

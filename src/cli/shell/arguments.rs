@@ -1,8 +1,8 @@
 //! What `zkctl shell` is given on its command line.
 
 use super::super::tls::Files;
-use crate::client::ServerList;
 use clap::Args;
+use zkctl_client::ServerList;
 
 /// `shell`.
 #[derive(Debug, Args)]

@@ -5,10 +5,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::acl;
 use super::options::Parsed;
+use super::quota::letter;
 use super::reconfig::{self, NewMembers};
-use crate::client::{AclItem, CreateMode, ServerList, WatchKind, WatchMode};
-use crate::config::nearest;
-use crate::wire::quota::Limit;
+use zkctl_client::{AclItem, CreateMode, ServerList, WatchKind, WatchMode};
+use zkctl_proto::config::nearest;
+use zkctl_proto::wire::quota::Limit;
 
 /// What `help` says of a command, and which options it takes.
 pub(super) struct Spec {
@@ -415,10 +416,10 @@ impl Arguments<'_> {
 
     /// The one limit that is named.
     fn limit(&self, named: impl Fn(char) -> bool) -> Result<Option<Limit>, String> {
-        let mut limits = Limit::ALL.into_iter().filter(|limit| named(limit.letter()));
+        let mut limits = Limit::ALL.into_iter().filter(|limit| named(letter(*limit)));
         match (limits.next(), limits.next()) {
             (limit, None) => Ok(limit),
-            (Some(a), Some(b)) => Err(format!("-{} and -{} cannot go together", a.letter(), b.letter())),
+            (Some(a), Some(b)) => Err(format!("-{} and -{} cannot go together", letter(a), letter(b))),
             (None, Some(_)) => Ok(None),
         }
     }
@@ -426,7 +427,7 @@ impl Arguments<'_> {
     fn set_quota(&self, path: String) -> Result<Request, String> {
         let limit = self.limit(|letter| self.parsed.value(letter).is_some())?;
         let limit = limit.ok_or("one of -n, -b, -N and -B is needed")?;
-        let value = self.parsed.number(limit.letter())?.unwrap_or(0);
+        let value = self.parsed.number(letter(limit))?.unwrap_or(0);
         let least = if limit.counts_znodes() { 1 } else { 0 };
         match value >= least {
             true => Ok(Request::SetQuota { path, limit, value }),

@@ -3,7 +3,7 @@
 use super::command::Request;
 use super::quota;
 use super::reply::Reply;
-use crate::client::{AclItem, Client, ClientError, ErrorCode, NewZnode};
+use zkctl_client::{AclItem, Client, ClientError, ErrorCode, NewZnode};
 
 /// The znode with the member list; an absolute path, also for a client with a chroot.
 const CONFIG: &str = "/zookeeper/config";

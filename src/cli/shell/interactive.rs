@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::complete::{self, Wanted};
 use super::runner::{Next, Shell};
 use crate::cli::{err, out};
-use crate::client::Client;
+use zkctl_client::Client;
 
 /// How long a prompt waits for the first connection, and completion for an answer.
 const SOON: Duration = Duration::from_secs(2);

@@ -1,9 +1,9 @@
 //! What the shell says of errors and events: the original's words, and what to do next where that helps.
 
 use super::command::{COMMANDS, Request, Spec, Wrong, find, options_of};
-use crate::client::{ClientError, ErrorCode, Event, WatchKind};
-use crate::ops::failure::{Failure, exit};
-use crate::wire::reply::EventKind;
+use zkctl_client::{ClientError, ErrorCode, Event, WatchKind};
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_proto::wire::reply::EventKind;
 
 /// Error of every request after `close`. The original prints it on stdout.
 pub(super) const NOT_CONNECTED: &str = "Not connected";
@@ -204,7 +204,7 @@ pub(super) fn help(name: Option<&str>) -> Result<String, Failure> {
         return Ok(COMMANDS.iter().map(line).collect());
     };
     let spec = find(name).ok_or_else(|| {
-        let nearest = crate::config::nearest(name, COMMANDS.iter().map(|spec| spec.name));
+        let nearest = zkctl_proto::config::nearest(name, COMMANDS.iter().map(|spec| spec.name));
         wrong(&Wrong::Unknown(name.to_owned(), nearest))
     })?;
     let options = options_of(spec.name).iter().map(|(option, about)| format!("  {option:14}  {about}\n"));

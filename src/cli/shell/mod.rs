@@ -35,9 +35,9 @@ use self::arguments::Shell as Wanted;
 use self::runner::{Next, OutputStyle, Shell};
 use super::arguments::{Arguments, Output};
 use super::{block_on, err, operate, out, refuse};
-use crate::client::{Options, ServerList};
-use crate::ops::agent;
-use crate::ops::failure::{Failure, exit};
+use zkctl_client::{Options, ServerList};
+use zkctl_ops::agent;
+use zkctl_ops::failure::{Failure, exit};
 
 /// The session timeout of the original's shell.
 const SESSION_MS: u64 = 30_000;

@@ -4,43 +4,39 @@
 use serde_json::{Map, Value, json};
 
 use super::reply::Reply;
-use crate::client::{Client, ClientError, CreateMode, ErrorCode, NewZnode};
-use crate::wire::quota::{LIMITS, Limit, Quota, ROOT, USAGE};
+use zkctl_client::{Client, ClientError, CreateMode, ErrorCode, NewZnode};
+use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, ROOT, USAGE};
 
-impl Limit {
-    /// The option that names it.
-    pub(super) fn letter(self) -> char {
-        match self {
-            Limit::Znodes => 'n',
-            Limit::Bytes => 'b',
-            Limit::ZnodesHard => 'N',
-            Limit::BytesHard => 'B',
-        }
+/// The option that names it.
+pub(super) fn letter(limit: Limit) -> char {
+    match limit {
+        Limit::Znodes => 'n',
+        Limit::Bytes => 'b',
+        Limit::ZnodesHard => 'N',
+        Limit::BytesHard => 'B',
     }
 }
 
-impl Quota {
-    /// As JSON; no limit is null.
-    pub(super) fn json(&self) -> Value {
-        let value = |n: i64| if n < 0 { Value::Null } else { json!(n) };
-        Value::Object(self.iter().map(|(key, n)| (key.to_owned(), value(n))).collect::<Map<_, _>>())
-    }
+/// As JSON; no limit is null.
+pub(super) fn to_json(quota: &Quota) -> Value {
+    let value = |n: i64| if n < 0 { Value::Null } else { json!(n) };
+    Value::Object(quota.iter().map(|(key, n)| (key.to_owned(), value(n))).collect::<Map<_, _>>())
+}
 
-    /// What the original warns of when a new limit is already exceeded.
-    fn exceeded_by(&self, used: &Quota) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (limits, what, used) in [
-            ([Limit::Znodes, Limit::ZnodesHard], "count", used.get(Limit::Znodes)),
-            ([Limit::Bytes, Limit::BytesHard], "bytes", used.get(Limit::Bytes)),
-        ] {
-            if limits.iter().any(|limit| (0..used).contains(&self.get(*limit))) {
-                warnings.push(format!(
-                    "[Warning]: the {what} quota you create is less than the existing {what}:{used}"
-                ));
-            }
+/// What the original warns of when a new limit is already exceeded.
+fn exceeded_by(quota: &Quota, used: &Quota) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (limits, what, used) in [
+        ([Limit::Znodes, Limit::ZnodesHard], "count", used.get(Limit::Znodes)),
+        ([Limit::Bytes, Limit::BytesHard], "bytes", used.get(Limit::Bytes)),
+    ] {
+        if limits.iter().any(|limit| (0..used).contains(&quota.get(*limit))) {
+            warnings.push(format!(
+                "[Warning]: the {what} quota you create is less than the existing {what}:{used}"
+            ));
         }
-        warnings
     }
+    warnings
 }
 
 /// Where the quota of an absolute path is kept.
@@ -145,7 +141,7 @@ pub(super) async fn set(
     // Servers write the current usage into this znode when it is created.
     make(&client, &used_at, Some("count=0,bytes=0")).await?;
     let used = read(&client, &used_at).await?;
-    let mut replies: Vec<Reply> = limits.exceeded_by(&used).into_iter().map(Reply::Line).collect();
+    let mut replies: Vec<Reply> = exceeded_by(&limits, &used).into_iter().map(Reply::Line).collect();
     replies.push(Reply::Done);
     Ok(replies)
 }
@@ -191,7 +187,7 @@ mod tests {
         let mut quota = Quota::unlimited();
         quota.set(Limit::Znodes, 5);
         assert_eq!(
-            quota.json(),
+            to_json(&quota),
             json!({ "count": 5, "bytes": null, "byteHardLimit": null, "countHardLimit": null })
         );
     }
@@ -200,10 +196,10 @@ mod tests {
     fn a_limit_below_what_is_used_is_told() {
         let mut quota = Quota::unlimited();
         let used = Quota::parse(b"count=3,bytes=0");
-        assert_eq!(quota.exceeded_by(&used), Vec::<String>::new());
+        assert_eq!(exceeded_by(&quota, &used), Vec::<String>::new());
         quota.set(Limit::ZnodesHard, 2);
         quota.set(Limit::Bytes, 0);
         let told = "[Warning]: the count quota you create is less than the existing count:3";
-        assert_eq!(quota.exceeded_by(&used), [told]);
+        assert_eq!(exceeded_by(&quota, &used), [told]);
     }
 }

@@ -2,9 +2,9 @@
 
 use super::command::Request;
 use super::options::Parsed;
-use crate::client::ReconfigRequest;
-use crate::config::MemberList;
 use std::{fmt, fs};
+use zkctl_client::ReconfigRequest;
+use zkctl_proto::config::MemberList;
 
 /// The members that a reconfig is to make.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::acl;
 use super::command::Form;
+use super::{acl, quota};
 use crate::cli::show;
-use crate::client::{AclItem, Stat};
-use crate::wire::quota::Quota;
+use zkctl_client::{AclItem, Stat};
+use zkctl_proto::wire::quota::Quota;
 
 /// One answer; a command may give several.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +121,9 @@ impl Reply {
                 let one = |(scheme, user): &(String, String)| json!({ "scheme": scheme, "user": user });
                 json!({ "identities": known.iter().map(one).collect::<Vec<_>>() })
             }
-            Reply::Quota { limits, used, .. } => json!({ "limits": limits.json(), "used": used.json() }),
+            Reply::Quota { limits, used, .. } => {
+                json!({ "limits": quota::to_json(limits), "used": quota::to_json(used) })
+            }
             Reply::Line(text) | Reply::Note(text) => json!({ "note": text }),
         }
     }

@@ -12,10 +12,10 @@ use super::execute::execute;
 use super::reply::{Reply, as_json};
 use super::{messages, words};
 use crate::cli::{err, out, show};
-use crate::client::{Client, ClientError, Event, Events, Link, Options, ServerList};
-use crate::ops::agent::protocol::Answer;
-use crate::ops::agent::{self, Mode};
-use crate::ops::failure::{Failure, exit};
+use zkctl_client::{Client, ClientError, Event, Events, Link, Options, ServerList};
+use zkctl_ops::agent::protocol::Answer;
+use zkctl_ops::agent::{self, Mode};
+use zkctl_ops::failure::{Failure, exit};
 
 /// How many lines `history` shows before the newest, as the original does.
 const HISTORY_SHOWN: usize = 10;
@@ -201,7 +201,7 @@ impl Shell {
             }
             Command::Help(name) => messages::help(name.as_deref()).map(Some),
             Command::History => Ok(Some(self.history())),
-            Command::Version => Ok(Some(format!("ZooKeeper CLI version: {}\n", crate::server::VERSION))),
+            Command::Version => Ok(Some(format!("ZooKeeper CLI version: {}\n", zkctl_core::server::VERSION))),
             Command::PrintWatches(None) => {
                 Ok(Some(format!("printwatches is {}\n", if self.print_watches { "on" } else { "off" })))
             }

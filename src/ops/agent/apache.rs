@@ -16,13 +16,13 @@ use super::apply::remove;
 use super::protocol::{NodeSpec, ProcessFacts};
 use super::state::{State, Unit, settings_sha256, sha256};
 use super::{process, units};
-use crate::config::{
+use crate::inventory::{Apache, ApacheStart, Engine};
+use crate::jvm_settings;
+use zkctl_proto::config::{
     ClientAddress, Draft, MemberList, MyId, Properties, ServerConfig, names_members, version_of_file_name,
     without,
 };
-use crate::format::files::UNTRUSTED;
-use crate::ops::inventory::{Apache, ApacheStart, Engine};
-use crate::ops::jvm_settings;
+use zkctl_proto::format::files::UNTRUSTED;
 
 /// The classes that the JVM runs. The path of zoo.cfg follows.
 const MAIN: [&str; 2] =

@@ -8,9 +8,9 @@ use std::path::Path;
 use super::probe::{ARCHIVE, is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{apache, owner, units};
-use crate::config::Properties;
-use crate::format::files::{MEMBERS, UNTRUSTED};
-use crate::ops::inventory::Engine;
+use crate::inventory::Engine;
+use zkctl_proto::config::Properties;
+use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 
 pub(super) type Done<T> = Result<T, String>;
 

@@ -5,8 +5,8 @@ use std::io;
 use std::path::Path;
 
 use super::protocol::NodeSpec;
-pub use crate::page::changes::Change;
-use crate::page::changes::last;
+pub use zkctl_web_assets::changes::Change;
+use zkctl_web_assets::changes::last;
 
 /// The last `count` changes, oldest first.
 pub(super) fn read(node: &NodeSpec, count: usize) -> Result<Vec<Change>, String> {

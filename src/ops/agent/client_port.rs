@@ -8,9 +8,9 @@ use super::apache;
 use super::probe::srvr_answer;
 use super::protocol::{Answer, NodeSpec};
 use super::state::{self, State};
-use crate::client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
-use crate::config::TlsSettings;
-use crate::wire::errcode::ErrorCode;
+use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
+use zkctl_proto::config::TlsSettings;
+use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Where clients connect, and how.
 pub(super) struct ClientPort {

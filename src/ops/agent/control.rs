@@ -17,7 +17,7 @@ use super::probe::{has_systemd, takes_clients};
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, State, Unit};
 use super::{apache, owner, process, units};
-use crate::ops::inventory::Engine;
+use crate::inventory::Engine;
 
 /// How long a server may take to listen.
 const START: Duration = Duration::from_secs(10);

@@ -8,7 +8,7 @@ use super::client_port::ClientPort;
 use super::control;
 use super::protocol::{Answer, NodeSpec};
 use super::state;
-use crate::config::{Draft, MyId};
+use zkctl_proto::config::{Draft, MyId};
 
 /// What the script asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use jiff::tz::TimeZone;
 
 use super::apache;
 use super::protocol::{LogPart, LogPlace, NodeSpec};
-use crate::ops::inventory::Engine;
+use crate::inventory::Engine;
 
 /// More of a log than this is not sent at once.
 const BYTES_MAX: u64 = 4 << 20;

@@ -11,14 +11,14 @@ use tokio::net::UnixStream;
 
 use super::protocol::NodeSpec;
 use super::state;
-use crate::config::MemberList;
-use crate::wire::order::{self, Order, Outcome, SOCKET};
+use zkctl_proto::config::MemberList;
+use zkctl_proto::wire::order::{self, Order, Outcome, SOCKET};
 
 /// How long a server may take to carry an order out that waits for others.
 const ANSWER: Duration = Duration::from_secs(60);
 
 /// How long a server may take to carry this order out.
-pub(in crate::ops) fn time_for(order: &Order) -> Duration {
+pub(crate) fn time_for(order: &Order) -> Duration {
     match order {
         // A large one goes to a slow disk.
         Order::Snapshot => Duration::from_secs(3600),

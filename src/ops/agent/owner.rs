@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
-use crate::ops::inventory::Apache;
+use crate::inventory::Apache;
 
 /// What servers keep in `dataDir`, `dataLogDir` and `logs`, `version-2` with all it holds; and what `restore` leaves there.
 fn is_of_a_server(name: &str) -> bool {

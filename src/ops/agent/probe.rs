@@ -13,13 +13,13 @@ use super::protocol::{
 };
 use super::state::{self, State, sha256};
 use super::{Mode, apache, java, process, units};
-use crate::config::Tls;
-use crate::format::files::SnapshotName;
-use crate::ops::authority::{certificates_in, seconds_left};
-use crate::ops::inventory::{Apache, Engine};
-use crate::ops::unix_seconds;
-use crate::tls::{certificates, check_identity};
-use crate::wire::words::{ReportError, ServerReport};
+use crate::authority::{certificates_in, seconds_left};
+use crate::inventory::{Apache, Engine};
+use crate::unix_seconds;
+use zkctl_proto::config::Tls;
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::wire::words::{ReportError, ServerReport};
+use zkctl_security::{certificates, check_identity};
 
 /// Gathers the facts that a request asks for.
 pub async fn probe(request: &ProbeRequest) -> HostFacts {

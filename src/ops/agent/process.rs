@@ -112,7 +112,7 @@ fn listeners() -> Vec<((u16, Option<IpAddr>), u64)> {
 }
 
 /// Reads port and address from a field of /proc/net/tcp, such as `0100007F:0885`. `None` for the address if it is any.
-pub(in crate::ops) fn socket_address(field: &str) -> Option<(u16, Option<IpAddr>)> {
+pub(crate) fn socket_address(field: &str) -> Option<(u16, Option<IpAddr>)> {
     let (address, port) = field.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
     // Words of four bytes, each as a number of the machine, which has the least byte first.
@@ -221,7 +221,7 @@ fn log_files(node: &NodeSpec) -> Vec<LogFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::inventory::Engine;
+    use crate::inventory::Engine;
 
     fn me() -> State {
         let pid = std::process::id() as i32;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::java::Java;
-use crate::ops::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_clash, one_address};
+use crate::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_clash, one_address};
 
 /// The version of these types. An agent does not answer requests of another version.
 pub const SCHEMA: u32 = 3;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use super::client_port::ClientPort;
 use super::protocol::NodeSpec;
-use crate::client::{Client, ClientError, ErrorCode, Options, ReconfigRequest};
-use crate::config::MemberList;
-use crate::wire::order;
+use zkctl_client::{Client, ClientError, ErrorCode, Options, ReconfigRequest};
+use zkctl_proto::config::MemberList;
+use zkctl_proto::wire::order;
 
 /// How long the ensemble may take to decide, elections included.
 const ANSWER: Duration = Duration::from_secs(30);
@@ -70,7 +70,7 @@ async fn reconfigure(client: &Client, members: &str) -> Result<u64, String> {
 
 fn read(list: &[u8]) -> Result<MemberList, String> {
     let text = std::str::from_utf8(list).map_err(|_| "the member list is not text")?;
-    let first = |problems: Vec<crate::config::Problem>| problems.first().map(ToString::to_string);
+    let first = |problems: Vec<zkctl_proto::config::Problem>| problems.first().map(ToString::to_string);
     MemberList::from_dynamic_text(CONFIG, text).map_err(|problems| first(problems).unwrap_or_default())
 }
 

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::wire::words::Mode;
-use crate::wire::words::ServerReport;
+pub use zkctl_proto::wire::words::Mode;
+use zkctl_proto::wire::words::ServerReport;
 
 /// The fields of `srvr`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

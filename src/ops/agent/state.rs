@@ -13,9 +13,9 @@ use sha2::{Digest, Sha256};
 
 use super::protocol::NodeSpec;
 use super::{apache, process};
-use crate::config::{Draft, DynamicFile, MemberList, MyId, Properties, names_members};
-use crate::ids::Sid;
-use crate::ops::inventory::Engine;
+use crate::inventory::Engine;
+use zkctl_proto::config::{Draft, DynamicFile, MemberList, MyId, Properties, names_members};
+use zkctl_proto::ids::Sid;
 
 /// What a server writes when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

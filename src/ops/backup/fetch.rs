@@ -10,10 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::bufread::GzDecoder;
 
 use super::source::{Listed, needed};
-use crate::ops::agent::free_at;
-use crate::ops::inventory::{Ensemble, Node};
-use crate::ops::transport::{Command, Fleet};
-use crate::zxid::Epoch;
+use crate::agent::free_at;
+use crate::inventory::{Ensemble, Node};
+use crate::transport::{Command, Fleet};
+use zkctl_proto::zxid::Epoch;
 
 /// How long one file may take.
 const FILE: Duration = Duration::from_secs(6 * 3600);
@@ -192,7 +192,7 @@ fn expand(part: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::files::SnapshotName;
+    use zkctl_proto::format::files::SnapshotName;
 
     #[test]
     fn a_host_shows_as_much_of_a_snapshot_s_end_as_is_needed() {

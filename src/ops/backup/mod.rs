@@ -9,6 +9,8 @@
 //! The hosts need no agent for it. Deliberately absent: archives (`tools::archive`), and what is in a database: whoever calls
 //! passes a function that reads it, since the operator's half has no code for that.
 
+pub mod archive;
 pub mod fetch;
+pub mod manifest;
 pub mod replace;
 pub mod source;

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 
-use crate::format::files::{RESTORING, SnapshotName, parse};
-use crate::ops::inventory::Node;
-use crate::ops::transport::{Command, Input};
-use crate::zxid::Epoch;
+use crate::inventory::Node;
+use crate::transport::{Command, Input};
+use zkctl_proto::format::files::{RESTORING, SnapshotName, parse};
+use zkctl_proto::zxid::Epoch;
 
 /// How many elections the ensemble may have had of which neither the hosts nor the backup know: one a minute for six weeks.
 const UNSEEN: u32 = 1 << 16;
@@ -143,7 +143,7 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::ops::transport::simulated::run_here;
+    use crate::transport::simulated::run_here;
 
     #[test]
     fn the_latest_epoch_is_found_wherever_it_stands() {
@@ -172,7 +172,7 @@ mod tests {
             data.display(),
             txlog.display()
         );
-        crate::ops::inventory::parse("inv", &text, Path::new("/")).unwrap().0.nodes.remove(0)
+        crate::inventory::parse("inv", &text, Path::new("/")).unwrap().0.nodes.remove(0)
     }
 
     /// All files below a directory with what is in them.

@@ -1,10 +1,10 @@
 //! Which node's files a backup copies, and which of them: pure.
 
-use crate::format::files::{SnapshotName, parse};
-use crate::ops::agent::Mode;
-use crate::ops::agent::protocol::Answer;
-use crate::ops::facts::{NodeView, Service};
-use crate::zxid::Zxid;
+use crate::agent::Mode;
+use crate::agent::protocol::Answer;
+use crate::facts::{NodeView, Service};
+use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::zxid::Zxid;
 
 /// The last zxid of a server that serves.
 pub fn zxid_of(view: &NodeView) -> Option<Zxid> {
@@ -73,10 +73,10 @@ pub fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::snapshot::END_MARK;
-    use crate::ops::agent::Srvr;
-    use crate::ops::agent::protocol::{HostFacts, NodeFacts, ProcessFacts};
-    use crate::ops::inventory::parse as parse_inventory;
+    use crate::agent::Srvr;
+    use crate::agent::protocol::{HostFacts, NodeFacts, ProcessFacts};
+    use crate::inventory::parse as parse_inventory;
+    use zkctl_proto::format::snapshot::END_MARK;
 
     fn view(name: &str, mode: Mode, zxid: &str, connections: u64) -> NodeView {
         let answer = Answer::Serving(Srvr { zxid: zxid.into(), connections, ..Srvr::example(mode) });

@@ -1,9 +1,9 @@
 //! Findings about one host: its clock, programs, disks, limits and service manager.
 
 use super::{CheckedHost, Findings, HostReport, Place, Severity};
-use crate::ops::facts::NodeView;
-use crate::ops::inventory::{Manager, Node, Scope};
-use crate::ops::plan::converge::{bytes_for_deploy, needs_root};
+use crate::facts::NodeView;
+use crate::inventory::{Manager, Node, Scope};
+use crate::plan::converge::{bytes_for_deploy, needs_root};
 
 /// Clocks that differ by more make logs of several servers hard to read together, ms.
 const CLOCK_MS: i64 = 1000;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{CheckedHost, Findings, HostReport, Reach, Severity};
-use crate::ops::facts::NodeView;
-use crate::ops::inventory::Node;
+use crate::facts::NodeView;
+use crate::inventory::Node;
 
 /// The address of every node must mean that node's host on every host.
 pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {

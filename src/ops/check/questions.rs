@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
-use crate::config::Role;
-use crate::ops::inventory::{Ensemble, Node};
-use crate::ops::transport::Command;
+use crate::inventory::{Ensemble, Node};
+use crate::transport::Command;
+use zkctl_proto::config::Role;
 
 /// How long a host may take for one of the questions. A disk that hangs ends here.
 const ASK: Duration = Duration::from_secs(20);

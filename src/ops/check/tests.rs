@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::*;
-use crate::ops::agent::protocol::{HostFacts, NodeFacts, ProcessFacts, TakenPort};
-use crate::ops::inventory::parse;
-use crate::ops::plan::converge::AllowedChanges;
-use crate::ops::render::Renderer;
-use crate::ops::transport::Program;
+use crate::agent::protocol::{HostFacts, NodeFacts, ProcessFacts, TakenPort};
+use crate::inventory::parse;
+use crate::plan::converge::AllowedChanges;
+use crate::render::Renderer;
+use crate::transport::Program;
 
 /// Three hosts that call each other by name.
 const NAMES: &str = "\

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::Sid;
-use crate::ops::agent::protocol::NodeSpec;
-use crate::ops::inventory::{Become, Ensemble, Node, Paths, Service};
+use crate::agent::protocol::NodeSpec;
+use crate::inventory::{Become, Ensemble, Node, Paths, Service};
+use zkctl_proto::ids::Sid;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

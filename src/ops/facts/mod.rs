@@ -17,9 +17,9 @@ use super::agent::protocol::{Answer, HostFacts, NO_ANSWER, NodeFacts};
 use super::agent::{Mode, Srvr, configuration};
 use super::inventory::{Engine, Ensemble, Manager, Node};
 use super::transport::{Fleet, Found, NoFacts, Patience, Target};
-use crate::config::MemberList;
-use crate::format::files::RESTORING;
-use crate::ids::Sid;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::format::files::RESTORING;
+use zkctl_proto::ids::Sid;
 
 /// How long an answer to a question about facts may take.
 pub const ANSWER: Duration = Duration::from_millis(1500);

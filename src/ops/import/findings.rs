@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::{Imported, Server, member_lines, most_frequent};
-use crate::config::{DEFAULTS, Problem};
-use crate::ops::agent::Srvr;
-use crate::ops::agent::protocol::Answer;
+use crate::agent::Srvr;
+use crate::agent::protocol::Answer;
+use zkctl_proto::config::{DEFAULTS, Problem};
 
 /// How much a finding matters; the gravest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -23,11 +23,11 @@ use super::agent::protocol::Answer;
 use super::agent::srvr_answer;
 use super::facts::{ClusterFile, Contact};
 use super::jvm_settings;
-use crate::config::{
+use zkctl_proto::config::{
     Draft, DynamicFile, Member, MemberList, MyId, PeerAddress, Problem, Properties, Role, ServerConfig,
     is_loopback,
 };
-use crate::ids::Sid;
+use zkctl_proto::ids::Sid;
 
 /// A server as it was found.
 #[derive(Clone, Debug)]

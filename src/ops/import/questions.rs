@@ -6,9 +6,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::config::text_of;
-use crate::ops::inventory::normal;
-use crate::ops::transport::Command;
+use crate::inventory::normal;
+use crate::transport::Command;
+use zkctl_proto::config::text_of;
 
 /// How long a host may take for one of the questions.
 const ASK: Duration = Duration::from_secs(10);

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Found, Imported, Server, client_port};
-use crate::config::{DEFAULTS, Role, names_members};
-use crate::ids::Sid;
-use crate::ops::inventory::{ApacheStart, quoted, secrets};
+use crate::inventory::{ApacheStart, quoted, secrets};
+use zkctl_proto::config::{DEFAULTS, Role, names_members};
+use zkctl_proto::ids::Sid;
 
 /// How the hosts were reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -373,7 +373,7 @@ mod tests {
     use super::super::tests::{THREE, apache, host};
     use super::super::{Asked, assemble};
     use super::*;
-    use crate::ops::inventory::parse;
+    use crate::inventory::parse;
 
     fn written(asked: &[Asked], login: &Login) -> String {
         let (imported, _) = assemble(asked, None).unwrap();

@@ -8,7 +8,7 @@ use super::ensemble::{Become, Connection, Engine, Ensemble, Node, Scope, may_cla
 use super::secrets::{is_elsewhere, is_secret};
 use super::spans::Step;
 use super::walk::At;
-use crate::config::{Draft, MyId, SESSION_KEY_MIN, is_loopback, names_members};
+use zkctl_proto::config::{Draft, MyId, SESSION_KEY_MIN, is_loopback, names_members};
 
 /// Checks the nodes against each other; findings go to the document.
 pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
@@ -57,7 +57,7 @@ pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
 }
 
 /// Lines that every zoo.cfg gets unless the inventory says otherwise, in this order.
-pub(in crate::ops) const SETTINGS: &[(&str, &str)] = &[
+pub(crate) const SETTINGS: &[(&str, &str)] = &[
     ("tickTime", "2000"),
     ("initLimit", "10"),
     ("syncLimit", "5"),

@@ -6,7 +6,7 @@ use minijinja::context;
 
 use super::InventoryError;
 use super::parse::{HOST_FORM, NAME_FORM, is_host, is_name, parse};
-use crate::ops::template::environment;
+use crate::template::environment;
 
 /// What is asked for a new inventory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -92,7 +92,7 @@ fn local_ports(i: usize) -> String {
 }
 
 /// A text as YAML reads it back: in quotes where it would otherwise be a number or more than a word.
-pub(in crate::ops) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let is_plain =
         text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/') && text.chars().all(is_word);

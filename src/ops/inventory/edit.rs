@@ -12,8 +12,8 @@ use super::ensemble::{Engine, Ensemble, Node};
 use super::parse::{PORTS, parse};
 use super::problem::InventoryProblem;
 use super::spans::{self, Kind, Step, Tree};
-use crate::config::Role;
-use crate::ids::Sid;
+use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// Why an edit was not made.
 #[derive(Debug, Error, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::tls::Tls;
-use crate::config::{Groups, HostPort, Member, MemberList, PeerAddress, Role};
-use crate::ids::Sid;
+use zkctl_proto::config::{Groups, HostPort, Member, MemberList, PeerAddress, Role};
+use zkctl_proto::ids::Sid;
 
 /// Everything an inventory says.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,9 +22,9 @@ mod tests;
 use std::fs;
 use std::path::Path;
 
-pub(in crate::ops) use check::SETTINGS;
+pub(crate) use check::SETTINGS;
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
-pub(in crate::ops) use draft::quoted;
+pub(crate) use draft::quoted;
 pub use draft::{Draft, refuse_host, refuse_name, refuse_path, refuse_user};
 pub use edit::{
     EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
@@ -34,7 +34,7 @@ pub use ensemble::{
     Paths, Scope, Service, Ssh, may_clash, one_address,
 };
 pub use locate::{NotLocated, Why, current_file, locate, remember, state_dir};
-pub(in crate::ops) use parse::normal;
+pub(crate) use parse::normal;
 pub use parse::{Parsed, parse};
 pub use problem::InventoryProblem;
 use thiserror::Error;

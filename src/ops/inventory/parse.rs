@@ -15,8 +15,8 @@ use super::problem::InventoryProblem;
 use super::spans::{self, line_and_column};
 use super::tls;
 use super::walk::{At, Document};
-use crate::config::Role;
-use crate::ids::Sid;
+use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// What an inventory holds, or everything that is wrong with it.
 pub type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem>>;
@@ -429,7 +429,7 @@ fn read_paths(at: &At<'_>, name: &str, shared: &Shared<'_>) -> Option<Paths> {
 }
 
 /// A path without `.`, `..`, doubled or trailing slashes; links are not looked at.
-pub(in crate::ops) fn normal(path: &str) -> String {
+pub(crate) fn normal(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {
         match part {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::ensemble::Ensemble;
-pub use crate::config::is_secret;
+pub use zkctl_proto::config::is_secret;
 
 /// Whether a value only names where the secret is.
 pub(super) fn is_elsewhere(value: &str) -> bool {

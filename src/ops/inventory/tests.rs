@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::config::Role;
-use crate::ids::Sid;
+use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 const PROD: &str = include_str!("../../../inventories/prod.yaml");
 const LOCAL: &str = include_str!("../../../inventories/local.yaml");

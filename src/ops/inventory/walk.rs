@@ -6,7 +6,7 @@ use serde_yaml::Value;
 
 use super::problem::InventoryProblem;
 use super::spans::{Step, Tree};
-use crate::config::nearest;
+use zkctl_proto::config::nearest;
 
 /// The text being read and what was found so far.
 pub(super) struct Document<'a> {

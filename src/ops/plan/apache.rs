@@ -5,10 +5,10 @@
 
 use super::Obstacle;
 use super::converge::Goal;
-use crate::config::{MemberList, Properties};
-use crate::ops::agent::allows_reconfig;
-use crate::ops::facts::{NodeView, Service, live_members};
-use crate::ops::inventory::{Engine, Node};
+use crate::agent::allows_reconfig;
+use crate::facts::{NodeView, Service, live_members};
+use crate::inventory::{Engine, Node};
+use zkctl_proto::config::{MemberList, Properties};
 
 /// Everything that is in the way. `loses_writes`: most voters are gone for good, and the others are to go on without them.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Obstacle> {

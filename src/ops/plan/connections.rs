@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use super::converge::{Certificate, Goal};
 use super::{Action, Obstacle, Plan};
-use crate::config::{Entry, Properties};
-use crate::ids::Sid;
-use crate::ops::agent::protocol::NodeFacts;
-use crate::ops::agent::{settings_sha256, sha256};
-use crate::ops::facts::NodeView;
-use crate::ops::inventory::Node;
-use crate::tls::check_chain;
+use crate::agent::protocol::NodeFacts;
+use crate::agent::{settings_sha256, sha256};
+use crate::facts::NodeView;
+use crate::inventory::Node;
+use zkctl_proto::config::{Entry, Properties};
+use zkctl_proto::ids::Sid;
+use zkctl_security::check_chain;
 
 /// How far a server has gone with TLS, or with logins. Two servers understand each other if they are at most one step apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +78,7 @@ impl Protection {
         self.of(|key| node.config.get(key).map(String::as_str))
     }
 
-    pub(in crate::ops) fn of_file(&self, zoo_cfg: &str) -> Adoption {
+    pub(crate) fn of_file(&self, zoo_cfg: &str) -> Adoption {
         let lines = lines(zoo_cfg);
         self.of(|key| value(&lines, key))
     }

@@ -7,12 +7,12 @@ use serde::Serialize;
 use super::identity::refuse_other_clusters;
 use super::model::{Effect, Set, bit, each};
 use super::{Action, Obstacle, Plan, Refusal, Seen, Step, first_on_each_host};
-use crate::config::MemberList;
-use crate::ops::agent::Mode;
-use crate::ops::agent::protocol::{NodeFacts, NodeSpec};
-use crate::ops::facts::{NodeView, Service};
-use crate::ops::failure::exit;
-use crate::ops::inventory::{Engine, Ensemble};
+use crate::agent::Mode;
+use crate::agent::protocol::{NodeFacts, NodeSpec};
+use crate::facts::{NodeView, Service};
+use crate::failure::exit;
+use crate::inventory::{Engine, Ensemble};
+use zkctl_proto::config::MemberList;
 
 /// What is done to the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

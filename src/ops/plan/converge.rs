@@ -12,17 +12,17 @@ use super::{
     Action, Obstacle, Plan, Refusal, Seen, Step, apache, arithmetic, first_on_each_host, identity,
     several_leaders, split,
 };
-use crate::config::{Member, MemberList, Properties, names_members, without};
-use crate::ids::Sid;
-use crate::ops::agent::protocol::{Answer, NodeFacts, NodeSpec};
-use crate::ops::agent::{Java, sha256};
-use crate::ops::facts::{ClusterFile, NodeView, Service, Unreachable, live_members};
-use crate::ops::failure::exit;
-use crate::ops::found_file::edited;
-use crate::ops::inventory::{Engine, Ensemble, Node, Scope, secrets};
-use crate::ops::jvm_settings;
-use crate::ops::render::{RenderError, Rendered, Renderer};
-use crate::ops::transport::Program;
+use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
+use crate::agent::{Java, sha256};
+use crate::facts::{ClusterFile, NodeView, Service, Unreachable, live_members};
+use crate::failure::exit;
+use crate::found_file::edited;
+use crate::inventory::{Engine, Ensemble, Node, Scope, secrets};
+use crate::jvm_settings;
+use crate::render::{RenderError, Rendered, Renderer};
+use crate::transport::Program;
+use zkctl_proto::config::{Member, MemberList, Properties, names_members, without};
+use zkctl_proto::ids::Sid;
 
 /// What is to be true in the end.
 #[derive(Clone)]

@@ -6,12 +6,12 @@ use serde::Serialize;
 use similar::TextDiff;
 
 use super::converge::Goal;
-use crate::config::MemberList;
-use crate::ops::agent::protocol::{NodeFacts, NodeSpec};
-use crate::ops::agent::{settings_sha256, sha256};
-use crate::ops::facts::NodeView;
-use crate::ops::inventory::{Engine, Manager, Node, Scope};
-use crate::ops::render::{Rendered, settings};
+use crate::agent::protocol::{NodeFacts, NodeSpec};
+use crate::agent::{settings_sha256, sha256};
+use crate::facts::NodeView;
+use crate::inventory::{Engine, Manager, Node, Scope};
+use crate::render::{Rendered, settings};
+use zkctl_proto::config::MemberList;
 
 /// What a node needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use super::converge::Goal;
 use super::{Obstacle, Refusal};
-use crate::config::{Member, ServerConfig};
-use crate::format::files::RESTORING;
-use crate::ids::Sid;
-use crate::ops::agent::configuration;
-use crate::ops::facts::{ClusterFile, NodeView};
-use crate::ops::failure::exit;
-use crate::ops::inventory::Node;
+use crate::agent::configuration;
+use crate::facts::{ClusterFile, NodeView};
+use crate::failure::exit;
+use crate::inventory::Node;
+use zkctl_proto::config::{Member, ServerConfig};
+use zkctl_proto::format::files::RESTORING;
+use zkctl_proto::ids::Sid;
 
 /// Everything of that kind that the goal would change and the operator has not allowed.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {

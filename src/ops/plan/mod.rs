@@ -37,8 +37,8 @@ use model::{Effect, Life, Model, Registry, Set, bit, each, set_of};
 use super::agent::Mode;
 use super::facts::{NodeView, Service};
 use super::inventory::Node;
-use crate::config::{Member, MemberList};
-use crate::ids::Sid;
+use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::ids::Sid;
 
 /// Why a plan must not run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -59,13 +59,13 @@ pub struct Obstacle {
 }
 
 impl Obstacle {
-    pub(in crate::ops) fn new(node: &str, what: String, fix: impl Into<String>) -> Obstacle {
+    pub(crate) fn new(node: &str, what: String, fix: impl Into<String>) -> Obstacle {
         Obstacle { node: Some(node.to_owned()), what, fix: fix.into() }
     }
 }
 
 /// Says what is in the way: once for nodes that have it in common, with a way out that several share after the last of them.
-pub(in crate::ops) fn refusals(obstacles: impl IntoIterator<Item = Obstacle>, exit: u8) -> Vec<Refusal> {
+pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Obstacle>, exit: u8) -> Vec<Refusal> {
     let mut found: Vec<(Vec<String>, Obstacle)> = Vec::new();
     for obstacle in obstacles {
         let same = |known: &Obstacle| known.what == obstacle.what && known.fix == obstacle.fix;

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::{Groups, Member, MemberList, PeerAddress, Role, is_quorum};
-use crate::ids::Sid;
+use zkctl_proto::config::{Groups, Member, MemberList, PeerAddress, Role, is_quorum};
+use zkctl_proto::ids::Sid;
 
 /// A set of servers: one bit for each, in the order of their ids.
 pub type Set = u64;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use super::control::{Control, Verb, control};
 use super::converge::{AllowedChanges, Goal, converge};
 use super::*;
-use crate::config::Role;
-use crate::ops::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
-use crate::ops::agent::{Srvr, sha256};
-use crate::ops::facts::Unreachable;
-use crate::ops::inventory::{Node, parse};
-use crate::ops::render::Renderer;
-use crate::ops::transport::Program;
+use crate::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
+use crate::agent::{Srvr, sha256};
+use crate::facts::Unreachable;
+use crate::inventory::{Node, parse};
+use crate::render::Renderer;
+use crate::transport::Program;
+use zkctl_proto::config::Role;
 
 const PROD: &str = include_str!("../../../inventories/prod.yaml");
 
@@ -59,7 +59,7 @@ fn running(goal: &Goal, leader: &str) -> Vec<NodeView> {
             Role::Participant => Mode::Follower,
             Role::Observer => Mode::Observer,
         };
-        let spec = crate::ops::agent::protocol::NodeSpec::of(&goal.ensemble, node);
+        let spec = crate::agent::protocol::NodeSpec::of(&goal.ensemble, node);
         let facts = NodeFacts {
             name: node.name.clone(),
             release: Some(goal.program.release.clone()),
@@ -286,7 +286,7 @@ fn a_server_of_apache_on_a_full_disk_is_not_exchanged() {
     (facts.has_data, facts.free_bytes) = (true, Some(4 << 20));
     assert!(shown(&converge(&goal, &views)).is_empty());
     let facts = facts_mut(&mut views, "zk3");
-    facts.process.as_mut().unwrap().engine = crate::ops::inventory::Engine::Apache;
+    facts.process.as_mut().unwrap().engine = crate::inventory::Engine::Apache;
     let text = refused(&converge(&goal, &views));
     assert!(
         text.contains("8 zk3: only 4 MB are free on 192.168.10.128 for /data/server/zk3, 81 MB"),
@@ -443,7 +443,7 @@ fn the_way_to_keep_what_clients_did_includes_ports() {
     for facts in views.iter_mut().flat_map(|view| &mut view.facts) {
         let process = facts.process.as_mut().unwrap();
         process.members.clone_from(&changed);
-        process.settings_sha256 = facts.zoo_cfg.as_deref().map(crate::ops::agent::settings_sha256);
+        process.settings_sha256 = facts.zoo_cfg.as_deref().map(crate::agent::settings_sha256);
         facts.zoo_cfg.as_mut().unwrap().push_str("dynamicConfigFile=/conf/zoo.cfg.dynamic.100000005\n");
     }
     let notes = converge(&goal, &views).notes.join("\n");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::ssh_config::{checking, whole_seconds};
-use crate::ops::inventory::Ssh;
+use crate::inventory::Ssh;
 
 /// One attempt to reach a host.
 pub(super) struct Attempt<'a> {

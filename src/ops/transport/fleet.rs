@@ -13,8 +13,8 @@ use super::lock::{HostLock, LockError};
 use super::program::Program;
 use super::ssh::Target;
 use super::{Command, Host, Output, Transport};
-use crate::ops::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
-use crate::ops::inventory::{Ensemble, Node};
+use crate::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
+use crate::inventory::{Ensemble, Node};
 
 /// How many hosts are logged in to at once, for each core of this machine. Logging in keeps it busy too: of fifty at
 /// once, many would not be done in time.
@@ -298,9 +298,9 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::ops::agent::protocol::Answer;
-    use crate::ops::inventory::Ssh;
-    use crate::ops::transport::Reply;
+    use crate::agent::protocol::Answer;
+    use crate::inventory::Ssh;
+    use crate::transport::Reply;
 
     /// Counts how many hosts are being connected, and how many have been at most.
     #[derive(Default)]

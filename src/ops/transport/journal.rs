@@ -48,7 +48,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::ops::transport::Target;
+    use crate::transport::Target;
 
     #[tokio::test]
     async fn a_full_log_becomes_the_old_one_and_hosts_without_zkctl_get_none() {

@@ -116,7 +116,7 @@ impl HostLock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::transport::ssh::Target;
+    use crate::transport::ssh::Target;
     use std::fs;
     use std::time::Instant;
 

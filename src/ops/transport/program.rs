@@ -16,8 +16,8 @@ use thiserror::Error;
 
 use super::command::{Command, Input};
 use super::ssh::Remote;
-use crate::ops::agent::ARCHIVE;
-use crate::ops::inventory::Engine;
+use crate::agent::ARCHIVE;
+use crate::inventory::Engine;
 
 /// A program to be deployed.
 #[derive(Clone, Debug, PartialEq, Eq)]

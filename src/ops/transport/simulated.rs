@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use super::lock::Hold;
 use super::{Command, Host, HostLock, Input, LockError, Output, Program, Reply, Target, Transport};
-use crate::config::{Draft, MemberList, MyId, names_members, without};
-use crate::ids::Sid;
-use crate::ops::agent::protocol::{
+use crate::agent::protocol::{
     Answer, ApplyRequest, AwaitRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts,
     Request, Response, SCHEMA, Started,
 };
-use crate::ops::agent::{Java, Mode, Srvr, allows_reconfig, client, configuration, settings_sha256, sha256};
-use crate::ops::authority::certificates_in;
-use crate::ops::inventory::Engine;
-use crate::ops::plan::model::{Life, Model, Registry, bit};
-use crate::wire::order::{self, Order};
+use crate::agent::{Java, Mode, Srvr, allows_reconfig, client, configuration, settings_sha256, sha256};
+use crate::authority::certificates_in;
+use crate::inventory::Engine;
+use crate::plan::model::{Life, Model, Registry, bit};
+use zkctl_proto::config::{Draft, MemberList, MyId, names_members, without};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::order::{self, Order};
 
 /// When a call fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,9 +19,9 @@ use super::lock::{Hold, HostLock, LockError};
 use super::program::Program;
 use super::ssh_config::{self, whole_seconds};
 use super::{Host, Reply, Transport, journal, survey};
-use crate::ops::agent::ask;
-use crate::ops::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
-use crate::ops::inventory::{self, Become, Ensemble, HostKeys, Node, Ssh};
+use crate::agent::ask;
+use crate::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
+use crate::inventory::{self, Become, Ensemble, HostKeys, Node, Ssh};
 
 /// sshd refuses more than ten sessions on a connection rather than queue them.
 const COMMANDS_AT_ONCE: usize = 6;

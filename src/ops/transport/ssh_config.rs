@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::ops::inventory::{HostKeys, Ssh};
+use crate::inventory::{HostKeys, Ssh};
 
 /// ssh counts in seconds.
 pub(super) fn whole_seconds(limit: Duration) -> Duration {

@@ -11,14 +11,14 @@ use base64::engine::general_purpose::STANDARD;
 use super::command::{Command, TIMED_OUT};
 use super::program::Program;
 use super::ssh::Remote;
-use crate::ops::agent::protocol::{
+use crate::agent::protocol::{
     Answer, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
-use crate::ops::agent::{
+use crate::agent::{
     FIND_JAVA, Java, State, apache_process_facts, members_in, process_facts, socket_address, srvr_answer,
 };
-use crate::ops::inventory::Engine;
-use crate::ops::jvm_settings;
+use crate::inventory::Engine;
+use crate::jvm_settings;
 
 /// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to look up, `$5` whether to open sessions, `$6` where
 /// to look for Java, or `no`; then nine values for each node: name, directory, data, txlog, user, unit, a zoo.cfg that somebody else

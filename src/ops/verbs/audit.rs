@@ -3,12 +3,12 @@
 use tokio::task::JoinSet;
 
 use super::{Context, Job, Said, chosen, operator_here, utc_now};
-use crate::ops::audit::{Entry, merged, read_here};
-use crate::ops::event::Event;
-use crate::ops::failure::Failure;
-use crate::ops::inventory::Node;
-use crate::ops::plan::Plan;
-use crate::ops::transport::by_host;
+use crate::audit::{Entry, merged, read_here};
+use crate::event::Event;
+use crate::failure::Failure;
+use crate::inventory::Node;
+use crate::plan::Plan;
+use crate::transport::by_host;
 
 /// The entry of the verb that runs, and the nodes on whose hosts it is.
 pub(super) struct Noted {

@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Context, Job, chosen, utc_now};
-use crate::format::backup::{Contents, Digest, Manifest, VERSION};
-use crate::ops::backup::fetch::{Fetched, fetch};
-use crate::ops::backup::source::{choose, last_txn};
-use crate::ops::event::Event;
-use crate::ops::facts::{self, ANSWER, NodeView};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::Node;
-use crate::ops::transport::Patience;
-use crate::zxid::{Epoch, Zxid};
+use crate::backup::fetch::{Fetched, fetch};
+use crate::backup::manifest::{Manifest, VERSION};
+use crate::backup::source::{choose, last_txn};
+use crate::event::Event;
+use crate::facts::{self, ANSWER, NodeView};
+use crate::failure::{Failure, exit};
+use crate::inventory::Node;
+use crate::transport::Patience;
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// How often the files are read until they hold what they must.
 const TRIES: u32 = 8;

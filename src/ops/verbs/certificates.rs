@@ -11,20 +11,20 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Context;
-use crate::client::{Tls, takes_only_tls};
-use crate::config::{Store, TlsSettings};
-use crate::ids::Sid;
-use crate::ops::authority::{Authority, Holder, certificates_in, reason_to_renew};
-use crate::ops::event::Event;
-use crate::ops::facts::NodeView;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::tls::{Certificates, for_node, own_authority};
-use crate::ops::inventory::{self, Ensemble, Node, secrets};
-use crate::ops::plan::converge::Certificate;
-use crate::ops::unix_seconds;
-use crate::tls::{check_chain, check_identity, check_names};
+use crate::authority::{Authority, Holder, certificates_in, reason_to_renew};
+use crate::event::Event;
+use crate::facts::NodeView;
+use crate::failure::{Failure, exit};
+use crate::inventory::tls::{Certificates, for_node, own_authority};
+use crate::inventory::{self, Ensemble, Node, secrets};
+use crate::plan::converge::Certificate;
+use crate::unix_seconds;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use zkctl_client::{Tls, takes_only_tls};
+use zkctl_proto::config::{Store, TlsSettings};
+use zkctl_proto::ids::Sid;
+use zkctl_security::{check_chain, check_identity, check_names};
 
 /// What servers call the client of the operator's own commands.
 const OWN_NAME: &str = "zkctl";

@@ -8,16 +8,16 @@ use tokio::task::JoinSet;
 
 use super::converge::{archive, goal, program, renderer};
 use super::{Context, Job, certificates, chosen};
-use crate::ops::check::{
+use crate::check::{
     CheckedHost, Finding, HostReport, Trouble, clock, disks, findings, lacks_quorum, read, ways,
 };
-use crate::ops::event::Event;
-use crate::ops::facts::{self, ANSWER, NodeView};
-use crate::ops::failure::Failure;
-use crate::ops::inventory::{Ensemble, Node};
-use crate::ops::named_files;
-use crate::ops::plan::converge::{AllowedChanges, Goal};
-use crate::ops::transport::{Command, Fleet, Output, Patience, by_host};
+use crate::event::Event;
+use crate::facts::{self, ANSWER, NodeView};
+use crate::failure::Failure;
+use crate::inventory::{Ensemble, Node};
+use crate::named_files;
+use crate::plan::converge::{AllowedChanges, Goal};
+use crate::transport::{Command, Fleet, Output, Patience, by_host};
 
 /// What came of it.
 #[derive(Clone, Debug)]

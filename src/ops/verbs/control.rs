@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use super::converge::Outcome;
 use super::{Context, Job, chosen};
-use crate::ops::event::{Event, Question};
-use crate::ops::execute::Planner;
-use crate::ops::facts::NodeView;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::plan::Plan;
-use crate::ops::plan::control::{Control, Verb, control as plan_for};
-use crate::ops::plan::model::Effect;
-use crate::ops::status::status;
+use crate::event::{Event, Question};
+use crate::execute::Planner;
+use crate::facts::NodeView;
+use crate::failure::{Failure, exit};
+use crate::plan::Plan;
+use crate::plan::control::{Control, Verb, control as plan_for};
+use crate::plan::model::Effect;
+use crate::status::status;
 
 /// How.
 #[derive(Clone, Debug, Default)]

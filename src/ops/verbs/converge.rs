@@ -8,18 +8,18 @@ use super::certificates::{self, NewAuthority};
 use super::gone::refuse_if_alive;
 use super::members::Leaving;
 use super::{Context, Job, changed_since, replace_file};
-use crate::ops::archive;
-use crate::ops::event::{Event, Question};
-use crate::ops::execute::{Executor, Planner};
-use crate::ops::facts::{self, ClusterFile, NodeView};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{Ensemble, Inventory, refuse_second, remember, remember_nodes, secrets};
-use crate::ops::named_files;
-use crate::ops::plan::converge::{AllowedChanges, Goal, converge as plan_for};
-use crate::ops::plan::{Plan, Refusal};
-use crate::ops::render::{RenderError, Renderer};
-use crate::ops::status::{Status, status};
-use crate::ops::transport::Program;
+use crate::archive;
+use crate::event::{Event, Question};
+use crate::execute::{Executor, Planner};
+use crate::facts::{self, ClusterFile, NodeView};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Ensemble, Inventory, refuse_second, remember, remember_nodes, secrets};
+use crate::named_files;
+use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
+use crate::plan::{Plan, Refusal};
+use crate::render::{RenderError, Renderer};
+use crate::status::{Status, status};
+use crate::transport::Program;
 
 /// How to converge.
 #[derive(Clone, Debug, Default)]

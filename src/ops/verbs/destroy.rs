@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::converge::Outcome;
 use super::{Context, Job, changed_since};
-use crate::ops::event::{Event, Question};
-use crate::ops::execute::Planner;
-use crate::ops::facts::NodeView;
-use crate::ops::failure::Failure;
-use crate::ops::inventory::forget_nodes;
-use crate::ops::plan::control::destroy as plan_for;
+use crate::event::{Event, Question};
+use crate::execute::Planner;
+use crate::facts::NodeView;
+use crate::failure::Failure;
+use crate::inventory::forget_nodes;
+use crate::plan::control::destroy as plan_for;
 
 /// Removes programs, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
 pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Outcome, Failure> {

@@ -6,19 +6,19 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::{Context, Job, chosen};
-use crate::config::nearest;
-use crate::ops::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
-use crate::ops::agent::{time_for, time_of};
-use crate::ops::event::Event;
-use crate::ops::facts::{self, ANSWER, NodeView};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{Ensemble, Node};
-use crate::ops::plan::Plan;
-use crate::ops::render::settings;
-use crate::ops::transport::{Command, Fleet, Output, Patience, Program, by_host};
-use crate::page::{self, sessions::Connection};
-use crate::wire::order::Order;
-use crate::wire::words::{self, Word};
+use crate::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
+use crate::agent::{time_for, time_of};
+use crate::event::Event;
+use crate::facts::{self, ANSWER, NodeView};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Ensemble, Node};
+use crate::plan::Plan;
+use crate::render::settings;
+use crate::transport::{Command, Fleet, Output, Patience, Program, by_host};
+use zkctl_proto::config::nearest;
+use zkctl_proto::wire::order::Order;
+use zkctl_proto::wire::words::{self, Word};
+use zkctl_web_assets::sessions::{self, Connection};
 
 /// How long a command of the operator's may run.
 const COMMAND: Duration = Duration::from_secs(3600);
@@ -103,7 +103,7 @@ pub async fn connections(context: &Context) -> Result<Vec<Said<Vec<Connection>>>
     let read = |said: Said<String>| {
         let text =
             said.result.and_then(|text| serde_json::from_str::<String>(&text).map_err(|e| e.to_string()));
-        let result = text.map(|text| page::sessions::connections(&said.node, &text).collect());
+        let result = text.map(|text| sessions::connections(&said.node, &text).collect());
         Said { node: said.node, result }
     };
     Ok(told.into_iter().map(read).collect())

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::Job;
-use crate::ops::check::{Dial, HostReport, Reach, dial, read};
-use crate::ops::facts::NodeView;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::Node;
-use crate::ops::transport::by_host;
+use crate::check::{Dial, HostReport, Reach, dial, read};
+use crate::facts::NodeView;
+use crate::failure::{Failure, exit};
+use crate::inventory::Node;
+use crate::transport::by_host;
 
 /// Refuses to take a server for gone that runs, or that can be started. Where ssh does not reach its host, the other hosts try
 /// its ports. If none of them can, the server is not taken for gone.

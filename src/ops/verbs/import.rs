@@ -9,17 +9,17 @@ use tokio::task::JoinSet;
 
 use super::converge::{goal, program, renderer};
 use super::{Context, Job};
-use crate::ops::event::Event;
-use crate::ops::facts::{self, ANSWER};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::import::{
+use crate::event::Event;
+use crate::facts::{self, ANSWER};
+use crate::failure::{Failure, exit};
+use crate::import::{
     Asked, Finding, Imported, Login, Seen, Server, assemble, files, findings, read_files, read_servers,
     servers, text, wanted,
 };
-use crate::ops::inventory::{Become, Ensemble, Ssh, parse};
-use crate::ops::plan::Plan;
-use crate::ops::plan::converge::{AllowedChanges, converge};
-use crate::ops::transport::{Fleet, Output, Patience, Target};
+use crate::inventory::{Become, Ensemble, Ssh, parse};
+use crate::plan::Plan;
+use crate::plan::converge::{AllowedChanges, converge};
+use crate::transport::{Fleet, Output, Patience, Target};
 
 /// Where to look.
 #[derive(Clone, Debug, Default)]

@@ -9,16 +9,16 @@ use tokio::task::JoinSet;
 
 use super::converge::renderer;
 use super::{Context, chosen};
-use crate::ops::agent::Srvr;
-use crate::ops::agent::protocol::Answer;
-use crate::ops::event::Event;
-use crate::ops::facts;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{self, Connection, Ensemble, InventoryError};
-use crate::ops::monitoring;
-use crate::ops::render::Renderer;
-use crate::ops::status::{Status, status};
-use crate::ops::transport::{Fleet, Patience};
+use crate::agent::Srvr;
+use crate::agent::protocol::Answer;
+use crate::event::Event;
+use crate::facts;
+use crate::failure::{Failure, exit};
+use crate::inventory::{self, Connection, Ensemble, InventoryError};
+use crate::monitoring;
+use crate::render::Renderer;
+use crate::status::{Status, status};
+use crate::transport::{Fleet, Patience};
 
 /// A dead host, or a server that does not answer, may cost two seconds, starting and showing included.
 const SURVEY: Duration = Duration::from_millis(1800);
@@ -121,7 +121,7 @@ pub fn render(
     let mut ensemble = inventory.ensemble;
     let renderer = renderer(&mut ensemble, templates)?;
     context.report_all(renderer.warnings(&ensemble), Event::Warning);
-    let invalid = |e: crate::ops::render::RenderError| Failure::new(exit::INVALID, e.to_string());
+    let invalid = |e: crate::render::RenderError| Failure::new(exit::INVALID, e.to_string());
     let mut out = Vec::new();
     for node in &ensemble.nodes {
         let files = renderer.render(&ensemble, node, &ensemble.members()).map_err(invalid)?;

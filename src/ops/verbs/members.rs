@@ -7,19 +7,19 @@ use std::sync::Arc;
 use super::converge::{ConvergeOptions, Outcome, Wish, converge};
 use super::gone::refuse_if_alive;
 use super::{Context, Job, no_such_node};
-use crate::config::Role;
-use crate::ids::Sid;
-use crate::ops::event::Event;
-use crate::ops::execute::Planner;
-use crate::ops::facts::{NodeView, acknowledges_writes, known_elsewhere};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{
+use crate::event::Event;
+use crate::execute::Planner;
+use crate::facts::{NodeView, acknowledges_writes, known_elsewhere};
+use crate::failure::{Failure, exit};
+use crate::inventory::{
     Connection, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of, of_text,
     remove_node, set_host, set_role,
 };
-use crate::ops::plan::Plan;
-use crate::ops::plan::control::leave;
-use crate::ops::status::NodeState;
+use crate::plan::Plan;
+use crate::plan::control::leave;
+use crate::status::NodeState;
+use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// A node that joins, as far as the operator says.
 #[derive(Clone, Debug, Default)]

@@ -6,11 +6,11 @@ use std::path::Path;
 use super::converge::{ConvergeOptions, Outcome, Wish, converge};
 use super::passwords::{self, Steps, edited};
 use super::{Context, Job, chosen};
-use crate::ops::event::Event;
-use crate::ops::facts::{self, ANSWER};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{Engine, Inventory, Node, forget_apache, set_engine};
-use crate::ops::transport::Patience;
+use crate::event::Event;
+use crate::facts::{self, ANSWER};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Engine, Inventory, Node, forget_apache, set_engine};
+use crate::transport::Patience;
 
 /// The data directory of Debian's package.
 const DEBIAN: &str = "/var/lib/zookeeper";

@@ -48,8 +48,8 @@ use super::plan::Plan;
 pub use super::plan::control::Verb;
 use super::plan::converge::Goal;
 use super::transport::{Fleet, HostLock, LockError, Program, Transport};
-use crate::config::nearest;
-use crate::time::rfc3339;
+use zkctl_proto::config::nearest;
+use zkctl_proto::time::rfc3339;
 
 /// What every verb works with.
 #[derive(Clone)]

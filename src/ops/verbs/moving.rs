@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::converge::{ConvergeOptions, Outcome, Wish, converge};
 use super::{Context, read, stem};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{Ensemble, Node, secrets};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Ensemble, Node, secrets};
 
 /// Moves the ensemble of the inventory `from` to the nodes of the present one.
 pub async fn move_ensemble(

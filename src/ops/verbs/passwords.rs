@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use super::converge::{ConvergeOptions, Outcome, Wish, converge};
 use super::{Context, utc_now};
-use crate::ops::event::{Approval, Approver, Event, Question};
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
+use crate::event::{Approval, Approver, Event, Question};
+use crate::failure::{Failure, exit};
+use crate::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
 
 /// The secret from which passwords are made.
 const KEY: &str = "zkctl.session.key";

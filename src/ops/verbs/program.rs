@@ -7,16 +7,16 @@ use std::sync::atomic::AtomicBool;
 
 use super::converge::{Outcome, archive, program};
 use super::{Context, Job, chosen};
-use crate::ops::agent::protocol::NodeFacts;
-use crate::ops::event::Event;
-use crate::ops::execute::{Executor, Planner};
-use crate::ops::facts::NodeView;
-use crate::ops::failure::{Failure, exit};
-use crate::ops::inventory::{Engine, Ensemble, Node};
-use crate::ops::plan::Plan;
-use crate::ops::plan::control::{Control, Verb, control as plan_for};
-use crate::ops::status::status;
-use crate::ops::transport::Program;
+use crate::agent::protocol::NodeFacts;
+use crate::event::Event;
+use crate::execute::{Executor, Planner};
+use crate::facts::NodeView;
+use crate::failure::{Failure, exit};
+use crate::inventory::{Engine, Ensemble, Node};
+use crate::plan::Plan;
+use crate::plan::control::{Control, Verb, control as plan_for};
+use crate::status::status;
+use crate::transport::Program;
 
 /// Gives nodes this program, and those of Apache ZooKeeper the inventory's archive; all nodes when none is named. With `file`, only nodes
 /// of zkctl change, and get that program.

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use super::*;
-use crate::config::Role;
-use crate::ids::Sid;
-use crate::ops::agent::protocol::ProcessFacts;
-use crate::ops::event::{Approval, Approver, Question, Reporter};
-use crate::ops::inventory::Engine;
-use crate::ops::plan::converge::AllowedChanges;
-use crate::ops::transport::simulated::{Fault, Hosts};
+use crate::agent::protocol::ProcessFacts;
+use crate::event::{Approval, Approver, Question, Reporter};
+use crate::inventory::Engine;
+use crate::plan::converge::AllowedChanges;
+use crate::transport::simulated::{Fault, Hosts};
+use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 /// Agrees to everything, and keeps what the operator is told and asked.
 #[derive(Default)]
@@ -123,15 +123,17 @@ impl World {
         let node = |i: i64| {
             let facts = self.hosts.node(&format!("zk{i}"))?;
             let process = facts.process?;
-            let voters =
-                crate::config::MemberList::from_dynamic_text("f", &process.members).unwrap().voters().count();
+            let voters = zkctl_proto::config::MemberList::from_dynamic_text("f", &process.members)
+                .unwrap()
+                .voters()
+                .count();
             let mode = match facts.answer {
-                crate::ops::agent::protocol::Answer::Serving(srvr)
-                    if srvr.mode == crate::ops::agent::Mode::Observer =>
+                crate::agent::protocol::Answer::Serving(srvr)
+                    if srvr.mode == crate::agent::Mode::Observer =>
                 {
                     "o"
                 }
-                crate::ops::agent::protocol::Answer::Serving(_) => "",
+                crate::agent::protocol::Answer::Serving(_) => "",
                 _ => "?",
             };
             let engine = if process.engine == Engine::Apache { " of Apache" } else { "" };
@@ -352,7 +354,7 @@ fn a_program_that_does_not_run_is_taken_back() {
 
 #[test]
 fn one_server_grows_to_three_and_keeps_its_data() {
-    use crate::ops::plan::model::Effect;
+    use crate::plan::model::Effect;
     for worst in [Effect::None, Effect::Gap] {
         let world = World::new("grow", "zk1");
         if worst == Effect::Gap {
@@ -418,7 +420,7 @@ fn the_node_leads_that_is_told_to() {
     let world = World::new("lead", "zk1 zk2 zk3 zk4o");
     deployed(&world);
     let leads = |name: &str| match world.hosts.node(name).unwrap().answer {
-        crate::ops::agent::protocol::Answer::Serving(srvr) => srvr.mode == crate::ops::agent::Mode::Leader,
+        crate::agent::protocol::Answer::Serving(srvr) => srvr.mode == crate::agent::Mode::Leader,
         _ => false,
     };
     for nodes in [&["zk1"], &["zk2"], &["zk3"]] {
@@ -587,10 +589,10 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     let world = World::new("anew", "zk1 zk2 zk3");
     deployed(&world);
     for name in ["zk2", "zk3"] {
-        world.hosts.change(name, |facts| *facts = crate::ops::agent::protocol::NodeFacts::default());
+        world.hosts.change(name, |facts| *facts = crate::agent::protocol::NodeFacts::default());
     }
     let outcome = world.run(&Doing::DeployWithout(&[2, 3])).unwrap();
-    let voters = |step: &crate::ops::plan::Step| step.members.as_ref().map(|list| list.voters().count());
+    let voters = |step: &crate::plan::Step| step.members.as_ref().map(|list| list.voters().count());
     assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     assert!(!world.run(&Doing::Deploy).unwrap().done);
@@ -646,8 +648,8 @@ fn servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once() {
 
 #[test]
 fn a_check_asks_every_host_once_and_changes_none() {
-    use crate::ops::check::{Severity, exit_code};
-    use crate::ops::transport::{Command, Output};
+    use crate::check::{Severity, exit_code};
+    use crate::transport::{Command, Output};
 
     let world = World::new("check", "zk1 zk2 zk3 zk4");
     world.hosts.cut("10.0.0.3");
@@ -769,7 +771,7 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
 /// ssh had logged in, and the advice was to make ssh work.
 #[test]
 fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
-    use crate::ops::transport::{Command, Output};
+    use crate::transport::{Command, Output};
 
     let world = World::new("slow", "zk1 zk2 zk3");
     let hosts = world.hosts.clone();
@@ -787,7 +789,7 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
 /// ssh had logged in here, too.
 #[test]
 fn a_host_that_answers_nothing_is_not_called_unreachable() {
-    use crate::ops::transport::{Command, Output};
+    use crate::transport::{Command, Output};
 
     let world = World::new("nothing", "zk1 zk2 zk3");
     deployed(&world);
@@ -881,7 +883,7 @@ fn a_move_to_a_name_that_is_taken_names_a_free_one() {
 /// For a minute nothing was shown, not even what the others had answered.
 #[test]
 fn a_server_that_hangs_is_named_and_keeps_no_answer_back() {
-    use crate::wire::order::Order;
+    use zkctl_proto::wire::order::Order;
 
     let world = World::new("hung", "zk1 zk2 zk3");
     deployed(&world);

@@ -2,11 +2,11 @@
 //!
 //! Work is counted in calls of the system: one for each read or write of a socket, and one more for each 2 KB.
 
-use crate::ids::ConnId;
 use foldhash::fast::FixedState;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
+use zkctl_proto::ids::ConnId;
 
 /// How long work is counted before a front reports it.
 const SPAN: Duration = Duration::from_secs(1);
@@ -21,10 +21,10 @@ const LITTLE_WORK: u64 = 20_000;
 
 /// The work of one front in one span.
 #[derive(Debug)]
-pub(in crate::runtime) struct Workload {
+pub(crate) struct Workload {
     total: u64,
     /// Its clients with the most work, the busiest first.
-    pub(in crate::runtime) busiest: Vec<(ConnId, u64)>,
+    pub(crate) busiest: Vec<(ConnId, u64)>,
 }
 
 /// Counts the work of a front.

@@ -8,8 +8,6 @@ mod worker;
 
 use super::mailbox::{Mailbox, Unhandled};
 use super::sockets::Stream;
-use crate::ids::ConnId;
-use crate::server::{Front, FrontClient, Permit};
 use balance::{Balance, Workload};
 use mio::Waker;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,6 +16,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use worker::Worker;
+use zkctl_core::server::{Front, FrontClient, Permit};
+use zkctl_proto::ids::ConnId;
 
 /// The longest that the main loop waits for a front at a time. The front may hang.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -336,7 +336,7 @@ mod tests {
 
     #[test]
     fn a_connection_that_moves_while_the_server_stops_gets_its_last_answers() {
-        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
+        let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
         let mut fronts = Fronts::start(vec![Front::without_core()], Instant::now(), &waker).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -354,7 +354,7 @@ mod tests {
 
     /// Its orders go into the returned mailbox, which its thread does not know.
     fn with_a_front_that_hangs(began: Instant) -> (Fronts, Arc<Mailbox<Message>>) {
-        let (_poll, waker) = crate::runtime::hot_loop::poll_and_waker().unwrap();
+        let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
         let mut fronts = Fronts::start(vec![Front::without_core()], began, &waker).unwrap();
         let orders = Arc::new(Mailbox::new(waker));
         fronts.all[0].orders = Arc::clone(&orders);

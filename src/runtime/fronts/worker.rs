@@ -2,12 +2,8 @@
 
 use super::balance::Meter;
 use super::{Happened, Message, Moved, Order, Report};
-use crate::ids::ConnId;
-use crate::limits;
-use crate::runtime::mailbox::{Mailbox, Unhandled};
-use crate::runtime::streams::{Brought, News, READ_BYTES, Streams};
-use crate::server::{Front, FrontClient};
-use crate::time::Millis;
+use crate::mailbox::{Mailbox, Unhandled};
+use crate::streams::{Brought, News, READ_BYTES, Streams};
 use foldhash::fast::FixedState;
 use mio::{Events, Poll, Token, Waker};
 use std::collections::HashMap;
@@ -15,6 +11,10 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
+use zkctl_core::server::{Front, FrontClient};
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::limits;
+use zkctl_proto::time::Millis;
 
 const WAKER: Token = Token(0);
 /// Streams read in one turn before the main loop gets what they have brought.
@@ -283,7 +283,7 @@ impl Drop for Worker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::sockets::Stream;
+    use crate::sockets::Stream;
 
     /// During a long turn of the main loop, a front once read all of them. The next turn then took even longer.
     #[test]

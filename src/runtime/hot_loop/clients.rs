@@ -1,14 +1,14 @@
 //! Where the sockets of clients are: in the main loop, or with a front when the main loop has too much to do.
 
 use super::{Exit, HotLoop, STREAMS_PER_TURN, Who};
-use crate::ids::ConnId;
-use crate::runtime::exit_code;
-use crate::runtime::fronts::{Arrival, Happened, Moved, Order, Report};
-use crate::runtime::streams::{News, READ_BYTES};
-use crate::server::{Action, Event, Intake, Permit};
+use crate::exit_code;
+use crate::fronts::{Arrival, Happened, Moved, Order, Report};
+use crate::streams::{News, READ_BYTES};
 use std::fmt;
 use std::thread;
 use std::time::{Duration, Instant};
+use zkctl_core::server::{Action, Event, Intake, Permit};
+use zkctl_proto::ids::ConnId;
 
 /// How long the main loop is watched before it counts as busy or not.
 const SPAN: Duration = Duration::from_millis(100);

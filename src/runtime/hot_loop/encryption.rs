@@ -1,18 +1,18 @@
 //! Which connections are encrypted, and their way through the handshake threads.
 
 use super::{CLIENTS, ELECTION, Exit, HotLoop, QUORUM, SECURE, Who};
-use crate::config::{MemberList, ServerConfig, Tls};
-use crate::ids::{ConnId, LinkId};
-use crate::runtime::logging;
-use crate::runtime::startup::{ServeFailure, exit_code};
-use crate::runtime::tls::{Ask, Handshakes, Keys, Outcome, Secured};
-use crate::server::{Action, Event, PeerPort, RareWarning, closed_text, not_logged};
+use crate::logging;
+use crate::startup::{ServeFailure, exit_code};
+use crate::tls::{Ask, Handshakes, Keys, Outcome, Secured};
 use mio::net::TcpStream;
 use mio::{Token, Waker};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::thread;
+use zkctl_core::server::{Action, Event, PeerPort, RareWarning, closed_text, not_logged};
+use zkctl_proto::config::{MemberList, ServerConfig, Tls};
+use zkctl_proto::ids::{ConnId, LinkId};
 
 /// How many handshakes one address may have begun at a port for servers. Several servers may share an address.
 const PEERS_PER_IP: usize = 64;
@@ -31,7 +31,7 @@ enum Whose {
 
 /// Keys and threads, if any connection is encrypted.
 #[derive(Debug)]
-pub(in crate::runtime) struct Encryption {
+pub(crate) struct Encryption {
     tls: Tls,
     clients: Option<Arc<Keys>>,
     servers: Option<Arc<Keys>>,
@@ -50,10 +50,7 @@ pub(in crate::runtime) struct Encryption {
 
 impl Encryption {
     /// Reads the keys that the configuration names.
-    pub(in crate::runtime) fn start(
-        config: &ServerConfig,
-        waker: &Arc<Waker>,
-    ) -> Result<Encryption, ServeFailure> {
+    pub(crate) fn start(config: &ServerConfig, waker: &Arc<Waker>) -> Result<Encryption, ServeFailure> {
         let (tls, file) = (&config.tls, &config.file);
         let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
         let clients = for_clients.then(|| Keys::load(file, "ssl.", &tls.clients, "clients")).transpose()?;
@@ -82,7 +79,7 @@ impl Encryption {
     }
 
     /// Those for connections of clients.
-    pub(in crate::runtime) fn client_keys(&self) -> Option<Arc<Keys>> {
+    pub(crate) fn client_keys(&self) -> Option<Arc<Keys>> {
         self.clients.clone()
     }
 

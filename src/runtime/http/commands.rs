@@ -6,26 +6,26 @@ use super::answer::Answer;
 use super::json::Json;
 use super::page::EnsemblePage;
 use super::{Https, Request, Site, start};
-use crate::config::{Observation, is_loopback, is_secret, text_of, without};
-use crate::ids::ConnId;
-use crate::page::host_name;
-use crate::runtime::facts;
-use crate::runtime::fs_disk::Directories;
-use crate::runtime::inspector::Inspector;
-use crate::runtime::threads::SLOW_LOG_WRITES;
-use crate::server::{Listing, ProcessFacts};
-use crate::wire::measure::{self, Measure};
-use crate::wire::words::{ClientLine, NOT_SERVING, ServerReport, Word};
+use crate::facts;
+use crate::fs_disk::Directories;
+use crate::inspector::Inspector;
+use crate::threads::SLOW_LOG_WRITES;
 use std::fs;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
+use zkctl_core::server::{Listing, ProcessFacts};
+use zkctl_proto::config::{Observation, is_loopback, is_secret, text_of, without};
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::wire::measure::{self, Measure};
+use zkctl_proto::wire::words::{ClientLine, NOT_SERVING, ServerReport, Word};
+use zkctl_web_assets::host_name;
 
 mod ensemble;
 
-pub(in crate::runtime) struct AdminServer {
+pub(crate) struct AdminServer {
     /// The path of its commands.
     url: String,
     inspector: Inspector,
@@ -120,7 +120,7 @@ const REFUSED: &[&str] = &[
 
 impl AdminServer {
     /// Opens the port, if the configuration asks for it.
-    pub(in crate::runtime) fn start(
+    pub(crate) fn start(
         observation: &Observation,
         inspector: &Inspector,
         dirs: &Directories,
@@ -287,7 +287,7 @@ impl AdminServer {
             reply.json.object();
             reply.number("zxid", zxid.0);
             reply.number("digest", digest);
-            reply.number("digest_version", crate::wire::txn::DIGEST_VERSION);
+            reply.number("digest_version", zkctl_proto::wire::txn::DIGEST_VERSION);
             reply.json.end();
         }
         reply.json.end();
@@ -341,7 +341,7 @@ impl AdminServer {
             json.end();
         };
         reply.string("version", &srvr.version);
-        reply.number("read_only", srvr.mode == crate::wire::words::Mode::ReadOnly);
+        reply.number("read_only", srvr.mode == zkctl_proto::wire::words::Mode::ReadOnly);
         reply.json.key("server_stats").object();
         reply.number("packets_sent", srvr.sent);
         reply.number("packets_received", srvr.received);

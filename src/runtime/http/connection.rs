@@ -1,18 +1,18 @@
 //! One connection to a port for monitoring, encrypted or not.
 
 use super::{HEAD_WAIT, WRITE_WAIT};
-use crate::config::ServerConfig;
-use crate::runtime::startup::ServeFailure;
-use crate::runtime::tls::{HANDSHAKE, Keys};
+use crate::startup::ServeFailure;
+use crate::tls::{HANDSHAKE, Keys};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
+use zkctl_proto::config::ServerConfig;
 
 /// How a port speaks TLS.
 #[derive(Clone, Debug)]
-pub(in crate::runtime) struct Https {
+pub(crate) struct Https {
     keys: Arc<Keys>,
     /// Requests without TLS are refused.
     pub(super) is_demanded: bool,
@@ -20,7 +20,7 @@ pub(in crate::runtime) struct Https {
 
 impl Https {
     /// Reads the keys of the admin server, if it speaks TLS. As in the original, they are those between servers.
-    pub(in crate::runtime) fn load(config: &ServerConfig) -> Result<Option<Https>, ServeFailure> {
+    pub(crate) fn load(config: &ServerConfig) -> Result<Option<Https>, ServeFailure> {
         let observation = &config.observation;
         let Some(settings) = observation.admin_tls(&config.tls.servers) else { return Ok(None) };
         let keys = Keys::load(&config.file, "ssl.quorum.", &settings, "the admin server")?;

@@ -1,18 +1,18 @@
 //! The members of an ensemble, as one of them sees them. It asks the others for `srvr` as any client can.
 
-use crate::config::{HostPort, Member};
-use crate::ids::Sid;
-use crate::page::ensemble::{Health, NodeState, Row, Status};
-use crate::page::hex;
-use crate::runtime::tls::Keys;
-use crate::runtime::{addresses, facts};
-use crate::server::Server;
-use crate::wire::words::{Mode, ServerReport, Word};
+use crate::tls::Keys;
+use crate::{addresses, facts};
 use rustls::StreamOwned;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use zkctl_core::server::Server;
+use zkctl_proto::config::{HostPort, Member};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::words::{Mode, ServerReport, Word};
+use zkctl_web_assets::ensemble::{Health, NodeState, Row, Status};
+use zkctl_web_assets::hex;
 
 /// How long another server may take to connect, and to answer.
 const ANSWER: Duration = Duration::from_millis(500);

@@ -2,14 +2,14 @@
 
 use super::answer::Answer;
 use super::{Request, Site, start};
-use crate::config::Observation;
-use crate::runtime::facts;
-use crate::runtime::fs_disk::Directories;
-use crate::runtime::inspector::Inspector;
-use crate::wire::measure::{Measure, PROMETHEUS_TYPE, Value, prometheus};
+use crate::facts;
+use crate::fs_disk::Directories;
+use crate::inspector::Inspector;
 use std::io;
+use zkctl_proto::config::Observation;
+use zkctl_proto::wire::measure::{Measure, PROMETHEUS_TYPE, Value, prometheus};
 
-pub(in crate::runtime) struct MetricsPage {
+pub(crate) struct MetricsPage {
     inspector: Inspector,
     dirs: Directories,
     /// Whether it also has the metrics of the process, as the original has those of its JVM.
@@ -18,7 +18,7 @@ pub(in crate::runtime) struct MetricsPage {
 
 impl MetricsPage {
     /// Opens the port, if the configuration asks for it.
-    pub(in crate::runtime) fn start(
+    pub(crate) fn start(
         observation: &Observation,
         inspector: &Inspector,
         dirs: &Directories,

@@ -19,7 +19,6 @@ use super::inspector::Inspector;
 use super::logging;
 use super::places::Place;
 use super::tls::Keys;
-use crate::config::{HostPort, ServerConfig};
 use answer::Answer;
 use commands::AdminServer;
 use connection::Connection;
@@ -32,6 +31,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
+use zkctl_proto::config::{HostPort, ServerConfig};
 
 /// Open connections. One more closes the oldest, after `CROWDED_WAIT`.
 const CONNECTIONS_MAX: usize = 8;

@@ -5,21 +5,10 @@
 
 use super::answer::Answer;
 use super::members::{self, Seen};
-use crate::auth::{AuthRules, masked};
-use crate::config::{ClientAuth, ServerConfig};
-use crate::page::changes::{CHANGES, last};
-use crate::page::ensemble::Status;
-use crate::page::sessions::{Sessions, SessionsWanted};
-use crate::page::znode::{ChildrenWanted, FindWanted, Search, ZnodeWanted, stat};
-use crate::page::{FILES, HEADERS};
-use crate::runtime::history::History;
-use crate::runtime::inspector::Inspector;
-use crate::runtime::startup::auth_rules;
-use crate::runtime::tls::Keys;
-use crate::server::{Listing, Server};
-use crate::tree::{Znode, path};
-use crate::wire::acl::perms;
-use crate::wire::words::Word;
+use crate::history::History;
+use crate::inspector::Inspector;
+use crate::startup::auth_rules;
+use crate::tls::Keys;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
@@ -31,6 +20,17 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use zkctl_core::auth::{AuthRules, masked};
+use zkctl_core::server::{Listing, Server};
+use zkctl_core::tree::{Znode, path};
+use zkctl_proto::config::{ClientAuth, ServerConfig};
+use zkctl_proto::wire::acl::perms;
+use zkctl_proto::wire::words::Word;
+use zkctl_web_assets::changes::{CHANGES, last};
+use zkctl_web_assets::ensemble::Status;
+use zkctl_web_assets::sessions::{Sessions, SessionsWanted};
+use zkctl_web_assets::znode::{ChildrenWanted, FindWanted, Search, ZnodeWanted, stat};
+use zkctl_web_assets::{FILES, HEADERS};
 
 /// Children that are listed of one znode: what one look can read.
 const NAMES_MAX: usize = 10_000;
@@ -81,7 +81,7 @@ impl<T> Recent<T> {
     }
 }
 
-pub(in crate::runtime) struct EnsemblePage {
+pub(crate) struct EnsemblePage {
     inspector: Inspector,
     history: History,
     rules: AuthRules,
@@ -110,7 +110,7 @@ struct HistoryWanted {
 }
 
 impl EnsemblePage {
-    pub(in crate::runtime) fn new(
+    pub(crate) fn new(
         config: &ServerConfig,
         inspector: &Inspector,
         history: &History,
@@ -321,7 +321,7 @@ impl EnsemblePage {
             let shown = if is_shown { None } else { Some(masked(acl)) };
             let entries = shown.as_ref().map_or(acl, |masked| masked.list()).entries();
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-            let entry = |entry: crate::wire::acl::AclEntry<'_>| {
+            let entry = |entry: zkctl_proto::wire::acl::AclEntry<'_>| {
                 json!({ "scheme": text(entry.scheme), "id": text(entry.id), "permissions": entry.perms })
             };
             (node.data().map(<[u8]>::to_vec), node.stat(), entries.map(entry).collect::<Vec<_>>())

@@ -1,8 +1,6 @@
 //! Connections until they are encrypted. Threads take them through the handshake.
 
 use super::{Keys, Session};
-use crate::limits;
-use crate::tls::{check_names, subject};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token, Waker};
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -15,10 +13,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
+use zkctl_proto::limits;
+use zkctl_security::{check_names, subject};
 
 const WAKER: Token = Token(usize::MAX);
 /// The first byte of a TLS connection. No other protocol on these ports begins with it.
-pub(in crate::runtime) const HANDSHAKE: u8 = 0x16;
+pub(crate) const HANDSHAKE: u8 = 0x16;
 /// Handshakes that a thread begins before it goes on with those that it has begun. The other sides of these wait already.
 const BEGUN_PER_TURN: usize = 8;
 /// How often connections are looked for that take too long.
@@ -27,13 +27,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How many connections of this process are in their handshake.
 static PENDING: AtomicU64 = AtomicU64::new(0);
 
-pub(in crate::runtime) fn pending() -> u64 {
+pub(crate) fn pending() -> u64 {
     PENDING.load(Ordering::Relaxed)
 }
 
 /// What is to become of a connection.
 #[derive(Debug)]
-pub(in crate::runtime) enum Ask {
+pub(crate) enum Ask {
     /// Somebody has connected from this address.
     Accept {
         from: IpAddr,
@@ -49,16 +49,16 @@ pub(in crate::runtime) enum Ask {
 
 /// A connection that is ready for use.
 #[derive(Debug)]
-pub(in crate::runtime) struct Secured {
-    pub(in crate::runtime) tcp: TcpStream,
+pub(crate) struct Secured {
+    pub(crate) tcp: TcpStream,
     /// `None`: it is not encrypted.
-    pub(in crate::runtime) session: Option<Session>,
+    pub(crate) session: Option<Session>,
     /// The subject of the certificate that the peer has shown.
-    pub(in crate::runtime) subject: Option<String>,
+    pub(crate) subject: Option<String>,
 }
 
 /// How a handshake ended, or why it failed.
-pub(in crate::runtime) type Outcome = Result<Secured, String>;
+pub(crate) type Outcome = Result<Secured, String>;
 
 struct Task<T> {
     whose: T,
@@ -69,7 +69,7 @@ struct Task<T> {
 
 /// The threads. `T` says whose connection it is.
 #[derive(Debug)]
-pub(in crate::runtime) struct Handshakes<T> {
+pub(crate) struct Handshakes<T> {
     threads: Vec<(Sender<Task<T>>, Arc<Waker>)>,
     next: usize,
     done: Receiver<(T, Outcome)>,
@@ -78,7 +78,7 @@ pub(in crate::runtime) struct Handshakes<T> {
 
 impl<T: Send + 'static> Handshakes<T> {
     /// Starts this many threads, which have this name and priority. They wake the main loop through `waker`.
-    pub(in crate::runtime) fn start(
+    pub(crate) fn start(
         name: &str,
         count: usize,
         nice: i32,
@@ -115,12 +115,12 @@ impl<T: Send + 'static> Handshakes<T> {
     }
 
     /// Whether a thread has ended unexpectedly, and its handshakes with it.
-    pub(in crate::runtime) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Relaxed)
     }
 
     /// Begins a handshake. The connection must not be registered with another poll.
-    pub(in crate::runtime) fn begin(&mut self, whose: T, tcp: TcpStream, keys: Arc<Keys>, ask: Ask) {
+    pub(crate) fn begin(&mut self, whose: T, tcp: TcpStream, keys: Arc<Keys>, ask: Ask) {
         self.next = (self.next + 1) % self.threads.len();
         let (tasks, waker) = &self.threads[self.next];
         if tasks.send(Task { whose, tcp, keys, ask }).is_ok() {
@@ -130,7 +130,7 @@ impl<T: Send + 'static> Handshakes<T> {
     }
 
     /// The next connection whose handshake has ended.
-    pub(in crate::runtime) fn take(&mut self) -> Option<(T, Outcome)> {
+    pub(crate) fn take(&mut self) -> Option<(T, Outcome)> {
         let done = self.done.try_recv().ok()?;
         PENDING.fetch_sub(1, Ordering::Relaxed);
         Some(done)
@@ -361,9 +361,9 @@ fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::TlsSettings;
     use std::io::Write;
     use std::net::TcpListener;
+    use zkctl_proto::config::TlsSettings;
 
     /// Handshakes that are begun by `begin`, the thread for them, and who has connected.
     struct Storm {

@@ -1,10 +1,7 @@
 //! Keys and certificates of one kind of connections. When their files change, they are read again.
 
-use crate::config::TlsSettings;
-use crate::runtime::logging;
-use crate::runtime::startup::{ServeFailure, exit_code};
-use crate::time::rfc3339;
-use crate::tls::Secrets;
+use crate::logging;
+use crate::startup::{ServeFailure, exit_code};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, ServerConnection};
 use std::collections::BTreeMap;
@@ -13,6 +10,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use zkctl_proto::config::TlsSettings;
+use zkctl_proto::time::rfc3339;
+use zkctl_security::Secrets;
 
 /// How often the files are looked at, at most.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 static ENDS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());
 
 /// Seconds until the first certificate ends.
-pub(in crate::runtime) fn certificate_left_s() -> Option<u64> {
+pub(crate) fn certificate_left_s() -> Option<u64> {
     let first = *ENDS.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).values().min()?;
     Some(first.saturating_sub(now()))
 }
@@ -46,7 +46,7 @@ fn note_end(of: &'static str, secrets: &Secrets) {
 }
 
 #[derive(Debug)]
-pub(in crate::runtime) struct Keys {
+pub(crate) struct Keys {
     pub(super) settings: TlsSettings,
     /// For the log: whose connections these are.
     of: &'static str,
@@ -63,7 +63,7 @@ struct Loaded {
 
 impl Keys {
     /// Reads the files of these settings, whose names begin with `prefix`.
-    pub(in crate::runtime) fn load(
+    pub(crate) fn load(
         zoo_cfg: &str,
         prefix: &str,
         settings: &TlsSettings,
@@ -78,13 +78,13 @@ impl Keys {
     }
 
     /// Begins the server's side of a connection.
-    pub(in crate::runtime) fn accept(&self) -> Result<ServerConnection, String> {
+    pub(crate) fn accept(&self) -> Result<ServerConnection, String> {
         let accept = self.secrets().accept.ok_or("this server has no key")?;
         ServerConnection::new(accept).map_err(|e| e.to_string())
     }
 
     /// Begins the client's side of a connection to this host.
-    pub(in crate::runtime) fn dial(&self, host: &str) -> io::Result<ClientConnection> {
+    pub(crate) fn dial(&self, host: &str) -> io::Result<ClientConnection> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         ClientConnection::new(self.secrets().dial, name).map_err(io::Error::other)
     }

@@ -1,6 +1,6 @@
 //! One encrypted connection after its handshake: bytes of the socket to bytes of the server, and back.
 
-use crate::runtime::sockets::Got;
+use crate::sockets::Got;
 use mio::net::TcpStream;
 use rustls::Connection;
 use std::io::{self, ErrorKind, Read, Write};
@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, Read, Write};
 const READ: usize = 32 << 10;
 
 #[derive(Debug)]
-pub(in crate::runtime) struct Session(Box<Connection>);
+pub(crate) struct Session(Box<Connection>);
 
 impl Session {
     pub(super) fn new(mut connection: Connection) -> Session {
@@ -20,19 +20,19 @@ impl Session {
     }
 
     /// Encrypts `plain`, and appends it to what is to be sent.
-    pub(in crate::runtime) fn encrypt(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn encrypt(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         self.0.writer().write_all(plain)?;
         self.take_output(out)
     }
 
     /// Says that nothing follows.
-    pub(in crate::runtime) fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         self.0.send_close_notify();
         self.take_output(out)
     }
 
     /// Appends what is to be sent: encrypted bytes, or an answer of the protocol's own.
-    pub(in crate::runtime) fn take_output(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn take_output(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         while self.0.wants_write() {
             self.0.write_tls(out)?;
         }
@@ -40,7 +40,7 @@ impl Session {
     }
 
     /// Reads from the socket and decrypts into `buffer`, which is larger than `READ` by more than a record.
-    pub(in crate::runtime) fn read(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> Got {
+    pub(crate) fn read(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> Got {
         let mut taken = match self.decrypted(buffer) {
             Ok(0) => return Got::End,
             Ok(n) => n,

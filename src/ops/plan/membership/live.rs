@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::{Act, Change, Move, lowest};
-use crate::ops::plan::model::{Effect, Life, List, Set, bit, each, set_of};
+use crate::plan::model::{Effect, Life, List, Set, bit, each, set_of};
 
 impl Change {
     /// The next move while `leader` leads.

@@ -2,7 +2,7 @@
 
 use super::super::model::Majorities;
 use super::*;
-use crate::prng::Prng;
+use zkctl_proto::prng::Prng;
 
 /// Servers as they are, whether or not the operator's side can see them.
 #[derive(Clone)]

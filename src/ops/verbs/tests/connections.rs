@@ -1,7 +1,7 @@
 //! TLS and logins between servers are introduced and given up, whatever interrupts it.
 
 use super::*;
-use crate::ops::plan::connections::{Adoption, PROTECTIONS};
+use crate::plan::connections::{Adoption, PROTECTIONS};
 
 const LOGINS: &str = "config: { quorum.auth.enableSasl: true, quorum.auth.learnerRequireSasl: true, \
     quorum.auth.serverRequireSasl: true, java.security.auth.login.config: /jaas }\n";

@@ -1,8 +1,8 @@
 //! Hosts, connections and locks that are lost while a verb runs, and what was done before it ran.
 
 use super::*;
-use crate::ops::agent::protocol::NodeFacts;
-use crate::ops::transport::Output;
+use crate::agent::protocol::NodeFacts;
+use crate::transport::Output;
 
 /// Does something when the operator is asked, and agrees.
 struct Asked<F>(F);

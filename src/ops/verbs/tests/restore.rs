@@ -5,10 +5,10 @@ use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
-use crate::format::backup::Manifest;
-use crate::ops::agent::protocol::{NodeFacts, TakenPort};
-use crate::ops::transport::Output;
-use crate::ops::transport::simulated::run_here;
+use crate::agent::protocol::{NodeFacts, TakenPort};
+use crate::backup::manifest::Manifest;
+use crate::transport::Output;
+use crate::transport::simulated::run_here;
 
 const NODES: [&str; 3] = ["zk1", "zk2", "zk3"];
 
@@ -80,7 +80,7 @@ fn no_database_is_replaced_while_a_server_may_run() {
     let (world, _) = place(usize::MAX);
     let hosts = world.hosts.clone();
     world.hosts.answer_commands(move |host, command| {
-        if host == "10.0.0.1" && command.input != crate::ops::transport::Input::None {
+        if host == "10.0.0.1" && command.input != crate::transport::Input::None {
             hosts.mute(host);
         }
         run_here(command)

@@ -1,12 +1,12 @@
 //! Commands about the other servers: `leader`, `observers`, `voting_view`, `zabstate`.
 
 use super::{AdminServer, Reply};
-use crate::config::{HostPort, Member};
-use crate::ids::Sid;
-use crate::runtime::http::json::Json;
-use crate::wire::words::Mode;
-use crate::zxid::Zxid;
+use crate::http::json::Json;
 use std::io;
+use zkctl_proto::config::{HostPort, Member};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::words::Mode;
+use zkctl_proto::zxid::Zxid;
 
 fn put_places(json: &mut Json, key: &str, places: &[HostPort]) {
     json.key(key).list();

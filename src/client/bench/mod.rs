@@ -1,0 +1,280 @@
+//! A load generator: many sessions in one thread. Requests are encoded once and then copied, so that the generator
+//! itself takes little CPU time.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `requests` | the encoded requests |
+//! | `replies` | finds the header of each reply in the received bytes |
+//! | `socket` | a socket, encrypted or not |
+//! | `connection` | one session: its socket and its requests in flight |
+//! | `load` | the main loop: sends requests and measures the answers |
+//! | `fan_out` | changes that all sessions watch |
+//! | `subtree` | creates and deletes the znodes of a run |
+//! | `null_server` | a server that does nothing, to measure the cost of the kernel and of the generator |
+//! | `usage` | reads CPU times |
+//! | `report` | the results, as a table and as JSON |
+//!
+//! Deliberately absent: printing (`cli`), and starting servers.
+
+mod connection;
+mod fan_out;
+mod load;
+mod null_server;
+mod replies;
+mod report;
+mod requests;
+mod socket;
+mod subtree;
+mod usage;
+
+pub use report::{BenchReport, Latency, Opening, ServerUsage};
+pub use usage::thread_seconds;
+
+use load::Load;
+use null_server::NullServer;
+use rustix::process::{Resource, getrlimit};
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use subtree::Subtree;
+use thiserror::Error;
+
+/// The operations of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mix {
+    /// setData of random znodes.
+    Set,
+    /// getData of random znodes.
+    Get,
+    /// create of new znodes.
+    Create,
+    /// Nine getData for each setData.
+    Mixed,
+    /// Sessions that are opened and closed.
+    Connect,
+    /// One znode that all sessions watch is changed. An operation ends when the last of them has the event.
+    Watch,
+    /// Nothing: sessions only stay alive.
+    Idle,
+}
+
+impl Mix {
+    pub fn name(self) -> &'static str {
+        match self {
+            Mix::Set => "set",
+            Mix::Get => "get",
+            Mix::Create => "create",
+            Mix::Mixed => "mixed",
+            Mix::Connect => "connect",
+            Mix::Watch => "watch",
+            Mix::Idle => "idle",
+        }
+    }
+
+    /// Whether sessions send requests one after the other, so that a rate and a pipeline make sense.
+    pub fn is_stream(self) -> bool {
+        matches!(self, Mix::Set | Mix::Get | Mix::Create | Mix::Mixed)
+    }
+}
+
+/// Length of the measured part of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    Time(Duration),
+    /// Ends after this number of operations.
+    Operations(u64),
+}
+
+/// Options of a run.
+#[derive(Clone, Debug)]
+pub struct BenchOptions {
+    /// `host:port` of the servers. Sessions are distributed among them evenly. Not used with `null`.
+    pub servers: Vec<String>,
+    /// How to encrypt connections; `None`: not at all.
+    pub tls: Option<Arc<rustls::ClientConfig>>,
+    /// Number of sessions, each with its own connection.
+    pub connections: usize,
+    /// Largest number of requests in flight in each session.
+    pub pipeline: usize,
+    pub mix: Mix,
+    /// Length of the data of each znode.
+    pub value_bytes: usize,
+    /// Number of znodes that getData and setData choose from.
+    pub keys: u64,
+    /// Time under load before measuring begins.
+    pub warm_up: Duration,
+    pub length: Length,
+    /// Requests per second of all sessions together. A request is sent at its due time even if earlier ones are not
+    /// answered, unless `pipeline` is reached; its latency counts from the due time. `None`: each answer is followed by
+    /// the next request at once.
+    pub rate: Option<u64>,
+    /// Processes whose CPU time is reported.
+    pub server_pids: Vec<u32>,
+    /// Whether to measure the null server instead of `servers`.
+    pub null: bool,
+    /// Whether to keep the znodes of the run.
+    pub keep: bool,
+    /// Seed for choosing znodes at random.
+    pub seed: u64,
+    /// The caller sets this to end the run early. The znodes are deleted all the same.
+    pub stop: Arc<AtomicBool>,
+}
+
+impl Default for BenchOptions {
+    fn default() -> BenchOptions {
+        BenchOptions {
+            servers: vec!["127.0.0.1:2181".into()],
+            tls: None,
+            connections: 16,
+            pipeline: 1,
+            mix: Mix::Mixed,
+            value_bytes: 1024,
+            keys: 1000,
+            warm_up: Duration::from_secs(1),
+            length: Length::Time(Duration::from_secs(10)),
+            rate: None,
+            server_pids: Vec::new(),
+            null: false,
+            keep: false,
+            seed: 1,
+            stop: Arc::default(),
+        }
+    }
+}
+
+/// Why a run has no result.
+#[derive(Debug, Error)]
+pub enum BenchError {
+    /// An option has a value that is not allowed.
+    #[error("{0}")]
+    Option(String),
+    /// A host name cannot be resolved.
+    #[error("{server}: {error}")]
+    Address { server: String, error: io::Error },
+    /// No session could be opened in time.
+    #[error("{server}: no session within {seconds} s: {reason}")]
+    NoSession {
+        /// The server that was tried last.
+        server: SocketAddr,
+        seconds: u64,
+        /// Why the last attempt failed.
+        reason: String,
+    },
+    /// Servers grant some sessions and refuse the others.
+    #[error(
+        "only {open} of {all} sessions are open, and {server} refuses more: {reason}. By default each server accepts 60 connections \
+         from one address. To lift that limit, set `maxClientCnxns: 0` under `config` in the inventory and deploy"
+    )]
+    TooMany {
+        /// A server that refuses one.
+        server: SocketAddr,
+        open: usize,
+        all: usize,
+        /// Why the last attempt failed.
+        reason: String,
+    },
+    /// An event will not come.
+    #[error("{server}: a session waits for an event in vain: {reason}")]
+    Lost { server: SocketAddr, reason: String },
+    /// The caller has stopped the run before measuring began.
+    #[error("interrupted before all sessions were open")]
+    Interrupted,
+    /// The znodes of the run could not be created or deleted.
+    #[error("{what}: {reason}")]
+    Subtree {
+        /// What failed.
+        what: String,
+        reason: String,
+    },
+    /// The CPU time of a process in `server_pids` cannot be read.
+    #[error("--server-pids: cannot look at process {pid} on this host: {error}")]
+    Process { pid: u32, error: io::Error },
+    /// A server has sent something that is not allowed by the protocol.
+    #[error("{server} does not speak the protocol: {reason}")]
+    Protocol { server: SocketAddr, reason: String },
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// Largest number of sessions. Each takes a file descriptor.
+const CONNECTIONS_MAX: usize = 50_000;
+/// File descriptors that a run needs besides those of its sessions.
+const OTHER_FILES: usize = 32;
+/// A session pings if it has sent nothing for so many seconds.
+const PING_SECONDS: u64 = 8;
+/// Longest data that a server accepts by default, together with a path.
+const VALUE_MAX: usize = zkctl_proto::limits::JUTE_MAX_BUFFER - 1024;
+
+fn check(options: &BenchOptions) -> Result<(), BenchError> {
+    let refuse = |text: String| Err(BenchError::Option(text));
+    if options.connections == 0 || options.connections > CONNECTIONS_MAX {
+        return refuse(format!("connections: 1 to {CONNECTIONS_MAX}, not {}", options.connections));
+    }
+    // The null server's ends of the connections are in this process, too.
+    let files = options.connections * (1 + usize::from(options.null)) + OTHER_FILES;
+    if let Some(limit) = getrlimit(Resource::Nofile).current.filter(|limit| *limit < files as u64) {
+        return refuse(format!(
+            "{} connections need {files} open files, and this process may have {limit}; raise `ulimit -n`, or lower -c",
+            options.connections
+        ));
+    }
+    if options.pipeline == 0 {
+        return refuse("a pipeline of 0 requests asks nothing".into());
+    }
+    if options.value_bytes > VALUE_MAX {
+        let got = options.value_bytes;
+        return refuse(format!("{got} bytes of data: servers take {VALUE_MAX} by default (jute.maxbuffer)"));
+    }
+    if options.keys == 0 || options.keys > requests::KEYS_MAX {
+        return refuse(format!("keys: 1 to {}, not {}", requests::KEYS_MAX, options.keys));
+    }
+    let mix = options.mix;
+    if !mix.is_stream() && (options.pipeline > 1 || options.rate.is_some()) {
+        return refuse(format!("{} has neither a pipeline nor a rate", mix.name()));
+    }
+    if mix == Mix::Idle && matches!(options.length, Length::Operations(_)) {
+        return refuse(
+            "idle sessions have no operations to count: say with -t how long they are to stay".into(),
+        );
+    }
+    if options.rate == Some(0) {
+        return refuse("a rate of 0 asks nothing".into());
+    }
+    if options.servers.is_empty() && !options.null {
+        return refuse("no server is named".into());
+    }
+    Ok(())
+}
+
+fn resolve(servers: &[String]) -> Result<Vec<SocketAddr>, BenchError> {
+    let one = |server: &String| {
+        let address = |error| BenchError::Address { server: server.clone(), error };
+        let mut found = server.to_socket_addrs().map_err(address)?;
+        found.next().ok_or_else(|| address(io::Error::other("the name has no address")))
+    };
+    servers.iter().map(one).collect()
+}
+
+/// Runs a load and returns the results. The znodes of the run are below `/zkctl-bench-<pid>`. They are deleted at the
+/// end, unless `keep` is set.
+///
+/// # Errors
+/// See `BenchError`. Error codes in answers, and lost connections under load, are not errors: the report counts them.
+pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
+    check(options)?;
+    if options.null {
+        let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
+        let servers = [server.address()];
+        let report = Load::new(options, &servers, "/zkctl-bench-null").and_then(Load::run);
+        server.stop();
+        return report;
+    }
+    let servers = resolve(&options.servers)?;
+    let subtree = Subtree::make(options, &servers)?;
+    let report = Load::new(options, &servers, subtree.root()).and_then(Load::run);
+    let removed = if options.keep { Ok(()) } else { subtree.remove() };
+    let report = report?;
+    removed.map(|()| report)
+}

@@ -1,0 +1,19 @@
+//! One ZooKeeper server as a deterministic state machine: events in, actions out.
+//!
+//! | layer | modules | owns |
+//! |---|---|---|
+//! | state | `tree` `session` `auth` `pipeline` | the replicated state; requests to txns; txns to changes |
+//! | replication | `zab` | election, discovery, synchronization, broadcast |
+//! | storage policy | `storage` | what to write, sync, keep, recover and purge |
+//! | server | `server` | the coordinator that joins them, and client connections |
+//!
+//! A layer imports only from the rows above it. There is no socket, file, thread, clock or hidden randomness here
+//! (`clippy.toml` lists what is banned), so the simulator runs the same code as `zkctl-runtime`.
+
+pub mod auth;
+pub mod pipeline;
+pub mod server;
+pub mod session;
+pub mod storage;
+pub mod tree;
+pub mod zab;

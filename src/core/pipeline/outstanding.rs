@@ -1,0 +1,295 @@
+//! Changes that are proposed but not yet applied: the latest state of every znode that they touch.
+//!
+//! This is the original's `outstandingChanges`, keyed by path. `get` returns the state that a znode will have once all
+//! proposals are applied; the digest of the whole tree is predicted in the same way. The changes of the latest proposal
+//! can be rolled back, which a failed multi needs. Deliberately absent: the checks whether a change is allowed
+//! (`prepare`).
+
+use crate::tree::{self, ExtendedTypes, OwnerKind, Tree};
+use foldhash::quality::FixedState;
+use hashbrown::HashTable;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::BuildHasher;
+use std::sync::Arc;
+use zkctl_proto::format::snapshot::StoredStat;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::zxid::Zxid;
+
+/// A znode's ACL. Copies of a `NodeState` share it.
+#[derive(Clone, Debug)]
+pub(super) enum SharedAcl {
+    Open,
+    Listed(Arc<[u8]>),
+}
+
+impl SharedAcl {
+    pub(super) fn of(list: AclList<'_>) -> SharedAcl {
+        if list == AclList::OPEN { SharedAcl::Open } else { SharedAcl::Listed(list.raw().into()) }
+    }
+
+    pub(super) fn list(&self) -> AclList<'_> {
+        match self {
+            SharedAcl::Open => AclList::OPEN,
+            SharedAcl::Listed(raw) => AclList::from_checked(raw),
+        }
+    }
+}
+
+/// The predicted state of a znode that will exist.
+#[derive(Clone, Debug)]
+pub(super) struct NodeState {
+    pub(super) stat: StoredStat,
+    pub(super) children: usize,
+    /// Bytes of data.
+    pub(super) data_len: usize,
+    pub(super) acl: SharedAcl,
+    /// See `tree::content_crc`.
+    pub(super) content_crc: u32,
+    /// The znode's share of the tree's digest; 0 below `/zookeeper`.
+    pub(super) digest: u32,
+}
+
+impl NodeState {
+    /// Computes the digest again after `stat` or `content_crc` has changed.
+    pub(super) fn refresh(&mut self, hidden: bool) {
+        self.digest = if hidden { 0 } else { tree::node_digest(self.content_crc, &self.stat) };
+    }
+}
+
+#[derive(Debug, Default)]
+struct Record {
+    path: Box<str>,
+    zxid: Zxid,
+    /// `None` if the znode will be deleted.
+    state: Option<NodeState>,
+}
+
+/// What `roll_back` restores: a record as it was before the current proposal changed it.
+#[derive(Debug)]
+struct Undo {
+    slot: u32,
+    /// `None` if the record was new.
+    before: Option<(Zxid, Option<NodeState>)>,
+}
+
+/// The latest proposed state of each changed znode, and the predicted digest of the tree.
+pub(super) struct OutstandingChanges {
+    records: Vec<Record>,
+    free: Vec<u32>,
+    by_path: HashTable<u32>,
+    hasher: FixedState,
+    /// Zxid and record of every proposed change, in order. A proposal that changes a record twice has one entry for it.
+    queue: VecDeque<(Zxid, u32)>,
+    /// By session: the records of znodes that will be its ephemerals.
+    by_owner: BTreeMap<SessionId, BTreeSet<u32>>,
+    /// The predicted digest of the tree; `None` if no change is outstanding.
+    digest: Option<u64>,
+    extended_types: ExtendedTypes,
+    undo: Vec<Undo>,
+    /// Length of `queue` and the predicted digest when the current proposal began.
+    at_begin: (usize, Option<u64>),
+}
+
+/// One key for both names of the root: `/`, and the empty string as the parent path of its children.
+fn key(path: &str) -> &str {
+    if path == "/" { "" } else { path }
+}
+
+impl OutstandingChanges {
+    pub(super) fn new(seed: u64, extended_types: ExtendedTypes) -> OutstandingChanges {
+        OutstandingChanges {
+            records: Vec::new(),
+            free: Vec::new(),
+            by_path: HashTable::new(),
+            hasher: FixedState::with_seed(seed),
+            queue: VecDeque::new(),
+            by_owner: BTreeMap::new(),
+            digest: None,
+            extended_types,
+            undo: Vec::new(),
+            at_begin: (0, None),
+        }
+    }
+
+    /// The number of changes that are proposed and not yet applied.
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
+    fn slot(&self, path: &str) -> Option<u32> {
+        if self.by_path.is_empty() {
+            return None;
+        }
+        let hash = self.hasher.hash_one(path);
+        self.by_path.find(hash, |&i| *self.records[i as usize].path == *path).copied()
+    }
+
+    /// The state that a znode will have once all proposals are applied; `None` if it will not exist.
+    pub(super) fn get(&self, tree: &Tree, path: &str) -> Option<NodeState> {
+        let path = key(path);
+        if let Some(slot) = self.slot(path) {
+            return self.records[slot as usize].state.clone();
+        }
+        let node = tree.find(path)?;
+        Some(NodeState {
+            stat: node.stored(),
+            children: node.child_count(),
+            data_len: node.data().map_or(0, <[u8]>::len),
+            acl: SharedAcl::of(node.acl()),
+            content_crc: node.content_crc(),
+            digest: node.digest(),
+        })
+    }
+
+    /// The digest that the tree will have once all proposals are applied.
+    pub(super) fn tree_digest(&self, tree: &Tree) -> u64 {
+        self.digest.unwrap_or_else(|| tree.digest())
+    }
+
+    /// The paths of the session's ephemerals once all proposals are applied.
+    pub(super) fn ephemerals(&self, tree: &Tree, session: SessionId) -> Vec<String> {
+        let mut paths: Vec<String> =
+            tree.ephemerals(session).filter(|path| self.slot(path).is_none()).collect();
+        if let Some(slots) = self.by_owner.get(&session) {
+            paths.extend(slots.iter().map(|&slot| self.records[slot as usize].path.to_string()));
+        }
+        paths
+    }
+
+    /// Begins a proposal: `roll_back` undoes the changes made from here on.
+    pub(super) fn begin(&mut self) {
+        self.undo.clear();
+        self.at_begin = (self.queue.len(), self.digest);
+    }
+
+    /// Undoes all changes since `begin`.
+    pub(super) fn roll_back(&mut self) {
+        while let Some(undo) = self.undo.pop() {
+            match undo.before {
+                Some((zxid, state)) => {
+                    self.records[undo.slot as usize].zxid = zxid;
+                    self.set_state(undo.slot, state);
+                }
+                None => self.forget(undo.slot),
+            }
+        }
+        let (queued, digest) = self.at_begin;
+        self.queue.truncate(queued);
+        self.digest = digest;
+    }
+
+    /// Sets the state that the current proposal gives a znode; `None` deletes it. `digest_before` is the znode's share
+    /// of the tree's digest before this change.
+    pub(super) fn put(
+        &mut self,
+        tree: &Tree,
+        path: &str,
+        zxid: Zxid,
+        state: Option<NodeState>,
+        digest_before: u32,
+    ) {
+        let digest_after = state.as_ref().map_or(0, |s| s.digest);
+        let total = self.tree_digest(tree);
+        self.digest = Some(total.wrapping_sub(digest_before.into()).wrapping_add(digest_after.into()));
+
+        let path = key(path);
+        let (slot, is_new) = match self.slot(path) {
+            Some(slot) => (slot, false),
+            None => (self.add(path), true),
+        };
+        let record = &mut self.records[slot as usize];
+        let zxid_before = std::mem::replace(&mut record.zxid, zxid);
+        if is_new || zxid_before != zxid {
+            self.queue.push_back((zxid, slot));
+        }
+        let state_before = self.set_state(slot, state);
+        let before = (!is_new).then_some((zxid_before, state_before));
+        self.undo.push(Undo { slot, before });
+    }
+
+    fn add(&mut self, path: &str) -> u32 {
+        let record = Record { path: path.into(), ..Record::default() };
+        let slot = match self.free.pop() {
+            Some(slot) => {
+                self.records[slot as usize] = record;
+                slot
+            }
+            None => {
+                self.records.push(record);
+                (self.records.len() - 1) as u32
+            }
+        };
+        let (hasher, records) = (&self.hasher, &self.records);
+        let rehash = |&i: &u32| hasher.hash_one(&*records[i as usize].path);
+        self.by_path.insert_unique(hasher.hash_one(path), slot, rehash);
+        slot
+    }
+
+    /// Replaces the state of a record and updates `by_owner`. Returns the old state.
+    fn set_state(&mut self, slot: u32, state: Option<NodeState>) -> Option<NodeState> {
+        let extended_types = self.extended_types;
+        let owner = |state: &Option<NodeState>| match state {
+            Some(state) => match OwnerKind::of(state.stat.owner, extended_types) {
+                OwnerKind::Ephemeral(session) => Some(session),
+                _ => None,
+            },
+            None => None,
+        };
+        let record = &mut self.records[slot as usize];
+        let after = owner(&state);
+        let old = std::mem::replace(&mut record.state, state);
+        let before = owner(&old);
+        if before != after {
+            if let Some(session) = before
+                && let Some(slots) = self.by_owner.get_mut(&session)
+            {
+                slots.remove(&slot);
+                if slots.is_empty() {
+                    self.by_owner.remove(&session);
+                }
+            }
+            if let Some(session) = after {
+                self.by_owner.entry(session).or_default().insert(slot);
+            }
+        }
+        old
+    }
+
+    fn forget(&mut self, slot: u32) {
+        self.set_state(slot, None);
+        let path = std::mem::take(&mut self.records[slot as usize].path);
+        let hash = self.hasher.hash_one(&*path);
+        if let Ok(entry) = self.by_path.find_entry(hash, |&i| i == slot) {
+            entry.remove();
+        }
+        self.free.push(slot);
+    }
+
+    /// Drops the changes of all proposals up to `zxid`, which have been applied to the tree.
+    pub(super) fn committed(&mut self, zxid: Zxid) {
+        while let Some(&(changed, slot)) = self.queue.front()
+            && changed <= zxid
+        {
+            self.queue.pop_front();
+            // If a later proposal has changed the znode again, the record stays until that one is applied.
+            if self.records[slot as usize].zxid == changed {
+                self.forget(slot);
+            }
+        }
+        if self.queue.is_empty() {
+            self.digest = None;
+        }
+    }
+
+    /// Drops all changes.
+    pub(super) fn clear(&mut self) {
+        self.records.clear();
+        self.free.clear();
+        self.by_path.clear();
+        self.queue.clear();
+        self.by_owner.clear();
+        self.undo.clear();
+        self.digest = None;
+    }
+}

@@ -1,0 +1,395 @@
+//! Answers reads: from the tree directly into a connection's buffer. Registers the watches that the reads ask for.
+//!
+//! Permissions are those of the original's FinalRequestProcessor: reading data, children or their number needs READ;
+//! exists needs it only if the znode exists (ZOOKEEPER-2590); getACL needs READ or ADMIN. One rule is zkctl's own:
+//! setWatches sends no event for a znode that the client may not READ, and registers the watch instead. Deliberately
+//! absent: waiting for earlier writes of the session, and for the leader in a sync (`server`).
+
+use super::reply::After;
+use crate::auth::{self, AuthRules};
+use crate::tree::{Tree, WatchMode, WatchTable, WatcherType, Znode};
+use std::cell::Cell;
+use zkctl_proto::ids::{ConnId, SessionId};
+use zkctl_proto::jute;
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::acl::{AclList, perms};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::{OpCode, xid};
+use zkctl_proto::wire::quorum::AuthInfo;
+use zkctl_proto::wire::reply::{self, EventKind, ReplyFrame, Stat};
+use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWatches, WatchedRequest};
+
+/// When the answer to a multiRead is longer than so many bytes, the size of the rest is checked before it is copied.
+const MULTI_READ_UNSIZED: usize = 1 << 20;
+
+/// A request that needs no txn.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRequest<'a> {
+    /// The xid that the client gave the request.
+    pub xid: i32,
+    pub op: OpCode,
+    pub body: &'a [u8],
+    pub session: SessionId,
+    /// The client's connection. Watches are registered for it.
+    pub conn: ConnId,
+    /// The identities of the connection.
+    pub identities: &'a [AuthInfo],
+}
+
+/// What is needed to answer reads.
+pub struct Reads<'a, W> {
+    pub tree: &'a Tree,
+    /// The watches of this server's clients.
+    pub watches: &'a mut W,
+    pub rules: &'a AuthRules,
+    /// How many znodes were visited for the answers and are not in them.
+    pub visited: usize,
+    /// How many bytes were copied for multiReads that failed afterwards.
+    pub discarded: usize,
+    /// A multiRead fails when its answer has grown beyond so many bytes.
+    pub multi_max: usize,
+    /// What the checks of ACLs have cost (`auth::check_cost`).
+    pub acl_cost: Cell<usize>,
+    /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
+    pub acl_cost_max: usize,
+}
+
+impl<'a, W> Reads<'a, W> {
+    pub fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reads<'a, W> {
+        Reads {
+            tree,
+            watches,
+            rules,
+            visited: 0,
+            discarded: 0,
+            multi_max: limits::MULTI_READ_BYTES_MAX,
+            acl_cost: Cell::new(0),
+            acl_cost_max: limits::READ_ACL_COST_MAX,
+        }
+    }
+
+    pub fn are_acls_too_costly(&self) -> bool {
+        self.acl_cost.get() > self.acl_cost_max
+    }
+
+    fn allows(&self, request: &ReadRequest<'_>, acl: AclList<'_>, wanted: i32) -> bool {
+        self.acl_cost.set(self.acl_cost.get() + auth::check_cost(acl, request.identities));
+        self.rules.allows(acl, wanted, request.identities)
+    }
+}
+
+/// Takes the watches that reads ask for.
+pub trait AddWatch {
+    fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode);
+}
+
+impl AddWatch for WatchTable {
+    fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode) {
+        WatchTable::add(self, conn, path, mode);
+    }
+}
+
+/// Whether `Reads::answer_plain` answers this operation: it looks only at the znodes that it names, and at no watch.
+pub fn is_plain_read(op: OpCode) -> bool {
+    use OpCode::{Exists, GetAcl, GetChildren, GetChildren2, GetData, MultiRead, Ping};
+    matches!(op, GetData | Exists | GetChildren | GetChildren2 | GetAcl | MultiRead | Ping)
+}
+
+type Answered = Result<(), ErrorCode>;
+
+fn marshalling_error(_: jute::Error) -> ErrorCode {
+    ErrorCode::MARSHALLINGERROR
+}
+
+impl Reads<'_, WatchTable> {
+    /// Appends the reply to `out` as one frame; events that setWatches causes come before it, each in a frame of its
+    /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
+    /// closeSession of a local session.
+    pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
+        if is_plain_read(request.op) {
+            self.answer_plain(request, out);
+            return After::Keep;
+        }
+        if matches!(request.op, OpCode::SetWatches | OpCode::SetWatches2) {
+            let result = self.set_watches(request, out);
+            ReplyFrame::begin(out, request.xid).end(
+                out,
+                self.tree.last_zxid().wire(),
+                result.err().unwrap_or_default(),
+            );
+            // Clients ignore errors here, and would wait for events in vain.
+            return if self.are_acls_too_costly() { After::Close } else { After::Keep };
+        }
+        let frame = ReplyFrame::begin(out, request.xid);
+        let err = self.body(request, out).err().unwrap_or_default();
+        frame.end(out, self.tree.last_zxid().wire(), err);
+        let ends = err == ErrorCode::UNIMPLEMENTED || request.op == OpCode::CloseSession;
+        if ends { After::Close } else { After::Keep }
+    }
+
+    fn body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        match request.op {
+            OpCode::GetEphemerals => self.get_ephemerals(request, out),
+            OpCode::GetAllChildrenNumber => {
+                let path = request::decode_path(request.body).map_err(marshalling_error)?;
+                let node = self.readable(request, path)?;
+                let count = self.tree.descendants(node);
+                self.visited += count;
+                jute::put_i32(out, count as i32);
+                Ok(())
+            }
+            OpCode::Sync => {
+                let path = request::decode_path_or_null(request.body).map_err(marshalling_error)?;
+                jute::put_buffer_or_null(out, path.map(str::as_bytes));
+                Ok(())
+            }
+            OpCode::WhoAmI => {
+                jute::put_vec_len(out, request.identities.len());
+                for identity in request.identities {
+                    jute::put_string(out, &identity.scheme);
+                    jute::put_string(out, self.rules.user_of(identity));
+                }
+                Ok(())
+            }
+            OpCode::CheckWatches | OpCode::RemoveWatches => self.check_or_remove_watch(request),
+            OpCode::AddWatch => self.add_watch(request, out),
+            OpCode::CloseSession => Ok(()),
+            _ => Err(ErrorCode::UNIMPLEMENTED),
+        }
+    }
+
+    fn get_ephemerals(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
+        let all = matches!(prefix.trim(), "" | "/");
+        let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
+        let paths: Vec<String> = owned.filter(|path| all || path.starts_with(prefix)).collect();
+        jute::put_strings(out, paths.iter().map(String::as_str));
+        Ok(())
+    }
+
+    fn check_or_remove_watch(&mut self, request: &ReadRequest<'_>) -> Answered {
+        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
+        let kind = WatcherType::from_wire(asked.value).ok_or(ErrorCode::MARSHALLINGERROR)?;
+        let found = if request.op == OpCode::CheckWatches {
+            self.watches.contains(request.conn, asked.path, kind)
+        } else {
+            self.watches.remove(request.conn, asked.path, kind)
+        };
+        if found { Ok(()) } else { Err(ErrorCode::NOWATCHER) }
+    }
+
+    fn add_watch(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
+        let mode = match asked.value {
+            0 => WatchMode::Persistent,
+            1 => WatchMode::Recursive,
+            _ => return Err(ErrorCode::MARSHALLINGERROR),
+        };
+        self.watches.add(request.conn, asked.path, mode);
+        jute::put_i32(out, 0);
+        Ok(())
+    }
+
+    /// Registers the watches that a client had before it reconnected. A one-shot watch whose event has happened
+    /// meanwhile is not registered; the event is sent at once.
+    fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
+        let mut since = set.relative_zxid;
+        mutants::replace(Mutant::SetWatchesMissesChange, &mut since, i64::MAX);
+        let lists =
+            [(set.data, WatchMode::Data), (set.exist, WatchMode::Data), (set.child, WatchMode::Child)];
+        for (which, (paths, mode)) in lists.into_iter().enumerate() {
+            for path in paths.iter() {
+                if self.are_acls_too_costly() {
+                    return Err(ErrorCode::MARSHALLINGERROR);
+                }
+                let node = self.tree.find(path);
+                let event = match (which, node.map(Znode::stored)) {
+                    (0 | 2, None) => Some(EventKind::Deleted),
+                    (0, Some(stat)) if stat.mzxid > since => Some(EventKind::DataChanged),
+                    (1, Some(_)) => Some(EventKind::Created),
+                    (2, Some(stat)) if stat.pzxid > since => Some(EventKind::ChildrenChanged),
+                    _ => None,
+                };
+                let may_read = |n: Znode<'_>| {
+                    self.allows(request, n.acl(), perms::READ) || mutants::on(Mutant::HiddenChangeTold)
+                };
+                match event {
+                    Some(kind) if node.is_none_or(may_read) => reply::put_event(out, kind, path, -1),
+                    _ => self.watches.add(request.conn, path, mode),
+                }
+            }
+        }
+        for path in set.persistent.iter() {
+            self.watches.add(request.conn, path, WatchMode::Persistent);
+        }
+        for path in set.recursive.iter() {
+            self.watches.add(request.conn, path, WatchMode::Recursive);
+        }
+        Ok(())
+    }
+}
+
+impl<W: AddWatch> Reads<'_, W> {
+    /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
+    pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
+        let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
+        let frame = ReplyFrame::begin(out, xid);
+        let err = self.plain_body(request, out).err().unwrap_or_default();
+        frame.end(out, self.tree.last_zxid().wire(), err);
+    }
+
+    fn plain_body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let watched = || WatchedRequest::decode(request.body).map_err(marshalling_error);
+        match request.op {
+            OpCode::GetData => self.get_data(request, &watched()?, out),
+            OpCode::Exists => self.exists(request, &watched()?, out),
+            OpCode::GetChildren => self.get_children(request, &watched()?, false, out),
+            OpCode::GetChildren2 => self.get_children(request, &watched()?, true, out),
+            OpCode::GetAcl => self.get_acl(request, out),
+            OpCode::MultiRead => {
+                let from = out.len();
+                self.multi_read(request, out).inspect_err(|_| self.discarded += out.len() - from)
+            }
+            OpCode::Ping => Ok(()),
+            _ => Err(ErrorCode::UNIMPLEMENTED),
+        }
+    }
+
+    /// The znode at `path`. Fails with NONODE if there is none, and with NOAUTH if the client may not READ it.
+    fn readable(&self, request: &ReadRequest<'_>, path: &str) -> Result<Znode<'_>, ErrorCode> {
+        let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
+        if !self.allows(request, node.acl(), perms::READ) {
+            return Err(ErrorCode::NOAUTH);
+        }
+        Ok(node)
+    }
+
+    fn get_data(
+        &mut self,
+        request: &ReadRequest<'_>,
+        get: &WatchedRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> Answered {
+        let node = self.readable(request, get.path)?;
+        let data = node.data();
+        // Growing while it is written would copy the data again.
+        out.reserve(4 + data.map_or(0, <[u8]>::len) + Stat::LEN);
+        jute::put_buffer_or_null(out, data);
+        node.stat().write(out);
+        if get.watch {
+            self.watches.add(request.conn, get.path, WatchMode::Data);
+        }
+        Ok(())
+    }
+
+    fn exists(&mut self, request: &ReadRequest<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        if get.path.contains('\0') {
+            return Err(ErrorCode::BADARGUMENTS);
+        }
+        let found = match self.readable(request, get.path) {
+            Ok(node) => {
+                node.stat().write(out);
+                Ok(())
+            }
+            // The watch is registered all the same: it fires when the znode is created.
+            Err(ErrorCode::NONODE) => Err(ErrorCode::NONODE),
+            Err(err) => return Err(err),
+        };
+        if get.watch {
+            self.watches.add(request.conn, get.path, WatchMode::Data);
+        }
+        found
+    }
+
+    fn get_children(
+        &mut self,
+        request: &ReadRequest<'_>,
+        get: &WatchedRequest<'_>,
+        with_stat: bool,
+        out: &mut Vec<u8>,
+    ) -> Answered {
+        let node = self.readable(request, get.path)?;
+        put_children(out, node);
+        if with_stat {
+            node.stat().write(out);
+        }
+        if get.watch {
+            self.watches.add(request.conn, get.path, WatchMode::Child);
+        }
+        Ok(())
+    }
+
+    fn get_acl(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let path = request::decode_path(request.body).map_err(marshalling_error)?;
+        let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
+        let acl = node.acl();
+        if !self.allows(request, acl, perms::READ | perms::ADMIN) {
+            return Err(ErrorCode::NOAUTH);
+        }
+        if self.allows(request, acl, perms::ADMIN) {
+            out.extend_from_slice(acl.raw());
+        } else {
+            out.extend_from_slice(auth::masked(acl).list().raw());
+        }
+        node.stat().write(out);
+        Ok(())
+    }
+
+    /// Whether a multiRead will outgrow its limits by the data and ACLs of its znodes alone. This is found without copying them.
+    fn has_too_much_data(&self, request: &ReadRequest<'_>) -> bool {
+        let mut len = 0;
+        for op in MultiOps::new(request.body).map_while(Result::ok) {
+            if len > self.multi_max || self.are_acls_too_costly() {
+                return true;
+            }
+            if let MultiOp::GetData(get) = op {
+                len += self.readable(request, get.path).ok().and_then(Znode::data).map_or(0, <[u8]>::len);
+            }
+        }
+        false
+    }
+
+    fn multi_read(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+        let (from, mut is_sized) = (out.len(), false);
+        for op in MultiOps::new(request.body) {
+            let op = op.map_err(marshalling_error)?;
+            let len = out.len() - from;
+            let sizes_now = len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true);
+            if len > self.multi_max
+                || self.are_acls_too_costly()
+                || sizes_now && self.has_too_much_data(request)
+            {
+                return Err(ErrorCode::MARSHALLINGERROR);
+            }
+            let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {
+                return Err(ErrorCode::MARSHALLINGERROR);
+            };
+            match self.readable(request, get.path) {
+                Ok(node) => {
+                    reply::put_multi_header(out, op.op().wire(), false, ErrorCode::OK);
+                    if op.op() == OpCode::GetData {
+                        jute::put_buffer_or_null(out, node.data());
+                        node.stat().write(out);
+                    } else {
+                        put_children(out, node);
+                    }
+                }
+                Err(err) => {
+                    reply::put_multi_header(out, OpCode::Error.wire(), false, err);
+                    jute::put_i32(out, err.0);
+                }
+            }
+        }
+        reply::put_multi_end(out);
+        Ok(())
+    }
+}
+
+fn put_children(out: &mut Vec<u8>, node: Znode<'_>) {
+    jute::put_vec_len(out, node.child_count());
+    for name in node.children() {
+        jute::put_buffer(out, name);
+    }
+}

@@ -1,0 +1,174 @@
+//! A front answers reads and pings in another thread than the core's, from the same tree. Like the core it does no IO.
+//!
+//! A front answers only while its connection has a valid permit (`permit`). It forwards all other bytes to the core, which is always
+//! correct. The core learns of watches, sessions in use and counters from the front's notes (`notes`).
+
+mod notes;
+mod permit;
+
+pub(super) use notes::Notes;
+pub(super) use permit::AtFront;
+pub use permit::{FrontClient, Permit};
+
+use super::Server;
+use crate::auth::AuthRules;
+use crate::pipeline::{ReadRequest, Reads, is_plain_read};
+use crate::tree::Tree;
+use crate::tree::shared::Reader;
+use zkctl_proto::jute;
+use zkctl_proto::limits;
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::RequestHeader;
+
+/// A batch of reads ends after so many requests, or bytes of answers. The core may be waiting for the tree.
+const BATCH_REQUESTS: usize = 64;
+const BATCH_BYTES: usize = 64 << 10;
+/// Up to so many bytes of an incomplete request wait at the front for the rest. To forward them would void the permit.
+const INCOMPLETE_MAX: usize = 1 << 10;
+
+pub struct Front {
+    tree: Reader<Tree, Notes>,
+    rules: AuthRules,
+    /// Longer requests are left to the core, which has the limits for them.
+    frame_max: usize,
+}
+
+/// What a front has done with the bytes of a client.
+#[derive(Debug, Default)]
+pub struct FrontOutput {
+    /// To be sent to the client, before anything that the core sends from now on.
+    pub answers: Vec<u8>,
+    /// The notes are getting long: the core should get `Event::CollectNotes`.
+    pub has_many_notes: bool,
+}
+
+/// The plain read with which some bytes begin.
+struct NextRead<'a> {
+    xid: i32,
+    op: OpCode,
+    body: &'a [u8],
+    /// Bytes of the whole frame.
+    len: usize,
+}
+
+impl Server {
+    pub fn add_front(&mut self) -> Front {
+        let large_from = self.settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
+        Front {
+            tree: self.tree.add_reader(Notes::default()),
+            rules: self.settings.rules.clone(),
+            frame_max: self.settings.frame_max.min(large_from),
+        }
+    }
+}
+
+impl Front {
+    /// Answers the reads with which a client's bytes begin. Appends to `forward` what the core must get, as `Event::ClientBytes`. `now`
+    /// is by the core's clock.
+    pub fn on_bytes(
+        &self,
+        now: Millis,
+        client: &mut FrontClient,
+        bytes: &[u8],
+        forward: &mut Vec<u8>,
+    ) -> FrontOutput {
+        let mut kept = std::mem::take(&mut client.kept);
+        let mut rest = if kept.is_empty() {
+            bytes
+        } else {
+            kept.extend_from_slice(bytes);
+            &kept[..]
+        };
+        let mut output = FrontOutput::default();
+        client.has_more = false;
+        while !client.has_more && client.permit.is_some() && self.next_read(rest).is_some() {
+            if output.answers.is_empty() {
+                output.answers.reserve(client.last_out.min(limits::CLIENT_BUFFER_EXPECTED));
+            }
+            let batch = |tree: &Tree, notes: &mut Notes| {
+                self.answer_batch(now, tree, notes, client, &mut rest, &mut output)
+            };
+            if self.tree.read(batch) != Some(true) {
+                break;
+            }
+            client.last_out = output.answers.len();
+            client.has_more = output.answers.len() > limits::FRONT_ANSWERS_MAX && !rest.is_empty();
+        }
+        let is_incomplete = || {
+            rest.len() <= INCOMPLETE_MAX
+                && matches!(frame::next(rest, self.frame_max), Err(jute::Error::Short(_)))
+        };
+        if client.has_more || client.permit.is_some() && is_incomplete() {
+            client.kept = rest.to_vec();
+        } else {
+            forward.extend_from_slice(rest);
+            client.on_forwarded(rest.len());
+        }
+        output
+    }
+
+    fn next_read<'a>(&self, bytes: &'a [u8]) -> Option<NextRead<'a>> {
+        let (payload, len) = frame::next(bytes, self.frame_max).ok()?;
+        let (header, body) = RequestHeader::split(payload).ok()?;
+        let op = OpCode::from_wire(header.op).filter(|op| is_plain_read(*op))?;
+        // The core must see whether a client numbers its requests anew (`Client::on_request_number`).
+        (!matches!(header.xid, 0 | 1)).then_some(NextRead { xid: header.xid, op, body, len })
+    }
+
+    /// Answers reads and removes them from `rest`. False if the core must answer the next one.
+    fn answer_batch(
+        &self,
+        now: Millis,
+        tree: &Tree,
+        notes: &mut Notes,
+        client: &mut FrontClient,
+        rest: &mut &[u8],
+        output: &mut FrontOutput,
+    ) -> bool {
+        output.has_many_notes |= notes.are_many();
+        let Some(permit) = client.permit.as_ref().filter(|p| p.is_valid() && notes.have_room(now, &p.holder))
+        else {
+            return false;
+        };
+        let (watches, activity) = notes.of(permit, &mut client.note);
+        let mut reads = Reads {
+            multi_max: limits::FRONT_ANSWERS_MAX,
+            acl_cost_max: limits::FRONT_ACL_COST_MAX,
+            ..Reads::new(tree, watches, &self.rules)
+        };
+        let holder = &*permit.holder;
+        let (conn, session, identities) = (holder.conn, holder.session, &holder.identities[..]);
+        let enough = output.answers.len() + BATCH_BYTES;
+        for _ in 0..BATCH_REQUESTS {
+            let Some(read) = self.next_read(rest) else { break };
+            let NextRead { xid, op, body, len } = read;
+            let before = output.answers.len();
+            reads
+                .answer_plain(&ReadRequest { xid, op, body, session, conn, identities }, &mut output.answers);
+            if reads.discarded > 0 {
+                output.answers.truncate(before);
+                return false;
+            }
+            activity.count(now, &read, tree.last_zxid(), output.answers.len() - before);
+            *rest = &rest[len..];
+            if reads.are_acls_too_costly() {
+                return false;
+            }
+            if output.answers.len() >= enough {
+                break;
+            }
+        }
+        true
+    }
+}
+
+impl Front {
+    /// A front that forwards everything, for the runtime's tests.
+    #[doc(hidden)]
+    pub fn without_core() -> Front {
+        let mut tree = crate::tree::shared::Shared::new(Tree::new(crate::tree::TreeOptions::default()));
+        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0 }
+    }
+}

@@ -1,0 +1,37 @@
+//! Warnings that may have the same cause many times a second, or that strangers can cause at will: one is logged, the next
+//! ones are counted.
+
+use zkctl_proto::time::Millis;
+
+/// The end of a warning: how many of its kind were left out before it.
+pub fn not_logged(more: u64) -> String {
+    match more {
+        0 => String::new(),
+        _ => format!(" ({more} more since the last such line)"),
+    }
+}
+
+#[derive(Debug)]
+pub struct RareWarning {
+    every_ms: u64,
+    next: Millis,
+    suppressed: u64,
+}
+
+impl RareWarning {
+    /// At most one warning in this many milliseconds.
+    pub fn new(every_ms: u64) -> RareWarning {
+        RareWarning { every_ms, next: Millis(0), suppressed: 0 }
+    }
+
+    /// Whether to log the warning that is due now: the number of those left out since the last logged one, or `None` to
+    /// leave out this one too.
+    pub fn admit(&mut self, now: Millis) -> Option<u64> {
+        if now < self.next {
+            self.suppressed += 1;
+            return None;
+        }
+        self.next = now + self.every_ms;
+        Some(std::mem::take(&mut self.suppressed))
+    }
+}

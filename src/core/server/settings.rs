@@ -1,0 +1,109 @@
+//! The settings of a server, and what it starts from.
+
+use super::expiry::ExpirySettings;
+use super::peer_login::PeerLogins;
+use crate::auth::AuthRules;
+use crate::auth::digest_md5::Accounts;
+use crate::session::password::Passwords;
+use crate::storage::{Recovered, StorageOptions};
+use crate::zab;
+use zkctl_proto::config::{Throttles, Whitelist};
+use zkctl_proto::ids::Sid;
+
+/// Settings that only the four-letter word `conf` shows.
+#[derive(Clone, Debug, Default)]
+pub struct ConfFacts {
+    /// -1: no such port.
+    pub client_port: i32,
+    /// -1: no such port.
+    pub secure_client_port: i32,
+    /// Including `version-2`.
+    pub data_dir: String,
+    /// Including `version-2`.
+    pub data_log_dir: String,
+    /// -1: the default.
+    pub listen_backlog: i32,
+}
+
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// This server's id; 0 for a standalone server without one.
+    pub me: Sid,
+    /// `tickTime`, in milliseconds.
+    pub tick_ms: u64,
+    /// The shortest and longest session timeout, in milliseconds.
+    pub session_ms: (i32, i32),
+    /// Limit of connections per client address; 0: none.
+    pub connections_per_ip: usize,
+    /// Limit of client connections in all; 0: none.
+    pub connections: usize,
+    pub throttles: Throttles,
+    pub passwords: Passwords,
+    /// Limit of requests in flight. Above it, connections that have some of them are not read.
+    pub outstanding_max: usize,
+    /// What clients may cost in one turn, in bytes of answers. A request costs at least 1 KB.
+    pub turn_work: usize,
+    /// How long a client connection may stay open without beginning a session, in milliseconds.
+    pub sessionless_ms: u64,
+    /// Largest frame from a client, in bytes.
+    pub frame_max: usize,
+    /// Bytes of a snapshot or SNAP stream that are written at a time: about a millisecond's work.
+    pub slice: usize,
+    /// `snapshotSizeFactor`: a learner that is far behind gets txns from the log on disk if they are at most this part of the
+    /// tree's size. `None`: if they are smaller than the tree. Negative: never. 0: always.
+    pub snapshot_size_factor: Option<f64>,
+    /// Largest txn, and largest packet from a peer, in bytes.
+    pub txn_max: usize,
+    /// Whether this server accepts clients while it leads (`leaderServes`).
+    pub leader_serves: bool,
+    /// How many voters a client's `reconfig` must leave: 2, or 1 with `standaloneEnabled=false`.
+    pub voters_min: usize,
+    /// Whether writes above the hard limit of a quota are refused (`enforceQuota`).
+    pub enforce_quota: bool,
+    /// Whether new sessions are known to this server only (`localSessionsEnabled`).
+    pub local_sessions: bool,
+    /// Whether a local session becomes global when it creates an ephemeral (`localSessionsUpgradingEnabled`).
+    pub upgrade_local_sessions: bool,
+    /// Whether reads are served while there is no quorum (`readonlymode.enabled`).
+    pub read_only_mode: bool,
+    /// When containers and TTL znodes are removed.
+    pub expiry: ExpirySettings,
+    /// How ACLs are checked.
+    pub rules: AuthRules,
+    /// The users that clients can log in as by SASL; `None`: nobody is asked to.
+    pub accounts: Option<Accounts>,
+    /// How this server and others log in at each other; `None`: they do not.
+    pub peer_logins: Option<PeerLogins>,
+    /// The user that runs this server, if the writes of clients are recorded (`audit.enable`).
+    pub audit_user: Option<String>,
+    /// A write that takes longer is logged (`zkctl.slowOperationMs`).
+    pub slow_operation_ms: u64,
+    /// The four-letter words that are answered.
+    pub whitelist: Whitelist,
+    pub conf: ConfFacts,
+    /// The version that `srvr` shows after `Zookeeper version: `.
+    pub version_line: String,
+    /// Keys and values that `envi` shows.
+    pub environment: Vec<(String, String)>,
+    /// Seed for hash tables.
+    pub seed: u64,
+    /// The wall clock at the start, in milliseconds: session ids are derived from it.
+    pub began_wall_ms: i64,
+    pub storage: StorageOptions,
+    pub zab: zab::Config,
+}
+
+impl Settings {
+    /// For how many milliseconds a leader remembers a closed session: longer than a learner may lag behind.
+    pub(super) fn closed_session_ms(&self) -> u64 {
+        2 * self.tick_ms * self.zab.sync_limit
+    }
+}
+
+pub struct ServerParts {
+    pub settings: Settings,
+    /// The members at the start.
+    pub members: zab::Members,
+    /// The database that recovery found on disk.
+    pub recovered: Recovered,
+}

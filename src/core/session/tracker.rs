@@ -1,0 +1,346 @@
+//! Session tracking on the leader (deadlines, owners, closing sessions), and on learners the list of touched sessions.
+//!
+//! A new leader creates its tracker from the replicated session table and counts every timeout from that moment. Only
+//! monotonic time is used (ZOOKEEPER-1366).
+
+use super::SessionTable;
+use super::closed::ClosedSessions;
+use std::collections::{BTreeMap, BTreeSet};
+use zkctl_proto::ids::{SessionId, Sid};
+use zkctl_proto::keyed_map::KeyedMap;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::errcode::ErrorCode;
+
+#[derive(Debug)]
+struct Tracked {
+    deadline: Millis,
+    timeout_ms: i32,
+    closing: bool,
+    owner: Option<Sid>,
+}
+
+/// Deadline, owner and closing flag of every session. Exists on the leader and on a standalone server.
+#[derive(Debug)]
+pub struct SessionTracker {
+    tick_ms: u64,
+    sessions: KeyedMap<SessionId, Tracked>,
+    buckets: BTreeMap<Millis, BTreeSet<SessionId>>,
+    /// On a leader, whose learners may have local sessions: the sessions that are not local, but closed.
+    closed: Option<ClosedSessions>,
+}
+
+impl SessionTracker {
+    /// Tracks the sessions of `table` from `now` on. `tick_ms` is `tickTime` in milliseconds; `seed` is for the hash
+    /// table.
+    pub fn new(tick_ms: u64, seed: u64, table: &SessionTable, now: Millis) -> SessionTracker {
+        let mut tracker = SessionTracker {
+            tick_ms: tick_ms.max(1),
+            sessions: KeyedMap::new(seed),
+            buckets: BTreeMap::new(),
+            closed: None,
+        };
+        for (session, timeout_ms) in table.iter() {
+            tracker.track(session, timeout_ms, now);
+        }
+        tracker
+    }
+
+    /// Admits writes of sessions that are not tracked, since they can be local to another server. A session that was closed less
+    /// than `closed_ms` milliseconds ago is refused.
+    #[must_use]
+    pub fn with_local_sessions(self, closed_ms: u64) -> SessionTracker {
+        SessionTracker { closed: Some(ClosedSessions::new(closed_ms)), ..self }
+    }
+
+    /// The first multiple of `tickTime` after `now` plus the timeout: a session expires up to one tick late, never
+    /// early.
+    fn deadline(&self, now: Millis, timeout_ms: i32) -> Millis {
+        let timeout_ms = timeout_ms.max(0) as u64;
+        let mut at = now + timeout_ms;
+        mutants::replace(Mutant::SessionExpiresEarly, &mut at, now + timeout_ms / 2);
+        Millis((at.0 / self.tick_ms).saturating_add(1).saturating_mul(self.tick_ms))
+    }
+
+    /// Begins to track a session. If it is tracked already, only its deadline is renewed.
+    pub fn track(&mut self, session: SessionId, timeout_ms: i32, now: Millis) {
+        let deadline = self.deadline(now, timeout_ms);
+        if !self.sessions.contains(&session) {
+            self.sessions.insert(session, Tracked { deadline, timeout_ms, closing: false, owner: None });
+            self.buckets.entry(deadline).or_default().insert(session);
+        } else {
+            self.move_to(session, deadline);
+        }
+    }
+
+    /// Renews the deadline of a session whose client has sent something. Returns false if the session is unknown or
+    /// closing.
+    pub fn touch(&mut self, session: SessionId, timeout_ms: i32, now: Millis) -> bool {
+        match self.sessions.get(&session) {
+            Some(tracked) if !tracked.closing => {
+                let deadline = self.deadline(now, timeout_ms);
+                // A learner may report late, and with the timeout of an earlier connection. That must not shorten a session.
+                if deadline > tracked.deadline {
+                    self.move_to(session, deadline);
+                }
+                true
+            }
+            _ => false,
+        }
+    }
+
+    fn move_to(&mut self, session: SessionId, deadline: Millis) {
+        let Some(tracked) = self.sessions.get_mut(&session) else { return };
+        let old = std::mem::replace(&mut tracked.deadline, deadline);
+        self.leave_bucket(session, old);
+        self.buckets.entry(deadline).or_default().insert(session);
+    }
+
+    fn leave_bucket(&mut self, session: SessionId, deadline: Millis) {
+        if let Some(bucket) = self.buckets.get_mut(&deadline) {
+            bucket.remove(&session);
+            if bucket.is_empty() {
+                self.buckets.remove(&deadline);
+            }
+        }
+    }
+
+    /// Lets every session begin its timeout anew.
+    pub fn renew_all(&mut self, now: Millis) {
+        let sessions: Vec<SessionId> = self.buckets.values().flatten().copied().collect();
+        for session in sessions {
+            let timeout_ms = self.timeout_ms(session).unwrap_or_default();
+            self.touch(session, timeout_ms, now);
+        }
+    }
+
+    /// All deadlines in order, each with the sessions that expire then.
+    pub fn deadlines(&self) -> impl ExactSizeIterator<Item = (Millis, &BTreeSet<SessionId>)> {
+        self.buckets.iter().map(|(at, sessions)| (*at, sessions))
+    }
+
+    /// The earliest deadline; `None` without sessions.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        self.buckets.keys().next().copied()
+    }
+
+    /// Returns at most `limit` sessions whose deadline has passed, and marks them as closing. The caller proposes a
+    /// closeSession for each; they are not returned again.
+    pub fn expired(&mut self, now: Millis, limit: usize) -> Vec<SessionId> {
+        let mut expired = Vec::new();
+        while expired.len() < limit {
+            let Some(mut bucket) = self.buckets.first_entry() else { break };
+            if *bucket.key() > now {
+                break;
+            }
+            let Some(session) = bucket.get_mut().pop_first() else {
+                bucket.remove();
+                continue;
+            };
+            if bucket.get().is_empty() {
+                bucket.remove();
+            }
+            if let Some(tracked) = self.sessions.get_mut(&session)
+                && !std::mem::replace(&mut tracked.closing, true)
+            {
+                expired.push(session);
+            }
+        }
+        expired
+    }
+
+    /// Whether a client of server `owner` may write in this session. Fails with `SESSIONEXPIRED` if the session does
+    /// not exist or is closing, and with `SESSIONMOVED` if another server owns it. A session without an owner gets this
+    /// one.
+    pub fn check(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
+        let Some(tracked) = self.sessions.get_mut(&session) else {
+            return if self.may_be_local(session) { Ok(()) } else { Err(ErrorCode::SESSIONEXPIRED) };
+        };
+        let mut is_closing = tracked.closing;
+        mutants::replace(Mutant::ClosingSessionMayWrite, &mut is_closing, false);
+        if is_closing {
+            return Err(ErrorCode::SESSIONEXPIRED);
+        }
+        let current = *tracked.owner.get_or_insert(owner);
+        if current == owner { Ok(()) } else { Err(ErrorCode::SESSIONMOVED) }
+    }
+
+    /// Like `check`, for a write that a local session cannot make: it fails with `EPHEMERALONLOCALSESSION`.
+    pub fn check_global(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
+        self.check(session, owner)?;
+        if self.sessions.contains(&session) { Ok(()) } else { Err(ErrorCode::EPHEMERALONLOCALSESSION) }
+    }
+
+    fn may_be_local(&self, session: SessionId) -> bool {
+        self.closed.as_ref().is_some_and(|closed| !closed.contains(session))
+    }
+
+    /// Makes `owner`, the server that the client has reconnected to, the owner of the session. Fails with
+    /// `SESSIONEXPIRED` if the session does not exist or is closing.
+    pub fn set_owner(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
+        match self.sessions.get_mut(&session) {
+            Some(tracked) if !tracked.closing => {
+                tracked.owner = Some(owner);
+                Ok(())
+            }
+            _ => Err(ErrorCode::SESSIONEXPIRED),
+        }
+    }
+
+    /// Marks a session as closing once its closeSession is proposed: nothing more may be proposed for it.
+    pub fn set_closing(&mut self, session: SessionId) {
+        if let Some(tracked) = self.sessions.get_mut(&session) {
+            tracked.closing = true;
+        }
+    }
+
+    /// Whether the session exists, even if it is closing.
+    pub fn is_tracked(&self, session: SessionId) -> bool {
+        self.sessions.contains(&session)
+    }
+
+    /// Whether the session exists and is not closing.
+    pub fn is_alive(&self, session: SessionId) -> bool {
+        self.sessions.get(&session).is_some_and(|t| !t.closing)
+    }
+
+    /// The timeout with which the session was first tracked, in milliseconds.
+    pub fn timeout_ms(&self, session: SessionId) -> Option<i32> {
+        self.sessions.get(&session).map(|t| t.timeout_ms)
+    }
+
+    /// Removes a session after its closeSession has been applied.
+    pub fn remove(&mut self, session: SessionId, now: Millis) {
+        if let Some(closed) = &mut self.closed {
+            closed.add(session, now);
+        }
+        if let Some(tracked) = self.sessions.remove(&session) {
+            self.leave_bucket(session, tracked.deadline);
+        }
+    }
+
+    /// The number of tracked sessions, including closing ones.
+    pub fn len(&self) -> usize {
+        self.sessions.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.sessions.is_empty()
+    }
+}
+
+/// On a learner: sessions whose clients have sent something since the last answer to a PING.
+#[derive(Debug, Default)]
+pub struct Touches {
+    sessions: BTreeMap<SessionId, i32>,
+}
+
+impl Touches {
+    /// Records that the client of this session has sent something. `timeout_ms` is the session's timeout.
+    pub fn touch(&mut self, session: SessionId, timeout_ms: i32) {
+        self.sessions.insert(session, timeout_ms);
+    }
+
+    /// Removes a session that has been closed.
+    pub fn forget(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+    }
+
+    /// Takes all touched sessions with their timeouts in milliseconds, for the answer to a PING.
+    pub fn take(&mut self) -> BTreeMap<SessionId, i32> {
+        std::mem::take(&mut self.sessions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: SessionId = SessionId(1);
+    const B: SessionId = SessionId(2);
+
+    fn tracker(now: u64) -> SessionTracker {
+        SessionTracker::new(2000, 1, &SessionTable::from_loaded([(A, 4000)]), Millis(now))
+    }
+
+    #[test]
+    fn deadlines_are_rounded_up_to_the_next_tick() {
+        let mut tracker = tracker(1);
+        assert_eq!(tracker.next_deadline(), Some(Millis(6000)));
+        assert!(tracker.expired(Millis(5999), 10).is_empty());
+        assert!(tracker.touch(A, 4000, Millis(2000)));
+        assert_eq!(tracker.next_deadline(), Some(Millis(8000)));
+        assert_eq!(tracker.expired(Millis(8000), 10), [A]);
+        assert!(tracker.expired(Millis(80_000), 10).is_empty());
+        assert!(!tracker.touch(A, 4000, Millis(8001)));
+        assert_eq!(tracker.check(A, Sid(1)), Err(ErrorCode::SESSIONEXPIRED));
+        tracker.remove(A, Millis(8001));
+        assert!(tracker.is_empty());
+    }
+
+    #[test]
+    fn a_touch_with_a_shorter_timeout_ends_no_session_earlier() {
+        let mut tracker = tracker(1);
+        assert!(tracker.touch(A, 8000, Millis(1000)));
+        assert!(tracker.touch(A, 2000, Millis(1001)));
+        assert_eq!(tracker.next_deadline(), Some(Millis(10_000)));
+    }
+
+    #[test]
+    fn a_storm_of_expiries_comes_in_slices() {
+        let mut tracker = tracker(0);
+        for id in 2..100 {
+            tracker.track(SessionId(id), 1000, Millis(0));
+        }
+        let first = tracker.expired(Millis(2000), 60);
+        let second = tracker.expired(Millis(2000), 60);
+        assert_eq!((first.len(), second.len()), (60, 38));
+        assert_eq!(tracker.next_deadline(), Some(Millis(6000)));
+    }
+
+    #[test]
+    fn owners_move_by_revalidation_only() {
+        let mut tracker = tracker(0);
+        assert_eq!(tracker.check(A, Sid(1)), Ok(()));
+        assert_eq!(tracker.check(A, Sid(2)), Err(ErrorCode::SESSIONMOVED));
+        assert_eq!(tracker.set_owner(A, Sid(2)), Ok(()));
+        assert_eq!(tracker.check(A, Sid(2)), Ok(()));
+        assert_eq!(tracker.check(B, Sid(2)), Err(ErrorCode::SESSIONEXPIRED));
+        tracker.set_closing(A);
+        assert_eq!(tracker.set_owner(A, Sid(2)), Err(ErrorCode::SESSIONEXPIRED));
+    }
+
+    #[test]
+    fn sessions_of_other_servers_write_but_own_no_ephemerals() {
+        let mut tracker = tracker(0).with_local_sessions(1000);
+        assert_eq!(tracker.check(B, Sid(2)), Ok(()));
+        assert_eq!(tracker.check_global(B, Sid(2)), Err(ErrorCode::EPHEMERALONLOCALSESSION));
+        assert_eq!(tracker.check_global(A, Sid(1)), Ok(()));
+        tracker.remove(A, Millis(10));
+        assert_eq!(tracker.check(A, Sid(1)), Err(ErrorCode::SESSIONEXPIRED));
+        assert_eq!(tracker.check_global(A, Sid(1)), Err(ErrorCode::SESSIONEXPIRED));
+        tracker.remove(B, Millis(1010));
+        assert_eq!(tracker.check(A, Sid(1)), Err(ErrorCode::SESSIONEXPIRED));
+        tracker.remove(B, Millis(1011));
+        assert_eq!(tracker.check(A, Sid(1)), Ok(()));
+    }
+
+    #[test]
+    fn all_timeouts_begin_anew_after_a_time_without_service() {
+        let mut tracker = tracker(1);
+        tracker.renew_all(Millis(20_000));
+        assert!(tracker.expired(Millis(23_999), 10).is_empty());
+        assert_eq!(tracker.next_deadline(), Some(Millis(26_000)));
+    }
+
+    #[test]
+    fn touches_are_taken_once() {
+        let mut touches = Touches::default();
+        touches.touch(A, 10);
+        touches.touch(A, 10);
+        touches.touch(B, 20);
+        touches.forget(B);
+        assert_eq!(touches.take(), BTreeMap::from([(A, 10)]));
+        assert!(touches.take().is_empty());
+    }
+}

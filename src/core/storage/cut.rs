@@ -1,0 +1,106 @@
+//! Deletes all log records and snapshots after a zxid, as TRUNC and SNAP require.
+//!
+//! The order of deletion makes a crash at any point harmless: first the snapshots after the zxid (the log alone still
+//! leads to the same history), then whole segments from the newest on, then the end of the segment that holds the
+//! zxid (ZOOKEEPER-4837, -1154, -1156).
+
+use super::disk::{Dir, Disk, DiskError, FileRef, Rest};
+use super::log_reader::LogReader;
+use super::names::{self, SnapshotName};
+use super::received;
+use super::recovery;
+use super::recovery_error::RecoveryError;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// Deletes every snapshot and every log record after `after`.
+///
+/// With `Rest::ReadBack`, nothing is changed if the remaining files do not lead up to `after`. Example: a leader has
+/// sent a snapshot, and the last txns before it were never in this server's log. A history that ended before those txns
+/// could be shorter than what this server has acknowledged.
+///
+/// # Errors
+/// With `Rest::History`: `Corrupt`, and nothing is changed, if the files do not hold the txn at `after`.
+pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Result<(), DiskError> {
+    if let Rest::ReadBack { seed } = rest
+        && !recovery::can_recover_to(disk, after, seed)?
+    {
+        return Ok(());
+    }
+    let logs = names::all(&disk.list(Dir::Log)?, "log");
+    let kept = match logs.iter().rev().find(|z| **z <= after) {
+        Some(first) => Some(find_cut(disk, *first, after, rest)?),
+        None => None,
+    };
+    let mut snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
+    let is_held =
+        snapshots.iter().any(|name| name.zxid == after) || kept.as_ref().is_some_and(|kept| kept.holds_last);
+    if rest == Rest::History && !is_held {
+        return Err(missing_last(after, kept));
+    }
+    // The marks are deleted first. Otherwise recovery would report the deleted records as lost.
+    if !mutants::on(Mutant::MarkOutlivesCut) {
+        disk.remove(&FileRef::log(names::DURABLE))?;
+    }
+    disk.remove(&FileRef::log(names::BEGUN))?;
+    disk.sync_dir(Dir::Log)?;
+    received::lower_to(disk, after, &snapshots)?;
+    snapshots.retain(|name| name.zxid > after);
+    if mutants::on(Mutant::TruncKeepsNewerSnapshot) {
+        snapshots.clear();
+    }
+    for name in snapshots {
+        disk.remove(&FileRef::data(name.to_string()))?;
+    }
+    disk.sync_dir(Dir::Data)?;
+    for first in logs.iter().rev().filter(|z| **z > after) {
+        disk.remove(&FileRef::log(names::log_name(*first)))?;
+        disk.sync_dir(Dir::Log)?;
+    }
+    if let Some(KeptSegment { file, len, .. }) = kept {
+        recovery::cut_segment(disk, &file, len)?;
+    }
+    disk.sync_dir(Dir::Log)
+}
+
+/// The error for files that do not hold `after`, the last txn to keep.
+fn missing_last(after: Zxid, kept: Option<KeptSegment>) -> DiskError {
+    let (file, offset) = kept.map_or((names::log_name(after), 0), |kept| (kept.file.name, kept.len));
+    let why = format!("it does not hold {after}, the last txn that must stay");
+    RecoveryError::Corrupt { file, offset, why, durable: offset }.into()
+}
+
+/// The last segment that is kept, and where it is cut.
+struct KeptSegment {
+    file: FileRef,
+    /// Its new length.
+    len: u64,
+    /// Whether it holds the last txn to keep.
+    holds_last: bool,
+}
+
+/// Finds the end of the txns up to `after` in the segment that begins with `first`.
+fn find_cut(disk: &mut dyn Disk, first: Zxid, after: Zxid, rest: Rest) -> Result<KeptSegment, DiskError> {
+    let file = FileRef::log(names::log_name(first));
+    let mut reader = LogReader::open(disk, file.clone())?;
+    let mut len = reader.offset();
+    let mut holds_last = false;
+    while let Some(record) = reader.next(disk)? {
+        holds_last |= record.zxid == after;
+        let mut is_deleted = record.zxid > after;
+        mutants::replace(Mutant::TruncOneTooMany, &mut is_deleted, record.zxid >= after);
+        if mutants::on(Mutant::TruncOneTooFew) {
+            len = reader.offset();
+        }
+        if is_deleted {
+            break;
+        }
+        len = reader.offset();
+    }
+    // A torn tail was cut when the server started. So any damage in a running server is corruption.
+    let damage = reader.end().and_then(|end| end.damage.clone());
+    if let Some(why) = damage.filter(|_| rest == Rest::History && !holds_last) {
+        return Err(RecoveryError::Corrupt { file: file.name, offset: len, why, durable: len }.into());
+    }
+    Ok(KeptSegment { file, len, holds_last })
+}

@@ -1,0 +1,161 @@
+//! Reads the log part by part, for a learner that lacks more txns than the leader has in memory.
+//!
+//! The learner cannot tell whether a txn is missing among those that it is sent. So reading ends with an error wherever one
+//! may be missing: after a SNAP, the last txns before the snapshot are in no log, and zxids do not show it, since every epoch
+//! begins with counter 1. Only segments of zkctl do, by the txn that they name in their header. An Apache server may even go
+//! on writing to the same file after a SNAP, so a later epoch in its files proves nothing.
+
+use super::disk::{Dir, Disk, DiskError, FileRef};
+use super::log_reader::LogReader;
+use super::names;
+use crate::zab::{History, Proposal};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// How far the log has been read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogPosition {
+    /// The last txn that the learner has.
+    after: Zxid,
+    /// The last record read.
+    last: Option<Zxid>,
+    /// The segment being read, and the offset of its next record.
+    segment: Option<(Zxid, u64)>,
+    /// That segment is zkctl's.
+    is_own: bool,
+}
+
+/// A part of the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogPart {
+    /// Txns that the learner lacks. There may be none yet while the last one that it has is looked for.
+    pub txns: Vec<Proposal>,
+    /// Where the next part begins.
+    pub next: LogPosition,
+}
+
+impl LogPosition {
+    /// To read the txns after this one, which the learner has.
+    pub fn after(zxid: Zxid) -> LogPosition {
+        LogPosition { after: zxid, last: None, segment: None, is_own: false }
+    }
+
+    /// Whether everything up to `upto` has been read.
+    pub fn has_reached(&self, upto: Zxid) -> bool {
+        self.last >= Some(upto)
+    }
+
+    /// Checks that no txn is missing before `next`. If it is the first record of its segment, `segment_after` is the txn that
+    /// the header names.
+    fn check(&self, next: Zxid, segment_after: Option<Option<Zxid>>) -> Result<(), String> {
+        let last = self.last.unwrap_or_default();
+        // A learner that has entered an epoch without a txn of it has everything before.
+        let mut is_shared = last >= self.after || self.after.counter() == 0;
+        mutants::replace(Mutant::DivergedLearnerGetsLog, &mut is_shared, true);
+        if !is_shared || self.last.is_none() {
+            return Err(format!("the log does not hold {}", self.after));
+        }
+        let mut is_proved = next.epoch() == last.epoch()
+            || (self.is_own && segment_after.is_none_or(|after| after == self.last));
+        mutants::replace(Mutant::LogReadOverSnapHole, &mut is_proved, true);
+        if is_proved && History::follows(last, next) {
+            return Ok(());
+        }
+        Err(format!("txns may be missing in the log between {last} and {next}"))
+    }
+}
+
+/// Reads on from `position` until `bytes` are read or the txn `upto` is.
+///
+/// # Errors
+/// Why the log cannot be sent to the learner. That includes a file that was purged meanwhile and what the disk cannot read.
+pub(super) fn read(
+    disk: &mut dyn Disk,
+    mut position: LogPosition,
+    upto: Zxid,
+    bytes: usize,
+) -> Result<LogPart, String> {
+    let text = |error: DiskError| error.to_string();
+    let logs = names::all(&disk.list(Dir::Log).map_err(text)?, "log");
+    let file = |first: Zxid| FileRef::log(names::log_name(first));
+    let mut segment_after = None;
+    let mut reader = position.segment.map(|(first, offset)| LogReader::resume(file(first), offset));
+    let (mut txns, mut read) = (Vec::new(), 0);
+    while read < bytes && !position.has_reached(upto) {
+        let record = match &mut reader {
+            Some(reader) => reader.next(disk).map_err(text)?,
+            None => None,
+        };
+        let Some(record) = record else {
+            if let Some(damage) = reader.as_ref().and_then(|r| r.end()?.damage.clone()) {
+                return Err(format!(
+                    "the log is damaged after {}: {damage}",
+                    position.last.unwrap_or_default()
+                ));
+            }
+            let next = match position.segment {
+                Some((current, _)) => logs.iter().find(|first| **first > current),
+                None => logs.iter().rfind(|first| **first <= position.after),
+            };
+            let first =
+                *next.ok_or_else(|| format!("the log does not lead from {} to {upto}", position.after))?;
+            let opened = LogReader::open(disk, file(first)).map_err(text)?;
+            position.segment = Some((first, opened.offset()));
+            position.is_own = opened.is_own();
+            segment_after = Some(opened.after());
+            reader = Some(opened);
+            continue;
+        };
+        read += record.bytes.len();
+        let after = segment_after.take();
+        if record.zxid > position.after {
+            position.check(record.zxid, after)?;
+            txns.push(Proposal { zxid: record.zxid, bytes: record.bytes });
+        }
+        position.last = Some(record.zxid);
+        position.segment = position.segment.zip(reader.as_ref()).map(|((first, _), r)| (first, r.offset()));
+    }
+    if position.last > Some(upto) {
+        return Err(format!("the log does not hold {upto}"));
+    }
+    Ok(LogPart { txns, next: position })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zkctl_proto::zxid::Epoch;
+
+    fn z(epoch: u32, counter: u32) -> Zxid {
+        Zxid::new(Epoch(epoch), counter)
+    }
+
+    #[test]
+    fn a_txn_is_sent_only_if_none_can_be_missing_before_it() {
+        // The learner's last txn, the last record read, whether the segment is zkctl's, the next record, what the segment's
+        // header names if this is its first record, and whether it may be sent.
+        let cases = [
+            (z(1, 4), Some(z(1, 4)), false, z(1, 5), None, true),
+            (z(1, 4), Some(z(1, 4)), false, z(1, 5), Some(None), true),
+            (z(1, 4), Some(z(1, 4)), true, z(1, 6), None, false),
+            (z(1, 4), Some(z(1, 5)), true, z(2, 1), None, true),
+            (z(1, 4), Some(z(1, 5)), true, z(2, 1), Some(Some(z(1, 5))), true),
+            // A SNAP has brought this server to 5:37.
+            (z(1, 4), Some(z(1, 5)), true, z(6, 1), Some(Some(z(5, 37))), false),
+            (z(1, 4), Some(z(1, 5)), false, z(6, 1), Some(None), false),
+            (z(1, 4), Some(z(1, 5)), false, z(6, 1), None, false),
+            // The learner has a txn that is not in this log, or the log begins later.
+            (z(1, 4), Some(z(1, 3)), true, z(2, 1), None, false),
+            (z(1, 4), None, true, z(1, 5), Some(Some(z(1, 4))), false),
+            // It has entered epoch 2 without a txn of it.
+            (z(2, 0), Some(z(1, 5)), true, z(2, 1), None, true),
+            (z(2, 0), Some(z(1, 5)), true, z(3, 1), None, true),
+            (z(2, 0), None, true, z(3, 1), None, false),
+        ];
+        for (after, last, is_own, next, segment_after, sent) in cases {
+            let position = LogPosition { after, last, segment: None, is_own };
+            let checked = position.check(next, segment_after);
+            assert_eq!(checked.is_ok(), sent, "{position:?} {next} {segment_after:?}: {checked:?}");
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Reads a log segment record by record, and finds out how its records end.
+
+use super::disk::{Disk, DiskError, FileRef, read_size};
+use super::names;
+use bytes::Bytes;
+use zkctl_proto::format::txn_log::{self, EndKind, Step};
+use zkctl_proto::jute::Reader;
+use zkctl_proto::zxid::Zxid;
+
+/// How a segment's records end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct End {
+    /// Offset after the last valid record.
+    pub offset: u64,
+    /// What is wrong with the bytes at `offset`. `None`: the file ends there, or only zeros follow.
+    pub damage: Option<String>,
+    /// Whether a valid record follows somewhere after the damage.
+    pub record_follows: bool,
+    /// A crash cannot have caused this damage: the disk has written all of these bytes, or it cannot read this part of the
+    /// file, or the records belong to another segment.
+    pub cannot_be_torn: bool,
+}
+
+impl End {
+    fn unreadable(offset: u64, why: &str) -> End {
+        let damage = Some(format!("the disk cannot read what is there ({why})"));
+        End { offset, damage, record_follows: true, cannot_be_torn: true }
+    }
+}
+
+/// A log record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    pub zxid: Zxid,
+    /// The serialised txn: header, txn, digest.
+    pub bytes: Bytes,
+    pub checksum: u64,
+}
+
+/// Reads the records of one segment. Holds only a part of the file in memory.
+#[derive(Debug)]
+pub struct LogReader {
+    file: FileRef,
+    /// The zxid in the file name, which the first record must have. `None` after the first record.
+    first: Option<Zxid>,
+    /// The field of the header that names the last txn before this segment. An Apache server writes 0.
+    header: i64,
+    buffer: Vec<u8>,
+    /// Offset of `buffer` in the file.
+    base: u64,
+    /// Offset of the next record in `buffer`.
+    at: usize,
+    eof: bool,
+    end: Option<End>,
+}
+
+/// The most bytes after a damaged record that are searched for a valid one. If more follow, a valid record is assumed.
+const SEARCH_MAX: u64 = 512 << 20;
+
+/// The least that a disk writes at once, in bytes.
+const SECTOR: usize = 512;
+
+/// Whether the disk has written all of `bytes`, which stand at `offset` and whose last byte was written. Before a sector is
+/// written, it holds zeros after the end of the log. So if it does not end with a zero, nothing is missing in it.
+fn are_written(bytes: &[u8], offset: u64) -> bool {
+    let first = SECTOR - (offset % SECTOR as u64) as usize;
+    (first..=bytes.len()).step_by(SECTOR).all(|end| bytes[end - 1] != 0)
+}
+
+impl LogReader {
+    /// Opens a segment. If the file header is damaged, the segment has no records and `end` reports the damage.
+    pub fn open(disk: &mut dyn Disk, file: FileRef) -> Result<LogReader, DiskError> {
+        let first = names::parse(&file.name, "log");
+        let mut reader = LogReader { first, ..LogReader::resume(file, 0) };
+        reader.fill(disk)?;
+        if reader.end.is_some() {
+            return Ok(reader);
+        }
+        match txn_log::read_header(&reader.buffer) {
+            Ok(header) => {
+                reader.header = header;
+                reader.at = txn_log::HEADER_LEN;
+            }
+            Err(_) => {
+                let damage = Some("the file does not begin with a log header".to_owned());
+                reader.end = Some(reader.end_with(disk, 0, damage, None)?);
+            }
+        }
+        Ok(reader)
+    }
+
+    /// Continues to read a segment at this offset, where a record begins or the records end.
+    pub fn resume(file: FileRef, offset: u64) -> LogReader {
+        LogReader {
+            file,
+            first: None,
+            header: 0,
+            buffer: Vec::new(),
+            base: offset,
+            at: 0,
+            eof: false,
+            end: None,
+        }
+    }
+
+    /// The last txn before this segment; `None` if there is none, or an Apache server began the segment.
+    pub fn after(&self) -> Option<Zxid> {
+        Zxid::from_wire(self.header).filter(|after| *after != Zxid::ZERO)
+    }
+
+    /// Whether a zkctl server began this segment. The first segment of earlier releases looks like one of Apache's.
+    pub fn is_own(&self) -> bool {
+        self.header != 0
+    }
+
+    /// Offset in the file after the last record read.
+    pub fn offset(&self) -> u64 {
+        self.base + self.at as u64
+    }
+
+    /// How the records end; `None` until `next` has returned `None`.
+    pub fn end(&self) -> Option<&End> {
+        self.end.as_ref()
+    }
+
+    /// Reads the next part of the file. If the disk cannot read it, the records end here.
+    fn fill(&mut self, disk: &mut dyn Disk) -> Result<(), DiskError> {
+        self.buffer.drain(..self.at);
+        self.base += self.at as u64;
+        self.at = 0;
+        let had = self.buffer.len();
+        let offset = self.base + had as u64;
+        self.buffer.resize(had + read_size(disk, &self.file, offset)?, 0);
+        let read = match disk.read(&self.file, offset, &mut self.buffer[had..]) {
+            Err(DiskError::Unreadable { why, .. }) => {
+                self.end = Some(End::unreadable(self.offset(), &why));
+                0
+            }
+            read => read?,
+        };
+        self.buffer.truncate(had + read);
+        self.eof = read == 0;
+        Ok(())
+    }
+
+    /// The end of the records at `offset`, with this damage. `len` is the length of the damaged record if its last byte is there.
+    fn end_with(
+        &self,
+        disk: &mut dyn Disk,
+        offset: u64,
+        damage: Option<String>,
+        len: Option<usize>,
+    ) -> Result<End, DiskError> {
+        if damage.is_none() {
+            return Ok(End { offset, damage, record_follows: false, cannot_be_torn: false });
+        }
+        let Some(bytes) = self.rest(disk, offset)? else {
+            return Ok(End { offset, damage, record_follows: true, cannot_be_torn: false });
+        };
+        let next = txn_log::find_record(&bytes[1..]).map(|at| at + 1);
+        // The checksum at the beginning of a record is never zero.
+        let written = len.or(next.map(|next| next + 8)).and_then(|len| bytes.get(..len));
+        let cannot_be_torn = written.is_some_and(|written| are_written(written, offset));
+        Ok(End { offset, damage, record_follows: next.is_some(), cannot_be_torn })
+    }
+
+    /// Completes the result of `txn_log::step`, which has seen only the buffer, by what follows in the file.
+    fn check_end(&self, disk: &mut dyn Disk, end: txn_log::End) -> Result<End, DiskError> {
+        let len = match end.kind {
+            EndKind::Checksum { len, .. } => Some(len + txn_log::RECORD_OVERHEAD),
+            _ => None,
+        };
+        let damage = match end.kind {
+            // Only zeros follow in the buffer. The same must be true for the rest of the file.
+            EndKind::Clean if self.only_zeros_follow(disk)? => None,
+            EndKind::Clean => Some(describe(EndKind::Hole)),
+            other => Some(describe(other)),
+        };
+        self.end_with(disk, end.offset, damage, len)
+    }
+
+    /// Whether the file holds only zeros after the part that is in the buffer.
+    fn only_zeros_follow(&self, disk: &mut dyn Disk) -> Result<bool, DiskError> {
+        let mut offset = self.base + self.buffer.len() as u64;
+        let mut chunk = vec![0; read_size(disk, &self.file, offset)?];
+        loop {
+            let read = disk.read(&self.file, offset, &mut chunk)?;
+            if read == 0 || !txn_log::is_zero(&chunk[..read]) {
+                return Ok(read == 0);
+            }
+            offset += read as u64;
+        }
+    }
+
+    /// The file from the damage at `offset` on. `None` if that is too much, or if the disk cannot read it: a crash does not make
+    /// a part of a file unreadable, so the worst is assumed, which is that records follow.
+    fn rest(&self, disk: &mut dyn Disk, offset: u64) -> Result<Option<Vec<u8>>, DiskError> {
+        let len = disk.len(&self.file)?.unwrap_or(0).saturating_sub(offset);
+        if len > SEARCH_MAX {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; len.max(1) as usize];
+        let mut filled = 0;
+        while filled < bytes.len() {
+            match disk.read(&self.file, offset + filled as u64, &mut bytes[filled..]) {
+                Ok(0) => break,
+                Ok(n) => filled += n,
+                Err(DiskError::Unreadable { .. }) => return Ok(None),
+                Err(other) => return Err(other),
+            }
+        }
+        Ok(Some(bytes))
+    }
+
+    /// The next record; `None` at the end of the records.
+    pub fn next(&mut self, disk: &mut dyn Disk) -> Result<Option<Record>, DiskError> {
+        loop {
+            if self.end.is_some() {
+                return Ok(None);
+            }
+            let offset = self.offset();
+            match txn_log::step(&self.buffer[self.at..], offset, self.eof) {
+                Step::Record { body, used, checksum } => {
+                    let mut header = Reader::new(body);
+                    let zxid = header.take(12).and_then(|_| header.i64()).ok().and_then(Zxid::from_wire);
+                    let Some(zxid) = zxid else {
+                        let damage = Some("a record without a txn header".to_owned());
+                        // The checksum is valid, so a server wrote the record like this, and it is not torn.
+                        self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: false });
+                        return Ok(None);
+                    };
+                    if self.first.take().is_some_and(|first| first != zxid) {
+                        let damage = Some(format!("it begins with zxid {zxid}, as another segment does"));
+                        self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: true });
+                        return Ok(None);
+                    }
+                    let bytes = Bytes::copy_from_slice(body);
+                    let record = Record { zxid, bytes, checksum: checksum.into() };
+                    self.at += used;
+                    return Ok(Some(record));
+                }
+                Step::More(_) => self.fill(disk)?,
+                Step::End(end) => {
+                    let at = end.offset;
+                    self.end = Some(match self.check_end(disk, end) {
+                        Err(DiskError::Unreadable { why, .. }) => End::unreadable(at, &why),
+                        end => end?,
+                    });
+                }
+            }
+        }
+    }
+}
+
+fn describe(kind: EndKind) -> String {
+    match kind {
+        EndKind::Clean => "nothing".into(),
+        EndKind::ShortHead => "the file ends within a record's head".into(),
+        EndKind::ShortBody { len } => format!("the file ends within a record of {len} bytes"),
+        EndKind::BadLength { len } => format!("a record of {len} bytes"),
+        EndKind::Hole => "a record without its head".into(),
+        EndKind::NoEndByte { len } => format!("a record of {len} bytes without its end byte"),
+        EndKind::Checksum { len, found, computed } => {
+            format!("a record of {len} bytes has checksum {computed:#x}, and {found:#x} is stored")
+        }
+    }
+}

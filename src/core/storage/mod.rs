@@ -1,0 +1,939 @@
+//! Decides what is written to disk, synced, read back and purged. Returns typed disk operations; does no IO itself.
+//!
+//! Operations are executed in two lanes, each in order:
+//! - The log lane writes txn records, epochs and everything that must be ordered with them. It takes one batch at a
+//!   time, so at most one batch is not synced yet.
+//! - The bulk lane writes snapshots, preallocates log segments, purges old files, and reads the log for learners.
+//!
+//! A failed operation is never retried: the server stops. Deliberately absent: the meaning of txns, and the decision
+//! when something may be acknowledged.
+
+mod cut;
+mod disk;
+mod disk_space;
+mod durable_mark;
+mod epochs;
+mod identity;
+mod install;
+mod log_part;
+mod log_reader;
+mod member_file;
+mod names;
+mod purge;
+mod received;
+mod recovery;
+mod recovery_error;
+mod repair;
+mod segment;
+mod snapshot_file;
+mod snapshot_reader;
+mod snapshots;
+mod untrusted;
+
+pub use disk::{
+    Batch, BatchDone, Dir, Disk, DiskError, DiskOp, FileRef, Found, Lane, Rest, TEMPORARY, execute, read_all,
+    write_zeros,
+};
+pub use disk_space::{DiskSpaceMarks, Space, Spaces};
+pub use durable_mark::DurableMark;
+pub use install::OldFiles;
+pub use log_part::{LogPart, LogPosition};
+pub use log_reader::{End, LogReader, Record};
+pub use names::{SnapshotName, log_name, parse as parse_name};
+pub use recovery::{LogAmount, Recovered, RecoveryOptions, initialise, is_left_by_apache, recover};
+pub use recovery_error::RecoveryError;
+pub use repair::recover_repairable;
+pub use segment::Segment;
+pub use snapshot_file::SnapshotSink;
+
+use crate::zab::{DiskSpace, Proposal, Ticket};
+use disk_space::{DiskSpaceGauge, FileSizes};
+use segment::{LogEnd, Spare};
+use std::collections::VecDeque;
+use zkctl_proto::format::compressed::Compression;
+use zkctl_proto::ids::LinkId;
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::prng::Prng;
+use zkctl_proto::time::Millis;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// The most record bytes in one log batch. A sync of this size takes about a millisecond.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+/// Milliseconds between updates of the durable mark (`zkctl.durable`) while the log grows.
+const MARK_EVERY_MS: u64 = 1000;
+/// Zeros written per bulk batch while a segment is preallocated, so that other bulk work need not wait long.
+const ZERO_SLICE: u64 = 4 << 20;
+
+/// Configuration of storage.
+#[derive(Clone, Debug)]
+pub struct StorageOptions {
+    /// The most txns between two snapshots (`snapCount`); `None`: no limit.
+    pub snap_count: Option<u64>,
+    /// The most log bytes between two snapshots (`snapSizeLimitInKb`). Apart from both limits, a snapshot is due when
+    /// the log written since the last one has grown larger than the tree.
+    pub snap_bytes: u64,
+    /// Log bytes after which a new segment begins. `None`: only when the segment is full or a snapshot begins.
+    pub log_bytes: Option<u64>,
+    /// Length of preallocated (zeroed) log segments; 0 turns preallocation off.
+    pub prealloc_bytes: u64,
+    /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
+    pub compression: Option<Compression>,
+    /// Whether the log is synced (`forceSync`). Without it a power cut can lose acknowledged txns.
+    pub force_sync: bool,
+    /// Number of snapshots that a purge keeps, and milliseconds between purges (0: no purges).
+    pub purge: (usize, u64),
+    /// How to read the database back after a TRUNC.
+    pub recovery: RecoveryOptions,
+    /// Seed of the random part of the time between snapshots.
+    pub seed: u64,
+}
+
+/// A change for the log lane. Changes are made in the order in which they were submitted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LogItem {
+    /// Append a txn record to the log.
+    Append(Proposal),
+    /// Write `acceptedEpoch`.
+    AcceptedEpoch(Epoch),
+    /// Write `currentEpoch`.
+    CurrentEpoch(Epoch),
+    /// Delete all log records and snapshots after a zxid.
+    Truncate {
+        /// The last zxid to keep.
+        to: Zxid,
+        /// Also read the database back from disk, because the tree already contains deleted txns.
+        reload: bool,
+    },
+    /// Replace the database with the snapshot received from the leader.
+    Install {
+        /// Zxid of the snapshot.
+        zxid: Zxid,
+        /// First mark the database as untrusted. The mark stays until `ClearUntrusted`.
+        untrusted: bool,
+    },
+    /// Create an empty, trusted database in an empty directory.
+    Initialise,
+    /// Remove the mark that makes the database untrusted.
+    ClearUntrusted,
+    /// Store this text about the members (`member_file`).
+    Members(String),
+}
+
+/// What storage reports to the server.
+#[derive(Debug)]
+pub enum StorageEvent {
+    /// All changes up to and including this ticket are on disk.
+    Done(Ticket),
+    /// The database as read back after `LogItem::Truncate`.
+    Reloaded(Box<Recovered>),
+    /// A snapshot of this server's tree is on disk.
+    SnapshotWritten(Zxid),
+    /// Free disk space was measured. The server must pass it to `judge_disk_space`.
+    Measured(Spaces),
+    /// A part of the log was read for the learner on this link, or cannot be sent to it.
+    LogRead { link: LinkId, part: Result<LogPart, String> },
+    /// A disk operation failed. The server must stop, and the operation must not be retried.
+    Failed(DiskError),
+}
+
+/// The log batch that is being executed.
+#[derive(Debug)]
+struct LogInFlight {
+    id: u64,
+    /// Ticket of the batch's last change.
+    ticket: Ticket,
+    /// Total size of the txns in the batch.
+    bytes: u64,
+    /// How far the log is durable when the batch is done.
+    mark: Option<DurableMark>,
+}
+
+/// What a batch of the bulk lane is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BulkWork {
+    /// Preallocate a log segment (a spare). Holds how many of its bytes are zeroed after this batch.
+    Spare(u64),
+    /// Write a part of a snapshot of this server's tree.
+    Snapshot,
+    /// Write the last part and give the snapshot its name.
+    SnapshotEnd(Zxid),
+    /// Write a part of a snapshot that the leader sends.
+    Incoming,
+    /// Write its last part. Holds the number of the SNAP stream.
+    IncomingEnd(u64),
+    /// Write the durable mark.
+    Mark,
+    Purge,
+    /// Measure free disk space.
+    Measure,
+    /// Read a part of the log for the learner on this link.
+    ReadLog(LinkId),
+}
+
+/// Storage of one server.
+#[derive(Debug)]
+pub struct Storage {
+    options: StorageOptions,
+    /// Changes that are not handed to the log lane yet.
+    queue: VecDeque<(Ticket, LogItem)>,
+    log: LogEnd,
+    log_in_flight: Option<LogInFlight>,
+    /// The log lane is deleting files. Until it is done, the bulk lane gets no new batches.
+    truncating: bool,
+    next_log_id: u64,
+    /// How far the log is known to be durable.
+    durable: Option<DurableMark>,
+    /// The durable mark that was last queued for writing, or found at the start.
+    written_mark: Option<DurableMark>,
+    next_mark: Millis,
+    bulk_queue: VecDeque<(BulkWork, Vec<DiskOp>)>,
+    bulk_in_flight: VecDeque<(u64, BulkWork)>,
+    next_bulk_id: u64,
+    /// The server stops: only durable marks are written on the bulk lane.
+    stopping: bool,
+    /// The next spare is being preallocated.
+    preparing_spare: bool,
+    /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
+    spare_count: u64,
+    /// Length of the spare that is being preallocated.
+    spare_len: u64,
+    /// The blocks of that spare are reserved, not filled with zeros.
+    spare_is_reserved: bool,
+    /// Free disk space; `None` if it is not watched.
+    gauge: Option<DiskSpaceGauge>,
+    /// The snapshot of this server's tree that is being written.
+    snapshot: Option<SnapshotSink>,
+    /// The snapshot that the leader is sending.
+    incoming: Option<SnapshotSink>,
+    /// The received snapshot is completely in its temporary file.
+    incoming_ready: bool,
+    /// What happens to the files that the received snapshot replaces.
+    old_files: OldFiles,
+    /// Number of SNAP streams so far. Tells the end of an abandoned stream from the end of the current one.
+    incoming_count: u64,
+    /// The log since the newest snapshot was begun, in earlier runs of the server too.
+    since_snapshot: LogAmount,
+    /// The operator has asked for a snapshot.
+    is_snapshot_ordered: bool,
+    /// The next snapshot is due at this fraction of the limits, in 1024ths.
+    snapshot_share: u64,
+    next_purge: Millis,
+    /// A purge counts damaged snapshots as kept, and could delete the only one that can be used. So after a start from an
+    /// older snapshot it waits for a new one.
+    purge_waits: bool,
+    prng: Prng,
+}
+
+impl Storage {
+    /// Storage that continues the recovered log.
+    pub fn new(options: StorageOptions, recovered: &Recovered) -> Storage {
+        let Recovered { segment, mark, replayed, .. } = *recovered;
+        let storage = Storage::begin(options, recovered.zab.last, segment, mark, replayed);
+        Storage { purge_waits: recovered.has_damaged_snapshots, ..storage }
+    }
+
+    fn begin(
+        options: StorageOptions,
+        last: Zxid,
+        segment: Option<Segment>,
+        mark: Option<DurableMark>,
+        replayed: LogAmount,
+    ) -> Storage {
+        let mut prng = Prng::new(options.seed);
+        let snapshot_share = random_share(&mut prng);
+        Storage {
+            log: LogEnd::new(last, segment, options.force_sync, options.log_bytes),
+            queue: VecDeque::new(),
+            log_in_flight: None,
+            truncating: false,
+            next_log_id: 1,
+            durable: segment.map(|s| s.mark()),
+            written_mark: mark,
+            next_mark: Millis(0),
+            bulk_queue: VecDeque::new(),
+            bulk_in_flight: VecDeque::new(),
+            next_bulk_id: 1,
+            stopping: false,
+            preparing_spare: false,
+            spare_count: 0,
+            spare_len: 0,
+            spare_is_reserved: false,
+            gauge: None,
+            snapshot: None,
+            incoming: None,
+            incoming_ready: false,
+            old_files: OldFiles::Delete,
+            incoming_count: 0,
+            since_snapshot: replayed,
+            is_snapshot_ordered: false,
+            snapshot_share,
+            next_purge: Millis(0),
+            purge_waits: false,
+            prng,
+            options,
+        }
+    }
+
+    /// Queues a change for the log lane. Tickets must increase.
+    pub fn submit(&mut self, ticket: Ticket, item: LogItem) {
+        if let LogItem::Append(proposal) = &item {
+            self.since_snapshot.add(proposal.bytes.len());
+            if let Some(gauge) = &mut self.gauge {
+                gauge.count_log_bytes(proposal.bytes.len() as u64);
+            }
+        }
+        self.queue.push_back((ticket, item));
+    }
+
+    /// Whether all submitted changes are on disk.
+    pub fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.log_in_flight.is_none()
+    }
+
+    /// Adds the batches that can be executed now to `out`.
+    pub fn flush(&mut self, now: Millis, out: &mut Vec<Batch>) {
+        if self.log_in_flight.is_none() && !self.queue.is_empty() {
+            self.flush_log(out);
+        }
+        self.prepare_spare();
+        if now >= self.next_mark && self.durable != self.written_mark {
+            self.next_mark = now + MARK_EVERY_MS;
+            self.queue_mark();
+        }
+        if self.next_purge().is_some_and(|at| now >= at) {
+            self.next_purge = now + self.options.purge.1;
+            self.bulk_queue
+                .push_back((BulkWork::Purge, vec![DiskOp::Purge { retain: self.options.purge.0 }]));
+        }
+        self.measure(now);
+        if !self.truncating {
+            self.flush_bulk(out);
+        }
+    }
+
+    fn flush_bulk(&mut self, out: &mut Vec<Batch>) {
+        if self.stopping {
+            self.bulk_queue.retain(|(work, _)| *work == BulkWork::Mark);
+        }
+        // Two batches keep the disk busy. More would only take memory.
+        while self.bulk_in_flight.len() < 2 {
+            let Some((work, ops)) = self.bulk_queue.pop_front() else { break };
+            let id = self.next_bulk_id;
+            self.next_bulk_id += 1;
+            self.bulk_in_flight.push_back((id, work));
+            out.push(Batch { lane: Lane::Bulk, id, ops });
+        }
+    }
+
+    /// Time at which `flush` must be called even if nothing else happens.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let mark = (self.durable != self.written_mark).then_some(self.next_mark);
+        let measure = self.gauge.as_ref().and_then(DiskSpaceGauge::next_deadline);
+        mark.into_iter().chain(self.next_purge()).chain(measure).min()
+    }
+
+    fn next_purge(&self) -> Option<Millis> {
+        (self.options.purge.1 > 0 && !self.purge_waits).then_some(self.next_purge)
+    }
+
+    /// Makes a log batch of the queued changes.
+    fn flush_log(&mut self, out: &mut Vec<Batch>) {
+        let mut ops = Vec::new();
+        let mut bytes = 0;
+        let mut last = None;
+        let segment_before = self.log.segment.map(|s| s.first);
+        while bytes < BATCH_BYTES_MAX {
+            if self.queue.front().is_some_and(|(_, item)| self.must_wait(item)) {
+                break;
+            }
+            let Some((ticket, item)) = self.queue.pop_front() else { break };
+            last = Some(ticket);
+            if let LogItem::Append(proposal) = &item {
+                bytes += proposal.bytes.len();
+            }
+            self.push_ops(item, &mut ops);
+        }
+        let Some(ticket) = last else { return };
+        self.log.write_pending(&mut ops);
+        if self.log.segment.map(|s| s.first) != segment_before
+            && let Some(gauge) = &mut self.gauge
+        {
+            gauge.measure_soon();
+        }
+        let id = self.next_log_id;
+        self.next_log_id += 1;
+        self.log_in_flight =
+            Some(LogInFlight { id, ticket, bytes: bytes as u64, mark: self.log.segment.map(|s| s.mark()) });
+        out.push(Batch { lane: Lane::Log, id, ops });
+    }
+
+    /// Whether a change must wait for the bulk lane.
+    ///
+    /// A received snapshot is installed when all of it is in its temporary file. Files are deleted only while the bulk
+    /// lane does nothing that conflicts with it: a snapshot that gets its name after the deletion would bring deleted
+    /// txns back (ZOOKEEPER-4837), the durable mark would point to deleted records, and a purge would count snapshots
+    /// that are being deleted.
+    fn must_wait(&self, item: &LogItem) -> bool {
+        let installs = matches!(item, LogItem::Install { .. });
+        let deletes = installs || matches!(item, LogItem::Truncate { .. });
+        let is_naming_snapshot = self.snapshot.as_ref().is_some_and(SnapshotSink::is_ended);
+        let conflicts =
+            self.bulk_in_flight.iter().any(|(_, work)| matches!(work, BulkWork::Mark | BulkWork::Purge));
+        (deletes && (is_naming_snapshot || conflicts)) || (installs && !self.incoming_ready)
+    }
+
+    /// Adds the disk operations that make a change.
+    fn push_ops(&mut self, item: LogItem, ops: &mut Vec<DiskOp>) {
+        let epoch_file = |name: &str, epoch: Epoch| DiskOp::Replace {
+            file: FileRef::data(name),
+            bytes: epoch.to_string().into_bytes().into(),
+        };
+        // All other changes come after the records that were submitted before them.
+        let mut writes_records_first = !matches!(item, LogItem::Append(_));
+        mutants::replace(
+            Mutant::EpochBeforeHistory,
+            &mut writes_records_first,
+            !matches!(item, LogItem::Append(_) | LogItem::CurrentEpoch(_)),
+        );
+        if writes_records_first {
+            self.log.write_pending(ops);
+        }
+        match item {
+            LogItem::Append(proposal) => self.log.append(&proposal, ops),
+            LogItem::AcceptedEpoch(epoch) => {
+                ops.push(epoch_file(names::ACCEPTED_EPOCH, epoch));
+                if mutants::on(Mutant::AcceptedEpochNotWritten) {
+                    ops.pop();
+                }
+            }
+            LogItem::CurrentEpoch(epoch) => ops.push(epoch_file(names::CURRENT_EPOCH, epoch)),
+            LogItem::Truncate { to, reload } => {
+                let seed = self.options.recovery.seed;
+                self.delete_after(to, if reload { Rest::ReadBack { seed } } else { Rest::History }, ops);
+                if reload {
+                    ops.push(DiskOp::Recover(self.options.recovery.clone()));
+                }
+            }
+            LogItem::Install { zxid, untrusted } => self.install(zxid, untrusted, ops),
+            LogItem::Initialise => ops.push(DiskOp::Initialise { seed: self.options.recovery.seed }),
+            LogItem::Members(text) => ops.push(member_file::write(&text)),
+            LogItem::ClearUntrusted => {
+                ops.push(DiskOp::Remove(FileRef::data(names::UNTRUSTED)));
+                ops.push(DiskOp::SyncDir(Dir::Data));
+            }
+        }
+    }
+
+    fn install(&mut self, zxid: Zxid, untrusted: bool, ops: &mut Vec<DiskOp>) {
+        if untrusted {
+            ops.push(DiskOp::MarkUntrusted);
+        }
+        self.begin_cut(zxid, ops);
+        let sink = self.incoming.take();
+        assert!(sink.is_some_and(|s| s.name().zxid == zxid), "the snapshot that arrived is installed");
+        self.incoming_ready = false;
+        ops.push(DiskOp::Install { zxid, old: self.old_files });
+        if mutants::on(Mutant::SnapNotInstalled) {
+            ops.pop();
+        }
+        ops.push(DiskOp::WriteIdentity { seed: self.options.recovery.seed });
+        self.reset_snapshot_counters();
+    }
+
+    /// Deletes all log records and snapshots after `after`.
+    fn delete_after(&mut self, after: Zxid, rest: Rest, ops: &mut Vec<DiskOp>) {
+        self.begin_cut(after, ops);
+        ops.push(DiskOp::DeleteAfter { after, rest });
+    }
+
+    /// Prepares for the deletion of everything after `after`. The durable mark is deleted with it; a new one is written
+    /// after the next record.
+    fn begin_cut(&mut self, after: Zxid, ops: &mut Vec<DiskOp>) {
+        self.log.close(after, ops);
+        self.durable = None;
+        self.written_mark = None;
+        self.bulk_queue.retain(|(work, _)| !matches!(work, BulkWork::Mark | BulkWork::Purge));
+        self.truncating = true;
+    }
+
+    /// Queues an update of the durable mark.
+    fn queue_mark(&mut self) {
+        // If the log is not synced, nothing is known to be durable.
+        let Some(mut mark) = self.durable.filter(|_| self.options.force_sync) else {
+            self.written_mark = self.durable;
+            return;
+        };
+        if mutants::on(Mutant::MarkAheadOfDisk) {
+            mark = self.log.segment.map_or(mark, |s| s.mark());
+        }
+        self.written_mark = Some(mark);
+        let op = DiskOp::Replace { file: FileRef::log(names::DURABLE), bytes: mark.encode().into() };
+        self.bulk_queue.push_back((BulkWork::Mark, vec![op]));
+    }
+
+    /// Called when the server stops, possibly more than once. Writes the durable mark, and begins no other bulk work.
+    pub fn stop(&mut self, out: &mut Vec<Batch>) {
+        assert!(self.is_idle(), "the log is flushed before the end");
+        self.stopping = true;
+        if self.durable != self.written_mark {
+            self.queue_mark();
+        }
+        self.flush_bulk(out);
+    }
+
+    /// Whether no batch of the bulk lane is being executed.
+    pub fn bulk_is_idle(&self) -> bool {
+        self.bulk_in_flight.is_empty()
+    }
+
+    /// Begins to preallocate the next spare, if there is none yet and the disk has space for it. A spare that was
+    /// reserved while writes were large is filled with zeros once they are small again.
+    fn prepare_spare(&mut self) {
+        let reserve = self.log.has_large_writes();
+        if let Some(spare) = self.log.spare.take_if(|spare| spare.is_reserved && !reserve) {
+            self.preparing_spare = true;
+            self.spare_len = spare.len;
+            self.spare_is_reserved = false;
+            return self.continue_spare(0);
+        }
+        if self.preparing_spare || self.log.spare.is_some() || self.options.prealloc_bytes == 0 {
+            return;
+        }
+        let wanted = self.options.prealloc_bytes;
+        let len = self.gauge.as_ref().map_or(Some(wanted), |g| g.preallocation(wanted));
+        let Some(len) = len else { return };
+        self.preparing_spare = true;
+        self.spare_len = len;
+        self.spare_is_reserved = reserve;
+        self.spare_count += 1;
+        if mutants::on(Mutant::SpareNameReused) {
+            self.spare_count = 0;
+        }
+        self.continue_spare(0);
+    }
+
+    /// Queues the next part of a spare of which `done` bytes are written. When all are written, the log can use it.
+    fn continue_spare(&mut self, done: u64) {
+        let name = names::spare_name(self.spare_count);
+        if done > 0 && done < self.spare_len && self.disk_space() == DiskSpace::Full {
+            // The disk has become full: use the spare with the length that it has now.
+            self.spare_len = done;
+            self.bulk_queue.push_back((BulkWork::Spare(done), vec![DiskOp::Sync(FileRef::log(name))]));
+            return;
+        }
+        let all = self.spare_len;
+        if done == all {
+            self.preparing_spare = false;
+            self.log.spare = Some(Spare { name, len: all, is_reserved: self.spare_is_reserved });
+            return;
+        }
+        let file = FileRef::log(name);
+        let len = ZERO_SLICE.min(all - done);
+        let (spare, offset) = (file.clone(), done);
+        let mut ops = vec![match self.spare_is_reserved {
+            true => DiskOp::Reserve { file: spare, offset, len },
+            false => DiskOp::Zero { file: spare, offset, len },
+        }];
+        if done + len == all {
+            ops.push(DiskOp::Sync(file));
+        }
+        self.bulk_queue.push_back((BulkWork::Spare(done + len), ops));
+    }
+
+    /// Handles the result of a batch.
+    pub fn on_done(&mut self, done: BatchDone, events: &mut Vec<StorageEvent>) {
+        let found = match done.result {
+            Ok(found) => found,
+            Err(error) => return events.push(StorageEvent::Failed(error)),
+        };
+        match done.lane {
+            Lane::Log => {
+                let Some(batch) = self.log_in_flight.take() else { return };
+                self.truncating = false;
+                assert_eq!(batch.id, done.id, "log batches complete in order");
+                self.durable = batch.mark;
+                if let Some(Found::Database(recovered)) = found {
+                    self.log.segment = recovered.segment;
+                    self.log.last = recovered.zab.last;
+                    self.durable = recovered.segment.map(|s| s.mark());
+                    self.written_mark = recovered.mark;
+                    self.since_snapshot = recovered.replayed;
+                    self.purge_waits = recovered.has_damaged_snapshots;
+                    events.push(StorageEvent::Reloaded(recovered));
+                }
+                events.push(StorageEvent::Done(batch.ticket));
+            }
+            Lane::Bulk => {
+                let Some((id, work)) = self.bulk_in_flight.pop_front() else { return };
+                assert_eq!(id, done.id, "bulk batches complete in order");
+                self.on_bulk_done(work, found, events);
+            }
+        }
+    }
+
+    fn on_bulk_done(&mut self, work: BulkWork, found: Option<Found>, events: &mut Vec<StorageEvent>) {
+        match work {
+            BulkWork::Spare(zeroed) => self.continue_spare(zeroed),
+            BulkWork::SnapshotEnd(zxid) => {
+                self.snapshot = None;
+                self.purge_waits = false;
+                events.push(StorageEvent::SnapshotWritten(zxid));
+            }
+            BulkWork::IncomingEnd(stream) => {
+                let mut is_current = stream == self.incoming_count;
+                mutants::replace(Mutant::StaleIncomingEnd, &mut is_current, true);
+                self.incoming_ready = self.incoming.is_some() && is_current;
+            }
+            BulkWork::Measure => match (found, &mut self.gauge) {
+                (Some(Found::Spaces(spaces)), _) => events.push(StorageEvent::Measured(spaces)),
+                (_, Some(gauge)) => gauge.on_failed(),
+                (_, None) => {}
+            },
+            BulkWork::ReadLog(link) => {
+                if let Some(Found::Log(part)) = found {
+                    events.push(StorageEvent::LogRead { link, part });
+                }
+            }
+            BulkWork::Snapshot | BulkWork::Incoming | BulkWork::Mark | BulkWork::Purge => {}
+        }
+    }
+
+    // --- free disk space ---
+
+    /// Begins to watch free disk space.
+    pub fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
+        self.gauge = Some(DiskSpaceGauge::new(marks));
+    }
+
+    /// Whether the log may have reached the hard mark since free space was last measured.
+    pub fn may_have_reached_reserve(&self) -> bool {
+        self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_reached_reserve)
+    }
+
+    /// Whether the log may have used up half of the reserve since free space was last measured.
+    pub fn may_have_used_half_of_reserve(&self) -> bool {
+        self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_used_half_of_reserve)
+    }
+
+    /// Whether free disk space is watched.
+    pub fn watches_disk_space(&self) -> bool {
+        self.gauge.is_some()
+    }
+
+    /// Free disk space at the last measurement; `Ample` if it is not watched.
+    pub fn disk_space(&self) -> DiskSpace {
+        self.gauge.as_ref().map_or(DiskSpace::Ample, DiskSpaceGauge::level)
+    }
+
+    /// Queues a measurement of free space if one is due.
+    fn measure(&mut self, now: Millis) {
+        let unwritten = || {
+            let bytes = |item: &LogItem| match item {
+                LogItem::Append(proposal) => proposal.bytes.len() as u64,
+                _ => 0,
+            };
+            let in_flight = self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
+            self.queue.iter().map(|(_, item)| bytes(item)).sum::<u64>() + in_flight
+        };
+        if let Some(gauge) = self.gauge.as_mut().filter(|g| g.is_due(now)) {
+            gauge.begin_measuring(now, unwritten(), self.log.preallocated());
+            self.bulk_queue.push_back((BulkWork::Measure, vec![DiskOp::Measure]));
+        }
+    }
+
+    /// Judges measured disk space. `snapshot` is the estimated size of the next snapshot, in bytes.
+    pub fn judge_disk_space(&mut self, spaces: &Spaces, snapshot: u64) -> DiskSpace {
+        let sizes = FileSizes { segment: self.options.prealloc_bytes, snapshot };
+        if let Some(gauge) = &mut self.gauge {
+            gauge.on_measured(spaces, sizes);
+        }
+        if self.gauge.as_ref().is_some_and(DiskSpaceGauge::is_data_below_reserve) {
+            self.abandon_snapshot_for_space();
+        }
+        self.disk_space()
+    }
+
+    /// Deletes an unfinished snapshot to free its space. The next one is due as soon as there is space for it.
+    fn abandon_snapshot_for_space(&mut self) {
+        if self.is_writing_snapshot() {
+            self.snapshot = None;
+            self.bulk_queue.retain(|(work, _)| *work != BulkWork::Snapshot);
+            let removal = DiskOp::Remove(FileRef::data(snapshot_file::OUTGOING));
+            self.bulk_queue.push_back((BulkWork::Snapshot, vec![removal]));
+            self.since_snapshot.bytes = self.since_snapshot.bytes.max(limits::SNAPSHOT_LOG_MAX);
+        }
+    }
+
+    // --- snapshots ---
+
+    fn reset_snapshot_counters(&mut self) {
+        self.since_snapshot = LogAmount::default();
+        self.snapshot_share = random_share(&mut self.prng);
+    }
+
+    /// Whether a snapshot should begin now: one is due, none is being written, and the disk has space for it. `tree` is
+    /// the estimated size of the snapshot, in bytes.
+    pub fn wants_snapshot(&self, tree: u64) -> bool {
+        let can_begin =
+            self.snapshot.is_none() && self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
+        let share_of = |limit: u64| {
+            (limit / 1024 * self.snapshot_share + limit % 1024 * self.snapshot_share / 1024).max(1)
+        };
+        let log_max = (2 * tree).clamp(limits::SNAPSHOT_LOG_MIN, limits::SNAPSHOT_LOG_MAX);
+        can_begin
+            && (self.is_snapshot_ordered
+                || self.options.snap_count.is_some_and(|count| self.since_snapshot.txns >= share_of(count))
+                || self.since_snapshot.bytes >= share_of(self.options.snap_bytes.min(log_max)))
+    }
+
+    /// The next snapshot is due at once. False if the disk has no space for it.
+    pub fn order_snapshot(&mut self) -> bool {
+        self.is_snapshot_ordered = self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
+        self.is_snapshot_ordered
+    }
+
+    /// Begins a snapshot of the tree at `zxid`. The next record begins a new log segment.
+    pub fn begin_snapshot(&mut self, zxid: Zxid) {
+        assert!(self.snapshot.is_none(), "one snapshot at a time");
+        self.reset_snapshot_counters();
+        self.is_snapshot_ordered = false;
+        self.log.roll = true;
+        let name = SnapshotName { zxid, compression: self.options.compression };
+        let (sink, ops) = SnapshotSink::begin(name, snapshot_file::OUTGOING);
+        self.snapshot = Some(sink);
+        self.bulk_queue.push_back((BulkWork::Snapshot, ops));
+    }
+
+    /// Whether a snapshot was begun and more of it is expected.
+    pub fn is_writing_snapshot(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(|s| !s.is_ended())
+    }
+
+    /// Whether a snapshot is being written and storage can take more of it now.
+    pub fn can_take_snapshot_bytes(&self) -> bool {
+        let others = self.bulk_queue.iter().filter(|(work, _)| !matches!(work, BulkWork::ReadLog(_)));
+        self.is_writing_snapshot() && others.count() < 2
+    }
+
+    /// Reads up to `bytes` of the txns that the learner on this link lacks. `StorageEvent::LogRead` has the result.
+    pub fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
+        self.bulk_queue.push_back((BulkWork::ReadLog(link), vec![DiskOp::ReadLog { from, upto, bytes }]));
+    }
+
+    /// Writes more of the snapshot's body. `end` is the tree's digest and marks the last part.
+    pub fn snapshot_bytes(&mut self, body: Vec<u8>, end: Option<u64>) {
+        let Some(sink) = &mut self.snapshot else { return };
+        let mut ops = sink.body(body);
+        let Some(digest) = end else {
+            self.bulk_queue.push_back((BulkWork::Snapshot, ops));
+            return;
+        };
+        let name = sink.name();
+        ops.extend(sink.end(digest));
+        ops.push(DiskOp::Rename {
+            dir: Dir::Data,
+            from: snapshot_file::OUTGOING.into(),
+            to: name.to_string(),
+        });
+        ops.push(DiskOp::SyncDir(Dir::Data));
+        if mutants::on(Mutant::SnapshotNameNotSynced) {
+            ops.pop();
+        }
+        self.bulk_queue.push_back((BulkWork::SnapshotEnd(name.zxid), ops));
+    }
+
+    /// Stops writing the current snapshot, unless all of it was handed over. Called when the tree is replaced.
+    pub fn abandon_snapshot(&mut self) {
+        if self.is_writing_snapshot() {
+            self.snapshot = None;
+        }
+    }
+
+    /// Begins to receive a snapshot from the leader. Replaces one that was not received completely.
+    pub fn begin_incoming(&mut self, zxid: Zxid) {
+        let name = SnapshotName::plain(zxid);
+        let (sink, ops) = SnapshotSink::begin(name, snapshot_file::INCOMING);
+        self.incoming = Some(sink);
+        self.incoming_ready = false;
+        self.old_files = OldFiles::Delete;
+        self.incoming_count += 1;
+        self.bulk_queue.retain(|(work, _)| !matches!(work, BulkWork::Incoming | BulkWork::IncomingEnd(_)));
+        self.bulk_queue.push_back((BulkWork::Incoming, ops));
+    }
+
+    /// The database that the received snapshot will replace belongs to another ensemble: its files are set aside.
+    pub fn set_database_aside(&mut self) {
+        self.old_files = OldFiles::SetAside;
+    }
+
+    /// Writes more of the received snapshot's body. `end` is the tree's digest and marks the last part.
+    pub fn incoming_bytes(&mut self, body: Vec<u8>, end: Option<u64>) {
+        let Some(sink) = &mut self.incoming else { return };
+        let mut ops = sink.body(body);
+        let work = match end {
+            None => BulkWork::Incoming,
+            Some(digest) => {
+                ops.extend(sink.end(digest));
+                BulkWork::IncomingEnd(self.incoming_count)
+            }
+        };
+        self.bulk_queue.push_back((work, ops));
+    }
+}
+
+/// A random value from 512 to 1023 for `snapshot_share`, so that the servers of an ensemble do not all write their
+/// snapshots at the same time.
+fn random_share(prng: &mut Prng) -> u64 {
+    512 + prng.below(512)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use crate::tree::ExtendedTypes;
+
+    const MB: u64 = 1 << 20;
+
+    fn storage(snap_count: Option<u64>) -> Storage {
+        let recovery = RecoveryOptions {
+            seed: 1,
+            extended_types: ExtendedTypes::default(),
+            may_begin: true,
+            trust_empty: false,
+        };
+        let options = StorageOptions {
+            snap_count,
+            snap_bytes: u64::MAX,
+            log_bytes: None,
+            prealloc_bytes: 0,
+            compression: None,
+            force_sync: true,
+            purge: (3, 0),
+            recovery,
+            seed: 1,
+        };
+        Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default())
+    }
+
+    #[test]
+    fn a_snapshot_is_due_when_the_log_has_outgrown_the_tree() {
+        // Size of the tree, log bytes since the last snapshot, whether a snapshot is due for every seed or for none.
+        let cases = [
+            (MB, 10 * MB, false),
+            (MB, 64 * MB, true),
+            (400 * MB, 400 * MB - 1, false),
+            (400 * MB, 800 * MB, true),
+            (9000 * MB, 500 * MB, false),
+            (9000 * MB, 1024 * MB, true),
+        ];
+        for (tree, log, due) in cases {
+            let mut storage = storage(None);
+            storage.since_snapshot = LogAmount { txns: 10_000_000, bytes: log };
+            assert_eq!(storage.wants_snapshot(tree), due, "tree of {tree}, log of {log} bytes");
+        }
+    }
+
+    /// All parts of a snapshot that were handed over may be in flight when the server stops. It once waited for the rest
+    /// of the snapshot, and for a segment that was being preallocated.
+    #[test]
+    fn a_stop_waits_for_no_snapshot_and_no_segment() {
+        let mut storage = storage(None);
+        storage.options.prealloc_bytes = 100 * ZERO_SLICE;
+        let mut in_flight = Vec::new();
+        storage.begin_snapshot(Zxid(1));
+        storage.flush(Millis(0), &mut in_flight);
+        assert_eq!((in_flight.len(), storage.bulk_queue.len()), (2, 0));
+        storage.stop(&mut in_flight);
+        for batch in in_flight {
+            storage.on_done(BatchDone { lane: Lane::Bulk, id: batch.id, result: Ok(None) }, &mut Vec::new());
+            storage.snapshot_bytes(vec![0; 100], None);
+            let mut more = Vec::new();
+            storage.flush(Millis(0), &mut more);
+            assert_eq!(more, []);
+        }
+        assert!(storage.bulk_is_idle());
+    }
+
+    /// Zeros take half of the disk's bandwidth while much is written, and make small writes faster. "begin" stands for
+    /// the first record in another log file.
+    #[test]
+    fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_small() {
+        let mut storage = Storage::begin(
+            StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options },
+            Zxid::ZERO,
+            None,
+            None,
+            LogAmount::default(),
+        );
+        // Appends a record, carries out all batches, and returns the operations that prepared a spare.
+        let mut zxid = 0;
+        let mut write = |bytes: usize| {
+            zxid += 1;
+            let record = Proposal { zxid: Zxid(zxid), bytes: vec![1; bytes].into() };
+            storage.submit(Ticket(zxid), LogItem::Append(record));
+            let mut prepared = Vec::new();
+            loop {
+                let mut batches = Vec::new();
+                storage.flush(Millis(0), &mut batches);
+                if batches.is_empty() {
+                    return prepared;
+                }
+                for Batch { lane, id, ops } in batches {
+                    prepared.extend(ops.iter().filter_map(|op| match op {
+                        DiskOp::Zero { .. } => Some("zero"),
+                        DiskOp::Reserve { .. } => Some("reserve"),
+                        DiskOp::Rename { .. } => Some("begin"),
+                        _ => None,
+                    }));
+                    storage.on_done(BatchDone { lane, id, result: Ok(None) }, &mut Vec::new());
+                }
+            }
+        };
+        assert_eq!(write(100), ["begin", "zero", "zero"]);
+        let large = limits::LOG_WRITE_LARGE as usize * 8;
+        let prepared: Vec<_> = (0..24).flat_map(|_| write(large)).collect();
+        assert_eq!(prepared, ["begin", "reserve", "reserve", "begin", "reserve", "reserve"]);
+        let prepared: Vec<_> = (0..40).flat_map(|_| write(100)).collect();
+        assert_eq!(prepared, ["zero", "zero", "begin", "zero", "zero"], "the reserved file is left");
+    }
+
+    #[test]
+    fn a_configured_snap_count_is_the_upper_limit() {
+        for (txns, due) in [(400, false), (1000, true)] {
+            let mut storage = storage(Some(1000));
+            storage.since_snapshot.txns = txns;
+            assert_eq!(storage.wants_snapshot(MB), due, "after {txns} txns");
+        }
+    }
+
+    /// A server that restarts more often than it purges would otherwise never purge.
+    #[test]
+    fn the_first_purge_is_at_the_start() {
+        let options = StorageOptions { purge: (3, 1000), ..storage(None).options };
+        let mut storage = Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default());
+        let mut purges_at = |now| {
+            let mut out = Vec::new();
+            storage.flush(Millis(now), &mut out);
+            for Batch { lane, id, .. } in &out {
+                storage.on_done(BatchDone { lane: *lane, id: *id, result: Ok(None) }, &mut Vec::new());
+            }
+            out.iter().any(|batch| batch.ops == [DiskOp::Purge { retain: 3 }])
+        };
+        assert_eq!([0, 1, 999, 1000, 1001].map(&mut purges_at), [true, false, false, true, false]);
+    }
+
+    /// With the newest snapshots damaged, the purge at the start deleted the one from which the server had just started.
+    #[test]
+    fn a_purge_waits_for_a_new_snapshot_after_a_start_from_an_older_one() {
+        let options = StorageOptions { purge: (3, 1000), ..storage(None).options };
+        let begun = Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default());
+        let mut storage = Storage { purge_waits: true, ..begun };
+        storage.flush(Millis(5000), &mut Vec::new());
+        assert!(storage.bulk_in_flight.iter().all(|(_, work)| *work != BulkWork::Purge));
+        storage.on_bulk_done(BulkWork::SnapshotEnd(Zxid(1)), None, &mut Vec::new());
+        storage.flush(Millis(5000), &mut Vec::new());
+        assert!(storage.bulk_in_flight.iter().any(|(_, work)| *work == BulkWork::Purge));
+    }
+}

@@ -1,0 +1,763 @@
+//! Reads the database back: loads the newest valid snapshot and replays the log after it.
+//!
+//! Damage in the log is either a torn tail, which is cut off, or corruption, which is an error that names the position. Recovery never begins with an empty tree if there are log files (ZOOKEEPER-2325), and never
+//! ignores that txns are missing between two zxids. A counter that an Apache leader has skipped is no missing txn:
+//! `Replay::check_order` tells the two apart.
+
+use super::disk::{self, Dir, Disk, DiskError, FileRef, TEMPORARY, read_all, replace};
+use super::durable_mark::DurableMark;
+use super::epochs;
+use super::identity;
+use super::install;
+use super::log_reader::{End, LogReader, Record};
+use super::member_file;
+use super::names::{self, SnapshotName};
+use super::received;
+use super::recovery_error::RecoveryError;
+use super::segment::Segment;
+use super::snapshots::{self, Loaded, Newest};
+use super::untrusted;
+use crate::session::SessionTable;
+use crate::tree::{DigestCheck, ExtendedTypes, Tree, TreeOptions};
+use crate::zab::{self, DatabaseState, History, Proposal};
+use std::collections::VecDeque;
+use zkctl_proto::format::snapshot;
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::txn::{Txn, TxnRecord};
+use zkctl_proto::zxid::Zxid;
+
+/// How to read a database back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryOptions {
+    /// Hash seed of the tree.
+    pub seed: u64,
+    /// Whether TTL znodes are enabled, and how they are marked.
+    pub extended_types: ExtendedTypes,
+    /// The server may begin with an empty database: it is standalone, or `db.autocreate=true` is configured.
+    pub may_begin: bool,
+    /// Begin with an empty tree if there are logs but no valid snapshot (`snapshot.trust.empty`).
+    pub trust_empty: bool,
+}
+
+/// An amount of txns in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LogAmount {
+    pub txns: u64,
+    /// Total size of the txns.
+    pub bytes: u64,
+}
+
+impl LogAmount {
+    /// Adds a txn of this size.
+    pub(super) fn add(&mut self, bytes: usize) {
+        self.txns += 1;
+        self.bytes += bytes as u64;
+    }
+}
+
+/// The database as read back from disk.
+pub struct Recovered {
+    /// The tree after the last txn.
+    pub tree: Tree,
+    /// The sessions that are open after the last txn.
+    pub sessions: SessionTable,
+    /// Epochs, last zxid and recent txns.
+    pub zab: zab::Recovered,
+    /// The segment to which new records are appended; `None` if the next record must begin a new one.
+    pub segment: Option<Segment>,
+    /// The durable mark on disk.
+    pub mark: Option<DurableMark>,
+    /// The txns after the snapshot.
+    pub replayed: LogAmount,
+    /// What is stored about the members, for `zab::Members::recovered`.
+    pub members: Option<String>,
+    /// Newer snapshots than the loaded one cannot be used.
+    pub has_damaged_snapshots: bool,
+    /// Warnings for the log.
+    pub notes: Vec<String>,
+}
+
+impl std::fmt::Debug for Recovered {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recovered")
+            .field("zab", &self.zab)
+            .field("notes", &self.notes)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The last txns of the log, which can be sent to learners as a DIFF.
+#[derive(Default)]
+struct Window {
+    txns: VecDeque<Proposal>,
+    bytes: usize,
+}
+
+impl Window {
+    fn push(&mut self, proposal: Proposal) {
+        self.bytes += proposal.bytes.len();
+        self.txns.push_back(proposal);
+        while self.txns.len() > limits::COMMITTED_WINDOW_TXNS || self.bytes > limits::COMMITTED_WINDOW_BYTES {
+            let Some(oldest) = self.txns.pop_front() else { break };
+            self.bytes -= oldest.bytes.len();
+        }
+    }
+
+    /// Whether this very txn is one of them.
+    fn holds(&self, proposal: &Proposal) -> bool {
+        let at = self.txns.binary_search_by_key(&proposal.zxid, |txn| txn.zxid);
+        at.is_ok_and(|at| self.txns[at] == *proposal)
+    }
+}
+
+/// A place where the log skips counters.
+struct Gap {
+    error: RecoveryError,
+    /// Without a digest that matches, txns count as missing here.
+    needs_proof: bool,
+}
+
+/// State of the replay of the log.
+struct Replay {
+    tree: Tree,
+    sessions: SessionTable,
+    window: Window,
+    /// Zxid of the last record read.
+    last: Option<Zxid>,
+    /// The next record is the first of its segment: what the header names as the last txn before it.
+    segment_after: Option<Option<Zxid>>,
+    /// Whether a zkctl server began the present segment.
+    is_own: bool,
+    /// The last gap, until a digest has shown whether txns are missing there.
+    gap: Option<Gap>,
+    /// The records after the snapshot.
+    replayed: LogAmount,
+    /// The log holds the last txn that the snapshot contains.
+    holds_snapshot_txn: bool,
+    notes: Vec<String>,
+    /// Damaged snapshots that are newer than the loaded one and not checked yet. The oldest is last.
+    damaged: Vec<SnapshotName>,
+    /// After the last txn the tree had the digest that the leader had recorded.
+    digest_matched: bool,
+    /// A tree with another digest was reported in `notes`.
+    mismatch_reported: bool,
+}
+
+impl Replay {
+    fn begin(newest: Newest, notes: Vec<String>) -> Replay {
+        let Newest { loaded: Loaded { tree, sessions, is_exact }, damaged } = newest;
+        Replay {
+            tree,
+            sessions,
+            window: Window::default(),
+            last: None,
+            segment_after: None,
+            is_own: false,
+            gap: None,
+            replayed: LogAmount::default(),
+            holds_snapshot_txn: false,
+            notes,
+            damaged,
+            digest_matched: is_exact,
+            mismatch_reported: false,
+        }
+    }
+
+    fn begin_segment(&mut self, reader: &LogReader) {
+        self.segment_after = Some(reader.after());
+        self.is_own = reader.is_own();
+    }
+
+    /// Whether an Apache server has written this txn a second time. It does that if it loses its leader while it synchronises: it
+    /// has logged the DIFF and not applied it, and asks for the same txns again.
+    fn is_repeated(&self, proposal: &Proposal) -> bool {
+        !self.is_own && self.segment_after.is_none() && self.window.holds(proposal)
+    }
+
+    /// Handles the result of comparing the tree's digest with the one in the record.
+    ///
+    /// If segments are missing directly before the first txn of an epoch, zxids do not show it, because every epoch
+    /// begins with counter 1. But the digests differ from there on. This is only reported and not an error: an Apache
+    /// leader with a diverged tree has the same effect on the logs of its learners.
+    ///
+    /// # Errors
+    /// `Gap` if the tree differs since the log has skipped counters: the txns there are missing.
+    fn check_digest(
+        &mut self,
+        digest: DigestCheck,
+        file: &str,
+        record: &TxnRecord<'_>,
+    ) -> Result<(), RecoveryError> {
+        // An error txn has no digest and does not change the tree.
+        if matches!(record.txn, Txn::Error { .. }) && digest == DigestCheck::Absent {
+            return Ok(());
+        }
+        let has_diverged = self.digest_matched && digest == DigestCheck::Mismatch;
+        if digest == DigestCheck::Match {
+            self.gap = None;
+        } else if has_diverged && let Some(gap) = self.gap.take() {
+            return Err(gap.error);
+        }
+        if has_diverged && !self.mismatch_reported {
+            self.mismatch_reported = true;
+            self.notes.push(format!(
+                "{file}: the tree behind {} is not the one that its leader had. If a segment in front of this one is \
+                 missing, stop the server and bring it back, or move the whole data directory away and let the \
+                 server synchronise from the others",
+                record.header.zxid
+            ));
+        }
+        self.digest_matched = digest == DigestCheck::Match;
+        Ok(())
+    }
+
+    /// Checks that no txn is missing before the record `zxid`. `from` is the zxid of the loaded snapshot.
+    ///
+    /// An Apache leader skips a counter when a request fails in a way that it does not expect. Within a segment a skipped
+    /// counter is taken as that, since records do not vanish from the middle of a file. Between two segments, a third one
+    /// may have been deleted. A segment of zkctl names the txn before it. For one of Apache, the digest of the next txn
+    /// must match.
+    ///
+    /// # Errors
+    /// `Gap` if txns are missing for certain.
+    fn check_order(&mut self, file: &str, zxid: Zxid, from: Zxid) -> Result<(), RecoveryError> {
+        let segment_after = self.segment_after.take();
+        let after = self.last.unwrap_or_default().max(from);
+        let error = RecoveryError::Gap { file: file.to_owned(), after, got: zxid };
+        if self.last.is_some_and(|last| zxid <= last) {
+            return Err(error);
+        }
+        // Txns up to `from` are already in the snapshot, so some of them may be missing in the log, as after a SNAP. The
+        // first txn after `from` must follow the snapshot, and each later one the txn before it.
+        let mut continues =
+            zxid <= from || History::follows(after, zxid) || segment_after == Some(Some(after));
+        if mutants::on(Mutant::MissingBeginningIgnored) {
+            continues |= after == Zxid::ZERO;
+        }
+        if continues {
+            return Ok(());
+        }
+        if matches!(segment_after, Some(Some(_))) {
+            return Err(error);
+        }
+        self.gap = Some(Gap { error, needs_proof: segment_after.is_some() });
+        Ok(())
+    }
+
+    /// Checks what only the end of the log can show.
+    fn finish(&mut self) -> Result<(), RecoveryError> {
+        if let Some(gap) = self.gap.take_if(|gap| gap.needs_proof) {
+            return Err(gap.error);
+        }
+        self.check_damaged_snapshots(None)
+    }
+
+    /// Checks that the log replaces the damaged snapshots before the zxid `until`, or all of them.
+    ///
+    /// It does if it holds the last txn that the snapshot contained. Otherwise a leader sent the snapshot, and the last
+    /// txns before it were never in this log. Apache servers also write snapshots with counter 0, which no txn has.
+    fn check_damaged_snapshots(&mut self, until: Option<Zxid>) -> Result<(), RecoveryError> {
+        let last = self.tree.last_zxid();
+        while let Some(damaged) = self.damaged.pop_if(|d| until.is_none_or(|until| d.zxid < until)) {
+            let mut is_replaced = damaged.zxid <= last || damaged.zxid.counter() == 0;
+            mutants::replace(Mutant::EmptyTreeWithLogs, &mut is_replaced, true);
+            if !is_replaced {
+                return Err(RecoveryError::DamagedSnapshot { file: damaged.to_string(), last });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads the database back when a server starts, and removes what a crash left unfinished.
+pub fn recover(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
+    let recovered = read_at_start(disk, options)?;
+    write_missing_files(disk, &recovered.zab, options.seed)?;
+    Ok(recovered)
+}
+
+/// Writes `acceptedEpoch` and `zkctl.database` if they do not exist, for example because an Apache server has used the
+/// database before.
+pub(super) fn write_missing_files(
+    disk: &mut dyn Disk,
+    zab: &zab::Recovered,
+    seed: u64,
+) -> Result<(), DiskError> {
+    epochs::write_missing(disk, zab.accepted_epoch)?;
+    identity::write_missing(disk, seed)
+}
+
+/// Reads the database back when a server starts. Changes nothing if the two directories do not belong together.
+pub(super) fn read_at_start(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
+    identity::check(disk, options)?;
+    install::complete(disk)?;
+    remove_temporaries(disk)?;
+    read_back(disk, options, false)
+}
+
+/// Reads the database back in a running server. Temporary files stay, because the bulk lane may be writing them. A torn
+/// tail was cut off when the server started, so all damage is corruption.
+pub(super) fn reload(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
+    if mutants::on(Mutant::ReloadSweepsFiles) {
+        remove_temporaries(disk)?;
+    }
+    let result = read_back(disk, options, true);
+    untrusted::record_corruption(disk, result)
+}
+
+fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> Result<Recovered, DiskError> {
+    let logs = names::all(&disk.list(Dir::Log)?, "log");
+    let mut notes = Vec::new();
+    let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
+    let mut trust = DatabaseState::Trusted;
+    if let Some(reasons) = read_small(disk, &FileRef::data(names::UNTRUSTED))? {
+        trust = DatabaseState::Lost;
+        notes.push(untrusted::describe(&reasons));
+    } else if logs.is_empty() && snapshots.is_empty() {
+        let mut may_begin = identity::may_begin(disk, options)?;
+        mutants::replace(Mutant::WipedServerVotes, &mut may_begin, true);
+        if may_begin {
+            initialise(disk)?;
+        } else {
+            trust = DatabaseState::New;
+        }
+    }
+    identity::end_permission(disk)?;
+    let newest = snapshots::load_newest(disk, options, !logs.is_empty(), &mut notes)?;
+    let has_damaged_snapshots = !newest.damaged.is_empty();
+    let mut replay = Replay::begin(newest, notes);
+    let from = replay.tree.last_zxid();
+    let marks = LogMarks { running, ..LogMarks::read(disk, logs.last().copied(), trust)? };
+    let segment = replay_logs(disk, &logs, from, &marks, &mut replay)?;
+    replay.finish()?;
+    make_durable(disk, &logs)?;
+    // This comes after `make_durable`: the snapshot's name must be durable before the file that refers to it.
+    if !replay.holds_snapshot_txn && from != Zxid::ZERO {
+        received::raise_to(disk, from)?;
+    }
+    match replay.tree.unresolved_acls() {
+        0 => {}
+        count => return Err(RecoveryError::Acl { count }.into()),
+    }
+    let last = replay.tree.last_zxid();
+    let (accepted_epoch, current_epoch) = epochs::read_both(disk, last)?;
+    // If the snapshot is newer than the log, the log's txns do not lead up to `last` and cannot be sent as a DIFF.
+    let window: Vec<_> = replay.window.txns.into();
+    let window = if window.last().is_some_and(|p| p.zxid == last) { window } else { Vec::new() };
+    Ok(Recovered {
+        tree: replay.tree,
+        sessions: replay.sessions,
+        zab: zab::Recovered { accepted_epoch, current_epoch, last, window, trust },
+        segment,
+        mark: marks.durable,
+        replayed: replay.replayed,
+        members: member_file::read(disk)?,
+        has_damaged_snapshots,
+        notes: replay.notes,
+    })
+}
+
+/// Whether the database can still be read back up to `to` when everything after `to` is deleted. This is so if nothing
+/// between the newest remaining snapshot and `to` is missing or damaged.
+pub(super) fn can_recover_to(disk: &mut dyn Disk, to: Zxid, seed: u64) -> Result<bool, DiskError> {
+    let received = received::read(disk)?;
+    let bound = received.filter(|bound| *bound <= to).unwrap_or_default();
+    let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
+    let Some(newest) = snapshots.into_iter().rfind(|name| bound <= name.zxid && name.zxid <= to) else {
+        return Ok(false);
+    };
+    let from = newest.zxid;
+    let loaded = match snapshots::load(disk, newest, TreeOptions { seed, ..TreeOptions::default() }, received)
+    {
+        Err(DiskError::Unreadable { .. }) | Ok(Err(_)) => return Ok(false),
+        Err(other) => return Err(other),
+        Ok(Ok(loaded)) => loaded,
+    };
+    let mut replay = Replay::begin(Newest { loaded, damaged: Vec::new() }, Vec::new());
+    let logs = names::all(&disk.list(Dir::Log)?, "log");
+    for first in segments_after(&logs, from).iter().filter(|first| **first <= to) {
+        let name = names::log_name(*first);
+        let mut reader = LogReader::open(disk, FileRef::log(&name))?;
+        replay.begin_segment(&reader);
+        while let Some(Record { zxid, bytes, .. }) = reader.next(disk)?.filter(|record| record.zxid <= to) {
+            if replay_one(&mut replay, &name, Proposal { zxid, bytes }, from).is_err() {
+                return Ok(false);
+            }
+        }
+        let ends = replay.tree.last_zxid();
+        if ends < to && reader.end().is_some_and(|end| end.damage.is_some()) {
+            return Ok(false);
+        }
+    }
+    Ok(replay.tree.last_zxid() == to && replay.tree.unresolved_acls() == 0 && replay.finish().is_ok())
+}
+
+/// The segments that may hold txns after the zxid `from`.
+fn segments_after(logs: &[Zxid], from: Zxid) -> &[Zxid] {
+    &logs[logs.partition_point(|first| *first <= from).saturating_sub(1)..]
+}
+
+/// Makes everything that was read back durable. If the process was killed before a sync, some of it may only be in the
+/// page cache. The server will vote with it and acknowledge it, so it must survive a power cut.
+fn make_durable(disk: &mut dyn Disk, logs: &[Zxid]) -> Result<(), DiskError> {
+    let mut newest = logs.last().map(|first| FileRef::log(names::log_name(*first)));
+    mutants::replace(Mutant::RecoveredNotSynced, &mut newest, None);
+    // The file is gone if all of it was a torn tail.
+    if let Some(newest) = newest
+        && disk.len(&newest)?.is_some()
+    {
+        disk.sync(&newest)?;
+    }
+    disk.sync_dir(Dir::Log)?;
+    disk.sync_dir(Dir::Data)
+}
+
+/// Reads a small file; `None` if it does not exist. A file that the disk cannot read is returned as empty, so that the
+/// caller treats it as damaged.
+pub(super) fn read_small(disk: &mut dyn Disk, file: &FileRef) -> Result<Option<Vec<u8>>, DiskError> {
+    match read_all(disk, file) {
+        Err(DiskError::Unreadable { .. }) => Ok(Some(Vec::new())),
+        other => other,
+    }
+}
+
+/// Creates an empty database: writes the snapshot of an empty tree, and deletes the file `initialize`.
+pub fn initialise(disk: &mut dyn Disk) -> Result<(), DiskError> {
+    received::remove(disk)?;
+    // `acceptedEpoch` comes before the snapshot. An id file may remain from an earlier database, and a database that
+    // has an id but no `acceptedEpoch` counts as damaged.
+    let (accepted_epoch, _) = epochs::read_both(disk, Zxid::ZERO)?;
+    epochs::write_missing(disk, accepted_epoch)?;
+    let mut tree = Tree::new(TreeOptions::default());
+    let digest = tree.digest();
+    let mut file = Vec::new();
+    let mut writer = snapshot::Writer::begin(&mut file);
+    let from = file.len();
+    let cursor = tree.open_cursor(std::iter::empty());
+    while !tree.read_cursor(cursor, usize::MAX >> 8, &mut file) {}
+    writer.cover(&file[from..]);
+    writer.finish(&mut file, Zxid::ZERO, digest);
+    replace(disk, &FileRef::data(SnapshotName::plain(Zxid::ZERO).to_string()), &file)?;
+    identity::end_permission(disk)
+}
+
+/// Deletes the temporary files that a crash may have left.
+pub(super) fn remove_temporaries(disk: &mut dyn Disk) -> Result<(), DiskError> {
+    for dir in [Dir::Data, Dir::Log] {
+        for name in disk.list(dir)?.into_iter().filter(|n| n.ends_with(TEMPORARY)) {
+            disk.remove(&FileRef { dir, name })?;
+        }
+    }
+    Ok(())
+}
+
+/// What is known about the log besides its content. Needed to tell a torn tail from corruption.
+struct LogMarks {
+    /// How far the log was known to be durable (`zkctl.durable`).
+    durable: Option<DurableMark>,
+    /// Name of the last segment that zkctl began (`zkctl.segment`).
+    begun: Option<Vec<u8>>,
+    /// The log is read in a running server, so it cannot have a torn tail.
+    running: bool,
+}
+
+impl LogMarks {
+    /// Reads the marks of a log whose newest segment begins at `newest`. Deletes the durable mark if it is outdated, so
+    /// that it is never applied to a later log.
+    ///
+    /// # Errors
+    /// `Missing` if the log ends before the segment in the durable mark.
+    fn read(disk: &mut dyn Disk, newest: Option<Zxid>, trust: DatabaseState) -> Result<LogMarks, DiskError> {
+        let file = FileRef::log(names::DURABLE);
+        let durable = read_small(disk, &file)?.and_then(|b| DurableMark::decode(&b));
+        let begun = read_small(disk, &FileRef::log(names::BEGUN))?;
+        // zkctl deletes the mark before it truncates the log. So if the marked segment is gone, something else has
+        // deleted it. An untrusted database is known to have lost segments.
+        let missing = durable
+            .filter(|m| trust != DatabaseState::Lost && newest.is_none_or(|newest| newest < m.segment));
+        if let Some(DurableMark { segment, offset, .. }) = missing {
+            return Err(RecoveryError::Missing { file: names::log_name(segment), offset }.into());
+        }
+        let name = newest.map(names::log_name);
+        let is_foreign = name.is_some_and(|name| begun.as_deref() != Some(name.as_bytes()));
+        // If an Apache server began the newest segment, it may also have truncated the marked one. In an untrusted
+        // database the mark stays valid: the newest segments were set aside, and the one before them has no torn tail.
+        let is_outdated =
+            durable.is_some_and(|m| is_foreign && Some(m.segment) != newest && trust != DatabaseState::Lost);
+        if is_outdated {
+            disk.remove(&file)?;
+            disk.sync_dir(Dir::Log)?;
+        }
+        Ok(LogMarks { durable: durable.filter(|_| !is_outdated), begun, running: false })
+    }
+}
+
+/// Replays the log after the snapshot at `from`, and cuts off a torn tail. Returns the segment that new records can
+/// continue, if there is one.
+fn replay_logs(
+    disk: &mut dyn Disk,
+    logs: &[Zxid],
+    from: Zxid,
+    marks: &LogMarks,
+    replay: &mut Replay,
+) -> Result<Option<Segment>, DiskError> {
+    let mut segment = None;
+    let segments = segments_after(logs, from);
+    for (at, first) in segments.iter().enumerate() {
+        let name = names::log_name(*first);
+        let file = FileRef::log(name.clone());
+        let mut reader = LogReader::open(disk, file.clone())?;
+        replay.begin_segment(&reader);
+        let mut checksum = 0;
+        let mut checksum_at_mark = None;
+        while let Some(record) = reader.next(disk)? {
+            checksum = record.checksum;
+            if marks.durable.is_some_and(|m| m.segment == *first && m.offset == reader.offset()) {
+                checksum_at_mark = Some(checksum);
+            }
+            replay_one(replay, &name, Proposal { zxid: record.zxid, bytes: record.bytes }, from)?;
+        }
+        let Some(end) = reader.end().cloned() else { continue };
+        let is_own = marks.begun.as_deref() == Some(name.as_bytes());
+        let next = segments.get(at + 1).copied();
+        let is_newest = next.is_none();
+        let is_left_by_apache = is_left_by_apache(disk, &end, next)?;
+        let place = Place { first: *first, is_newest, is_own, is_left_by_apache };
+        check_end(&name, place, &end, marks, checksum_at_mark)?;
+        if let Some(damage) = &end.damage {
+            if !mutants::on(Mutant::TornTailKept) {
+                cut_segment(disk, &file, end.offset)?;
+            }
+            let at = end.offset;
+            replay
+                .notes
+                .push(format!("{name}: cut a torn tail at offset {at} ({damage}), as a crash leaves it"));
+        }
+        if is_newest && !marks.running {
+            // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and does nothing
+            // (Rebello et al., ATC'20). The server has ended then, and this is its next start.
+            let durable = marks.durable.filter(|mark| mark.segment == *first).map_or(0, |mark| mark.offset);
+            if !mutants::on(Mutant::RecoveredNotWrittenAgain) {
+                disk::copy(disk, &file, &file, durable..end.offset)?;
+            }
+        }
+        let len = disk.len(&file)?.unwrap_or(0);
+        // A segment is continued if it has preallocated space left. One that an Apache server began is not, because
+        // damage after the durable mark is known to be a torn tail only in segments that zkctl began.
+        let is_usable = is_newest && is_own && end.damage.is_none() && len > end.offset;
+        segment =
+            is_usable.then_some(Segment { first: *first, offset: end.offset, zeroed: Some(len), checksum });
+    }
+    Ok(segment)
+}
+
+/// Whether an Apache server that was killed has left half a record at the end of a segment. It does not cut such a tail: it begins `next`.
+///
+/// # Errors
+/// IO errors.
+pub fn is_left_by_apache(disk: &mut dyn Disk, end: &End, next: Option<Zxid>) -> Result<bool, DiskError> {
+    let Some(next) = next.filter(|_| end.damage.is_some() && !end.record_follows) else { return Ok(false) };
+    Ok(!LogReader::open(disk, FileRef::log(names::log_name(next)))?.is_own())
+}
+
+/// A segment in the log.
+#[derive(Clone, Copy)]
+struct Place {
+    first: Zxid,
+    is_newest: bool,
+    /// It is the last one that zkctl began.
+    is_own: bool,
+    is_left_by_apache: bool,
+}
+
+/// Checks that a segment ends without damage or with a torn tail.
+///
+/// Only the newest segment can have a torn tail, and only after the durable mark and where bytes may be missing
+/// (`End::cannot_be_torn`). If an Apache server wrote to it, no valid record may follow. Others can have one
+/// that an Apache server has left (`is_left_by_apache`).
+///
+/// One case stays open: the disk loses a whole sector that it had synced, less than a second before a crash. It then looks as if it
+/// had never been written, and the server votes with a shorter log. To distrust every such end would be worse: when all servers
+/// lose their power at once, most of them can have one, and no majority would be left to elect a leader.
+///
+/// # Errors
+/// `Corrupt` for any other damage.
+fn check_end(
+    name: &str,
+    Place { first, is_newest, is_own, is_left_by_apache }: Place,
+    end: &End,
+    marks: &LogMarks,
+    checksum_at_mark: Option<u64>,
+) -> Result<(), RecoveryError> {
+    let corrupt = |why: String, durable: u64| {
+        Err(RecoveryError::Corrupt { file: name.to_owned(), offset: end.offset, why, durable })
+    };
+    let mut is_rewritten = false;
+    if let Some(mark) = marks.durable.filter(|m| m.segment == first) {
+        let mut is_corrupt = end.offset < mark.offset;
+        mutants::replace(Mutant::CorruptionCutAsTorn, &mut is_corrupt, false);
+        if is_corrupt {
+            let why = end.damage.clone().unwrap_or("the records end here".into());
+            return corrupt(why, mark.offset);
+        }
+        // Another record at the marked offset: an Apache server has truncated the segment and written to it since.
+        is_rewritten = checksum_at_mark.is_some_and(|checksum| checksum != mark.checksum);
+    }
+    let Some(why) = end.damage.clone() else { return Ok(()) };
+    if (is_rewritten || !is_own) && end.record_follows {
+        return corrupt(format!("{why}, and whole records follow"), end.offset);
+    }
+    let is_before_mark = marks.durable.is_some_and(|m| first < m.segment);
+    let may_be_torn = is_left_by_apache || is_newest && !is_before_mark && !marks.running;
+    if !may_be_torn || end.cannot_be_torn {
+        return corrupt(why, end.offset);
+    }
+    Ok(())
+}
+
+/// Cuts off the end of a segment, so that its bytes can never be mistaken for a record after later ones. Deletes the file
+/// if not even its header stays.
+pub(super) fn cut_segment(disk: &mut dyn Disk, file: &FileRef, len: u64) -> Result<(), DiskError> {
+    if len == 0 {
+        disk.remove(file)?;
+        return disk.sync_dir(Dir::Log);
+    }
+    disk.set_len(file, len)?;
+    disk.sync(file)
+}
+
+/// Replays one record of the log. `from` is the zxid of the loaded snapshot.
+///
+/// # Errors
+/// `Gap` if txns are missing before this one.
+fn replay_one(replay: &mut Replay, file: &str, proposal: Proposal, from: Zxid) -> Result<(), RecoveryError> {
+    if replay.is_repeated(&proposal) {
+        return Ok(());
+    }
+    let zxid = proposal.zxid;
+    replay.check_order(file, zxid, from)?;
+    // A DIFF must not lack txns (ZOOKEEPER-4925), so the window begins anew after each gap. The gap that a SNAP leaves
+    // can look like an ordinary change of epoch. It is where the log passes the snapshot's zxid without holding that
+    // txn.
+    let follows = replay.last.is_some_and(|last| History::follows(last, zxid));
+    let mut passes_snapshot = replay.last.is_some_and(|last| last < from && from < zxid);
+    mutants::replace(Mutant::WindowOverSnapHole, &mut passes_snapshot, false);
+    if !follows || passes_snapshot {
+        replay.window = Window::default();
+    }
+    replay.last = Some(zxid);
+    replay.holds_snapshot_txn |= zxid == from;
+    if zxid > from {
+        replay.check_damaged_snapshots(Some(zxid))?;
+        let bad = |why: String| RecoveryError::Txn { file: file.to_owned(), zxid, why };
+        let record = TxnRecord::decode(&proposal.bytes).map_err(|e| bad(e.to_string()))?;
+        let mut is_applied = true;
+        mutants::replace(
+            Mutant::ErrorTxnNotReplayed,
+            &mut is_applied,
+            !matches!(record.txn, Txn::Error { .. }),
+        );
+        if is_applied {
+            let outcome = replay.tree.apply(&record.header, &record.txn, record.digest, &mut |_| {});
+            replay.check_digest(outcome.digest, file, &record)?;
+        }
+        replay.sessions.apply(&record.header, &record.txn);
+        replay.replayed.add(proposal.bytes.len());
+    }
+    replay.window.push(proposal);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zkctl_proto::ids::SessionId;
+    use zkctl_proto::wire::errcode::ErrorCode;
+    use zkctl_proto::wire::opcode::OpCode;
+    use zkctl_proto::wire::txn::TxnHeader;
+    use zkctl_proto::zxid::Epoch;
+
+    fn z(epoch: u32, counter: u32) -> Zxid {
+        Zxid::new(Epoch(epoch), counter)
+    }
+
+    /// Replays error txns with the zxids `log` after an empty snapshot at `from`.
+    fn replayed(from: Zxid, damaged: &[Zxid], log: &[Zxid]) -> Result<Replay, RecoveryError> {
+        let tree = Tree::new(TreeOptions::default());
+        let loaded = Loaded { tree, sessions: SessionTable::new(), is_exact: true };
+        let mut replay = Replay::begin(
+            Newest { loaded, damaged: damaged.iter().copied().map(SnapshotName::plain).collect() },
+            Vec::new(),
+        );
+        replay.segment_after = Some(None);
+        for zxid in log {
+            let header =
+                TxnHeader { session: SessionId(1), cxid: 1, zxid: *zxid, time: 1, op: OpCode::Error };
+            let txn = Txn::Error { err: ErrorCode::NONODE };
+            let mut bytes = Vec::new();
+            TxnRecord { header, txn, digest: None }.encode(&mut bytes);
+            replay_one(&mut replay, "log.1", Proposal { zxid: *zxid, bytes: bytes.into() }, from)?;
+        }
+        replay.finish()?;
+        Ok(replay)
+    }
+
+    /// Apache's follower had asked for the same DIFF three times, and each of them was in its log. It was taken for damage.
+    #[test]
+    fn txns_that_an_apache_server_has_written_again_are_read_once() {
+        let log = [z(1, 1), z(1, 2), z(1, 3), z(1, 4), z(1, 2), z(1, 3), z(1, 2), z(1, 3), z(1, 4), z(1, 5)];
+        let replay = replayed(Zxid::ZERO, &[], &log).unwrap();
+        assert_eq!(window(&replay), [z(1, 1), z(1, 2), z(1, 3), z(1, 4), z(1, 5)]);
+        assert_eq!(replay.replayed.txns, 5);
+        // Another txn with the same zxid, one of a segment of zkctl, and the first of a segment are none of these.
+        let again = |bytes: &'static [u8]| Proposal { zxid: z(1, 2), bytes: bytes.into() };
+        assert!(!replay.is_repeated(&again(b"other")));
+        let same = replay.window.txns[1].clone();
+        assert!(replay.is_repeated(&same));
+        assert!(!Replay { is_own: true, ..replayed(Zxid::ZERO, &[], &log).unwrap() }.is_repeated(&same));
+        assert!(!Replay { segment_after: Some(None), ..replay }.is_repeated(&same));
+    }
+
+    fn window(replay: &Replay) -> Vec<Zxid> {
+        replay.window.txns.iter().map(|p| p.zxid).collect()
+    }
+
+    #[test]
+    fn the_window_begins_after_the_gap_that_a_snap_left() {
+        // Epochs 3 to 5 came with the snapshot, so the log lacks them.
+        let log = [z(2, 43), z(2, 44), z(6, 1), z(6, 2)];
+        assert_eq!(window(&replayed(z(5, 37), &[], &log).unwrap()), [z(6, 1), z(6, 2)]);
+        // Snapshots of this server's own tree: the log holds their last txn.
+        assert_eq!(window(&replayed(z(2, 44), &[], &log).unwrap()), log);
+        assert_eq!(window(&replayed(z(2, 43), &[], &log).unwrap()), log);
+    }
+
+    /// A log that follows an empty tree must begin with the first txn of an epoch. (Seed 5000680 of the simulator,
+    /// Agreement: a server whose first segment was deleted served a tree without the txns in it.)
+    #[test]
+    fn a_log_after_an_empty_tree_begins_with_the_first_txn_of_an_epoch() {
+        for (first, begins) in
+            [(z(0, 1), true), (z(1, 1), true), (z(7, 1), true), (z(0, 2), false), (z(1, 6), false)]
+        {
+            let result = replayed(Zxid::ZERO, &[], &[first]);
+            assert_eq!(result.is_ok(), begins, "{first}");
+        }
+    }
+
+    #[test]
+    fn the_log_replaces_a_damaged_snapshot_only_if_it_holds_its_last_txn() {
+        let log = [z(1, 1), z(1, 2), z(2, 1)];
+        for (damaged, is_replaced) in [
+            (vec![z(1, 2)], true),
+            (vec![z(2, 1), z(1, 1)], true),
+            (vec![z(2, 0)], true),
+            (vec![z(1, 3)], false),
+            (vec![z(2, 2)], false),
+            (vec![z(2, 1), z(1, 9)], false),
+        ] {
+            let result = replayed(Zxid::ZERO, &damaged, &log);
+            assert_eq!(result.is_ok(), is_replaced, "{damaged:?}");
+        }
+    }
+}

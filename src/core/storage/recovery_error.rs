@@ -1,0 +1,176 @@
+//! Errors that make a database unusable, with messages for operators: what is wrong, where, and what to do.
+
+use thiserror::Error;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// Why a database cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum RecoveryError {
+    /// A part of the log that was durable is damaged.
+    #[error(
+        "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so this \
+         is no torn tail; restore the file, or move the whole data directory away and let the server \
+         synchronise from the others. A server without others can go on with what is before the damage: zkctl txnlog repair"
+    )]
+    Corrupt {
+        /// File name of the segment.
+        file: String,
+        /// Offset of the damage.
+        offset: u64,
+        /// What is wrong with the bytes there.
+        why: String,
+        /// Offset up to which the segment was durable.
+        durable: u64,
+    },
+    /// Records are missing between two others.
+    #[error(
+        "{file}: zxid {got} follows {after}: a part of the log is missing; bring the deleted log files back, \
+         or move the whole data directory away and let the server synchronise from the others"
+    )]
+    Gap {
+        /// File name of the segment with the record after the gap.
+        file: String,
+        /// The last zxid before the gap.
+        after: Zxid,
+        /// The first zxid after the gap.
+        got: Zxid,
+    },
+    /// There are logs or snapshots, but no snapshot can be used.
+    #[error(
+        "there are log files or snapshots, but no snapshot that can be read ({why}); bring one back, or set \
+         snapshot.trust.empty=true if this database never had one (ZooKeeper 3.4)"
+    )]
+    NoSnapshot {
+        /// What is wrong with the oldest snapshot that was tried.
+        why: String,
+    },
+    /// A snapshot cannot be read, and the log before it lacks txns that the snapshot contained.
+    #[error(
+        "{file} cannot be read, and the log does not hold what led to it (its last zxid before is {last}); \
+         restore the file, or move the whole data directory away and let the server synchronise from the others"
+    )]
+    DamagedSnapshot {
+        /// File name of the snapshot.
+        file: String,
+        /// The last zxid that can be recovered without it.
+        last: Zxid,
+    },
+    /// The newest log segment is missing.
+    #[error(
+        "{file} is missing, and the log was on disk up to offset {offset} of it; bring it back, or move the whole \
+         data directory away and let the server synchronise from the others (remove zkctl.durable if another \
+         server has cut the log on purpose)"
+    )]
+    Missing {
+        /// File name of the segment.
+        file: String,
+        /// Offset up to which the segment was durable.
+        offset: u64,
+    },
+    /// The data directory and the log directory do not belong together.
+    #[error("{0}; {advice}", advice = .0.advice())]
+    LogDirectory(LogDirectory),
+    /// A record with a valid checksum holds a txn that this server cannot read.
+    #[error("{file}: the txn {zxid} cannot be applied: {why}")]
+    Txn {
+        /// File name of the segment.
+        file: String,
+        zxid: Zxid,
+        why: String,
+    },
+    /// Neither the snapshot nor the log holds the ACL of some znodes (ZOOKEEPER-4846, -4689).
+    #[error(
+        "{count} znodes have an ACL that the snapshot does not hold and the log does not bring; move the data \
+         directory away and let the server synchronise from the others"
+    )]
+    Acl {
+        /// Number of these znodes.
+        count: usize,
+    },
+    /// `acceptedEpoch` or `currentEpoch` does not hold a number.
+    #[error("{file} does not hold an epoch but {text:?}; write the right number into it")]
+    Epoch {
+        /// Name of the file.
+        file: String,
+        /// Content of the file.
+        text: String,
+    },
+    /// `acceptedEpoch` is lower than `currentEpoch`.
+    #[error(
+        "acceptedEpoch holds {accepted} and currentEpoch {current}, though an epoch is accepted before it is \
+         entered; write the right numbers into them"
+    )]
+    Epochs { accepted: Epoch, current: Epoch },
+    /// `acceptedEpoch` is missing, though this server has written it before.
+    #[error("acceptedEpoch is missing, and with it what this server has promised; bring it back")]
+    NoAcceptedEpoch,
+}
+
+impl RecoveryError {
+    /// The message without the advice.
+    pub(super) fn damage(&self) -> String {
+        match self {
+            RecoveryError::Corrupt { file, offset, why, .. } => {
+                format!("{file} is corrupt at offset {offset}: {why}")
+            }
+            RecoveryError::Gap { file, after, got } => {
+                format!("{file}: zxid {got} follows {after}: a part of the log is missing")
+            }
+            RecoveryError::NoSnapshot { why } => format!("no snapshot can be read ({why})"),
+            RecoveryError::Missing { file, .. } => format!("{file}, the end of the log, is missing"),
+            RecoveryError::LogDirectory(what) => what.to_string(),
+            RecoveryError::DamagedSnapshot { file, last } => {
+                format!("{file} cannot be read, and the log goes to {last} only before it")
+            }
+            RecoveryError::Txn { file, zxid, why } => {
+                format!("{file}: the txn {zxid} cannot be applied: {why}")
+            }
+            RecoveryError::Acl { count } => format!("{count} znodes have an ACL that nothing tells"),
+            RecoveryError::Epoch { file, text } => format!("{file} does not hold an epoch but {text:?}"),
+            RecoveryError::Epochs { accepted, current } => {
+                format!("acceptedEpoch holds {accepted}, less than currentEpoch's {current}")
+            }
+            RecoveryError::NoAcceptedEpoch => {
+                "acceptedEpoch is missing, and with it what this server has promised".to_owned()
+            }
+        }
+    }
+}
+
+/// Why the data directory and the log directory do not belong together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum LogDirectory {
+    /// The log directory has no id, and its log ends before the newest snapshot.
+    #[error("the log directory (dataLogDir) was wiped, or is not the one that this database was used with")]
+    Lost,
+    /// The log directory was lost earlier, and the server has continued with another one.
+    #[error("the log directory (dataLogDir) is an older one of this database, which went on without it")]
+    Older,
+    /// The log directory belongs to another database.
+    #[error("the log directory (dataLogDir) belongs to another database than the data directory (dataDir)")]
+    Another,
+    /// The log directory belongs to a database, but there are no snapshots and no logs.
+    #[error(
+        "the data directory (dataDir) is empty, and the log directory (dataLogDir) belongs to a database"
+    )]
+    DataLost,
+}
+
+impl LogDirectory {
+    fn advice(self) -> &'static str {
+        match self {
+            LogDirectory::Lost | LogDirectory::Older => {
+                "mount or bring back the one that was used last. If it is lost, and no other server has the \
+                 database: remove zkctl.database from both; this server then knows nothing behind its newest snapshot"
+            }
+            LogDirectory::Another => {
+                "set dataDir and dataLogDir to two that belong together, or move both away and let the server \
+                 synchronise from the others"
+            }
+            LogDirectory::DataLost => {
+                "mount or bring back the data directory. If it is lost, move the log directory away as well and let \
+                 the server synchronise from the others"
+            }
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! The end of the txn log: turns records into disk operations, and begins new segments.
+//!
+//! A new segment is first written under a temporary name: header and first record go into a preallocated file (the
+//! spare), or into a new one if none is ready. The file is synced and only then renamed to `log.<hex>`. So no file with
+//! that name is ever empty or lacks a part of its header (ZOOKEEPER-2332, -1621).
+
+use super::disk::{Dir, DiskOp, FileRef};
+use super::durable_mark::DurableMark;
+use super::names;
+use crate::zab::Proposal;
+use zkctl_proto::format::txn_log;
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// The log segment to which the next record is appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Segment {
+    /// Zxid of the first record, which is also in the file name.
+    pub first: Zxid,
+    /// Offset after the last record.
+    pub offset: u64,
+    /// Length of the preallocated file; `None` for a file that grows with each record.
+    pub zeroed: Option<u64>,
+    /// Checksum of the last record; 0 if there is none.
+    pub checksum: u64,
+}
+
+impl Segment {
+    fn fits(&self, bytes: u64) -> bool {
+        self.zeroed.is_none_or(|len| self.offset + bytes <= len)
+    }
+
+    /// The durable mark for when everything up to `offset` is synced.
+    pub(super) fn mark(&self) -> DurableMark {
+        DurableMark { segment: self.first, offset: self.offset, checksum: self.checksum }
+    }
+}
+
+/// Consecutive records that will be written with one operation.
+#[derive(Debug, Default)]
+pub(super) struct PendingWrite {
+    bytes: Vec<u8>,
+    /// Offset in the segment.
+    from: u64,
+    /// The write begins a new segment.
+    is_new: bool,
+}
+
+/// A preallocated file that becomes the next segment.
+#[derive(Clone, Debug)]
+pub(super) struct Spare {
+    /// Each spare has another name, because the bulk lane may already prepare the next one while the log lane renames
+    /// this one.
+    pub(super) name: String,
+    pub(super) len: u64,
+    /// Its blocks are reserved, not filled with zeros.
+    pub(super) is_reserved: bool,
+}
+
+/// The end of the log, including records whose disk operations are not made yet.
+#[derive(Debug)]
+pub(super) struct LogEnd {
+    /// The segment that gets the next record; `None` if that record must begin a new one.
+    pub(super) segment: Option<Segment>,
+    /// The spare, if one is ready.
+    pub(super) spare: Option<Spare>,
+    /// The spare that becomes the new segment in `pending`.
+    spare_in_use: Option<Spare>,
+    /// The blocks of the current segment are reserved, not filled with zeros.
+    segment_is_reserved: bool,
+    /// The next record begins a new segment.
+    pub(super) roll: bool,
+    /// Whether writes are synced.
+    pub(super) force_sync: bool,
+    /// A segment that has reached this offset gets no more records.
+    bytes_max: Option<u64>,
+    /// The last txn of the history.
+    pub(super) last: Zxid,
+    pending: PendingWrite,
+    /// Moving average of the size of writes, in bytes.
+    write_size: u64,
+}
+
+impl LogEnd {
+    /// The end of a log whose last txn is `last`.
+    pub(super) fn new(
+        last: Zxid,
+        segment: Option<Segment>,
+        mut force_sync: bool,
+        bytes_max: Option<u64>,
+    ) -> LogEnd {
+        mutants::replace(Mutant::LogNotSynced, &mut force_sync, false);
+        LogEnd {
+            segment,
+            spare: None,
+            spare_in_use: None,
+            segment_is_reserved: false,
+            roll: false,
+            force_sync,
+            bytes_max,
+            last,
+            pending: PendingWrite::default(),
+            write_size: 0,
+        }
+    }
+
+    /// Whether the next segment's blocks should be reserved instead of filled with zeros. Syncing a small write is a
+    /// quarter slower in a reserved block, because the file system has to record that the block is in use. While writes
+    /// are large this costs little, and the zeros would take half of the disk's bandwidth.
+    pub(super) fn has_large_writes(&self) -> bool {
+        self.write_size >= limits::LOG_WRITE_LARGE
+    }
+
+    /// Appends a record. Its bytes stay in memory until `write_pending`, which is called here when a segment ends.
+    pub(super) fn append(&mut self, proposal: &Proposal, ops: &mut Vec<DiskOp>) {
+        let size = (proposal.bytes.len() + txn_log::RECORD_OVERHEAD) as u64;
+        // Syncing is slower in a file that grows, and in reserved blocks. So such a file is left as soon as a better one
+        // is ready.
+        let grows = self.segment.is_some_and(|s| s.zeroed.is_none());
+        let is_slow =
+            self.spare.as_ref().is_some_and(|s| grows || self.segment_is_reserved && !s.is_reserved);
+        let is_long = self.segment.is_some_and(|s| self.bytes_max.is_some_and(|max| s.offset >= max));
+        if self.roll || is_slow || is_long || !self.segment.is_some_and(|s| s.fits(size)) {
+            self.write_pending(ops);
+            self.begin(proposal.zxid);
+        }
+        self.last = proposal.zxid;
+        let Some(segment) = &mut self.segment else { return };
+        if self.pending.bytes.is_empty() {
+            self.pending.from = segment.offset;
+        }
+        segment.checksum = txn_log::write_record(&mut self.pending.bytes, &proposal.bytes).into();
+        segment.offset += size;
+    }
+
+    /// Begins a new segment, in a preallocated file if one is ready.
+    fn begin(&mut self, first: Zxid) {
+        self.roll = false;
+        self.spare_in_use = self.spare.take();
+        self.segment_is_reserved = self.spare_in_use.as_ref().is_some_and(|spare| spare.is_reserved);
+        let zeroed = self.spare_in_use.as_ref().map(|spare| spare.len);
+        self.segment = Some(Segment { first, offset: txn_log::HEADER_LEN as u64, zeroed, checksum: 0 });
+        let mut bytes = Vec::new();
+        let after = if self.last == Zxid::ZERO { -1 } else { self.last.wire() };
+        txn_log::write_header(&mut bytes, after);
+        self.pending = PendingWrite { bytes, from: 0, is_new: true };
+    }
+
+    /// Adds the operations that write all pending records and sync them.
+    pub(super) fn write_pending(&mut self, ops: &mut Vec<DiskOp>) {
+        let pending = std::mem::take(&mut self.pending);
+        let Some(segment) = self.segment.filter(|_| !pending.bytes.is_empty()) else { return };
+        // As in the links to peers, a buffer that is large enough from the beginning.
+        self.pending.bytes.reserve(pending.bytes.len().min(limits::BUFFER_KEPT));
+        self.write_size = (7 * self.write_size + pending.bytes.len() as u64) / 8;
+        let name = names::log_name(segment.first);
+        if !pending.is_new {
+            let file = FileRef::log(name);
+            ops.push(DiskOp::Append {
+                file: file.clone(),
+                offset: pending.from,
+                bytes: pending.bytes.into(),
+            });
+            if self.force_sync {
+                ops.push(DiskOp::Sync(file));
+            }
+            return;
+        }
+        // Written before the segment gets its name. It tells recovery that zkctl wrote this segment, so that damage
+        // after the durable mark is a torn tail. In other segments, damage in front of valid records is corruption.
+        ops.push(DiskOp::Replace {
+            file: FileRef::log(names::BEGUN),
+            bytes: name.clone().into_bytes().into(),
+        });
+        let from = self.spare_in_use.take().map_or_else(|| names::temporary_name(&name), |spare| spare.name);
+        let file = FileRef::log(from.clone());
+        ops.push(DiskOp::Append { file: file.clone(), offset: 0, bytes: pending.bytes.into() });
+        if self.force_sync {
+            ops.push(DiskOp::Sync(file));
+        }
+        ops.push(DiskOp::Rename { dir: Dir::Log, from, to: name });
+        if self.force_sync {
+            ops.push(DiskOp::SyncDir(Dir::Log));
+            if mutants::on(Mutant::SegmentNameNotSynced) {
+                ops.pop();
+            }
+        }
+    }
+
+    /// Preallocated bytes on disk that hold no records yet.
+    pub(super) fn preallocated(&self) -> u64 {
+        let segment = self.segment.and_then(|s| Some(s.zeroed?.saturating_sub(s.offset)));
+        segment.unwrap_or(0) + self.spare.as_ref().map_or(0, |spare| spare.len)
+    }
+
+    /// Writes all pending records and ends the segment: the next record begins a new one. Called before the log is
+    /// truncated; `last` is the last txn of the history after that.
+    pub(super) fn close(&mut self, last: Zxid, ops: &mut Vec<DiskOp>) {
+        self.write_pending(ops);
+        self.last = last;
+        if mutants::on(Mutant::AppendAtStaleOffset) {
+            return;
+        }
+        self.segment = None;
+    }
+}

@@ -1,0 +1,138 @@
+//! Finds and loads the snapshot from which the database is read back.
+
+use super::disk::{Dir, Disk, DiskError, FileRef};
+use super::names::{self, SnapshotName};
+use super::received;
+use super::recovery::RecoveryOptions;
+use super::recovery_error::RecoveryError;
+use super::snapshot_reader::SnapshotReader;
+use crate::session::SessionTable;
+use crate::tree::{Loader, Tree, TreeOptions};
+use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// The content of one snapshot.
+pub(super) struct Loaded {
+    pub(super) tree: Tree,
+    pub(super) sessions: SessionTable,
+    /// The tree is known to contain exactly the txns up to the snapshot's zxid: the stored digest confirms it, or the
+    /// tree is the empty one at zxid 0. A snapshot written by an Apache server or received from a leader may already
+    /// contain later txns.
+    pub(super) is_exact: bool,
+}
+
+/// The snapshot from which the database is read back.
+pub(super) struct Newest {
+    /// The newest snapshot that can be used, or an empty tree.
+    pub(super) loaded: Loaded,
+    /// The newer snapshots, which cannot be used. The oldest is last.
+    pub(super) damaged: Vec<SnapshotName>,
+}
+
+/// Loads the newest snapshot that can be used; adds to `notes` what is wrong with newer ones.
+///
+/// # Errors
+/// `NoSnapshot` if there are logs or snapshots but no snapshot can be used, unless `trust_empty` is set.
+pub(super) fn load_newest(
+    disk: &mut dyn Disk,
+    options: &RecoveryOptions,
+    has_logs: bool,
+    notes: &mut Vec<String>,
+) -> Result<Newest, DiskError> {
+    let tree_options = TreeOptions { seed: options.seed, extended_types: options.extended_types };
+    let mut why = "there is none".to_owned();
+    let mut damaged = Vec::new();
+    let received = received::read(disk)?;
+    let bound = received.unwrap_or(Zxid::ZERO);
+    let files = disk.list(Dir::Data)?;
+    for name in SnapshotName::all(&files).into_iter().rev() {
+        if name.zxid < bound {
+            damaged.push(name);
+            why = format!(
+                "{name} is older than the database that a leader sent at {bound}, and nothing leads from one to the \
+                 other; if it is a backup brought back on purpose, remove {}",
+                names::RECEIVED
+            );
+            notes.push(why.clone());
+            continue;
+        }
+        let loaded = match load(disk, name, tree_options, received) {
+            Err(DiskError::Unreadable { why, .. }) => Err(why),
+            other => other?,
+        };
+        match loaded {
+            Ok(loaded) => return Ok(Newest { loaded, damaged }),
+            Err(reason) => {
+                damaged.push(name);
+                why = format!("{name}: {reason}");
+                notes.push(format!("{why}; trying an older snapshot"));
+            }
+        }
+    }
+    // After a SNAP a directory holds a snapshot and no logs. So damaged snapshots alone also prove that there was a
+    // database.
+    let had_database = has_logs || !damaged.is_empty();
+    let mut is_refused = had_database && !options.trust_empty;
+    mutants::replace(Mutant::EmptyTreeWithLogs, &mut is_refused, false);
+    if is_refused {
+        return Err(RecoveryError::NoSnapshot { why }.into());
+    }
+    let loaded = Loaded { tree: Tree::new(tree_options), sessions: SessionTable::new(), is_exact: true };
+    Ok(Newest { loaded, damaged })
+}
+
+/// Loads one snapshot. `received` is the zxid of the last snapshot that a leader sent.
+///
+/// # Errors
+/// The outer error is the disk's; the inner one says why the file is not a valid snapshot.
+pub(super) fn load(
+    disk: &mut dyn Disk,
+    name: SnapshotName,
+    options: TreeOptions,
+    received: Option<Zxid>,
+) -> Result<Result<Loaded, String>, DiskError> {
+    let zxid = name.zxid;
+    let mut reader = SnapshotReader::open(name);
+    let mut buffer = Vec::new();
+    while buffer.len() < HEADER_LEN && reader.read(disk, &mut buffer)? {}
+    let mut verifier = match Verifier::begin(&buffer) {
+        Ok(verifier) => verifier,
+        Err(e) => return Ok(Err(e.to_string())),
+    };
+    buffer.drain(..HEADER_LEN);
+    let size = disk.len(&FileRef::data(name.to_string()))?.unwrap_or(0);
+    let mut loader = Loader::new(options, size);
+    loop {
+        let progress = match loader.push(&buffer) {
+            Ok(progress) => progress,
+            Err(e) => return Ok(Err(e.to_string())),
+        };
+        verifier.cover(&buffer[..progress.consumed]);
+        buffer.drain(..progress.consumed);
+        if progress.done {
+            break;
+        }
+        if !reader.read(disk, &mut buffer)? {
+            return Ok(Err("the file ends within the tree".into()));
+        }
+    }
+    while buffer.len() <= TAIL_MAX && reader.read(disk, &mut buffer)? {}
+    let mut tail = verifier.tail(&buffer);
+    if mutants::on(Mutant::SnapshotChecksumIgnored) {
+        tail = Ok(tail.unwrap_or_default());
+    }
+    let tail = match tail {
+        Ok(tail) => tail,
+        Err(e) => return Ok(Err(e.to_string())),
+    };
+    // The tree in an Apache server's snapshot may be newer than the file name says, but never older.
+    if let Some(last) = tail.last_zxid.filter(|last| *last < zxid.wire()) {
+        return Ok(Err(format!("it holds the tree of zxid {last:#x}, another snapshot's")));
+    }
+    Ok(loader.finish(zxid).map_err(|e| e.to_string()).map(|(tree, alive)| {
+        let is_confirmed = zxid == Zxid::ZERO || tail.digest == Some((zxid.wire(), tree.digest()));
+        let is_exact = is_confirmed && received != Some(zxid);
+        Loaded { tree, sessions: SessionTable::from_loaded(alive), is_exact }
+    }))
+}

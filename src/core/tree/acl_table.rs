@@ -1,0 +1,228 @@
+//! The ACLs of all znodes, each distinct list stored once.
+//!
+//! A list has the id by which snapshots refer to it, and a count of the znodes that use it. Ids are never reused.
+//! Deliberately absent: what a list permits (`auth`).
+
+use foldhash::quality::FixedState;
+use hashbrown::HashTable;
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+use zkctl_proto::format::snapshot::OPEN_ACL_ID;
+use zkctl_proto::wire::acl::AclList;
+
+/// Index of a list in the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AclSlot(u32);
+
+impl AclSlot {
+    /// `world:anyone` with all permissions, for znodes whose list is null. It is not in the table; its id is -1.
+    pub(super) const OPEN: AclSlot = AclSlot(u32::MAX);
+}
+
+#[derive(Debug)]
+struct Entry {
+    id: i64,
+    /// Number of znodes with this ACL.
+    users: u32,
+    /// The list is not known: a fuzzy snapshot held a znode with this id, but no list of this id.
+    unresolved: bool,
+    raw: Box<[u8]>,
+}
+
+pub(super) struct AclTable {
+    slots: Vec<Option<Entry>>,
+    free: Vec<u32>,
+    by_list: HashTable<u32>,
+    by_id: BTreeMap<i64, u32>,
+    hasher: FixedState,
+    last_id: i64,
+    unresolved_users: usize,
+}
+
+impl AclTable {
+    /// An empty table. `seed` is the seed of its hash table.
+    pub(super) fn new(seed: u64) -> AclTable {
+        AclTable {
+            slots: Vec::new(),
+            free: Vec::new(),
+            by_list: HashTable::new(),
+            by_id: BTreeMap::new(),
+            hasher: FixedState::with_seed(seed),
+            last_id: 0,
+            unresolved_users: 0,
+        }
+    }
+
+    fn entry(&self, slot: AclSlot) -> Option<&Entry> {
+        self.slots.get(slot.0 as usize)?.as_ref()
+    }
+
+    /// Returns the slot of a list and counts one more user. A null list permits everything, as in the original.
+    pub(super) fn intern(&mut self, list: AclList<'_>) -> AclSlot {
+        if list.is_null() {
+            return AclSlot::OPEN;
+        }
+        let hash = self.hasher.hash_one(list.raw());
+        let slots = &self.slots;
+        let found =
+            self.by_list.find(hash, |&i| slots[i as usize].as_ref().is_some_and(|e| *e.raw == *list.raw()));
+        let slot = match found {
+            Some(&slot) => AclSlot(slot),
+            None => self.add(self.last_id + 1, list, false),
+        };
+        self.add_user(slot);
+        slot
+    }
+
+    /// Adds a list with the id that a snapshot gives it. It has no users yet.
+    pub(super) fn load(&mut self, id: i64, list: AclList<'_>) {
+        if id != OPEN_ACL_ID && !self.by_id.contains_key(&id) {
+            self.add(id, list, false);
+        }
+    }
+
+    /// Returns the slot of an id and counts one more user. An id without a list gets one that permits nothing, until
+    /// replaying the log gives the znode its real ACL.
+    pub(super) fn use_id(&mut self, id: i64) -> AclSlot {
+        if id == OPEN_ACL_ID {
+            return AclSlot::OPEN;
+        }
+        let slot = match self.by_id.get(&id) {
+            Some(&slot) => AclSlot(slot),
+            None => self.add(id, AclList::CLOSED, true),
+        };
+        self.add_user(slot);
+        slot
+    }
+
+    fn add_user(&mut self, slot: AclSlot) {
+        if let Some(Some(entry)) = self.slots.get_mut(slot.0 as usize) {
+            entry.users += 1;
+            self.unresolved_users += usize::from(entry.unresolved);
+        }
+    }
+
+    fn add(&mut self, id: i64, list: AclList<'_>, unresolved: bool) -> AclSlot {
+        let entry = Entry { id, users: 0, unresolved, raw: list.raw().into() };
+        let slot = match self.free.pop() {
+            Some(slot) => {
+                self.slots[slot as usize] = Some(entry);
+                slot
+            }
+            None => {
+                self.slots.push(Some(entry));
+                (self.slots.len() - 1) as u32
+            }
+        };
+        self.last_id = self.last_id.max(id);
+        self.by_id.insert(id, slot);
+        if !unresolved {
+            let (hasher, slots) = (&self.hasher, &self.slots);
+            self.by_list.insert_unique(hasher.hash_one(list.raw()), slot, |&i| {
+                hasher.hash_one(slots[i as usize].as_ref().map_or(&[][..], |e| &e.raw))
+            });
+        }
+        AclSlot(slot)
+    }
+
+    /// Counts one user less. Removes the list if it was the last one.
+    pub(super) fn release(&mut self, slot: AclSlot) {
+        let Some(Some(entry)) = self.slots.get_mut(slot.0 as usize) else { return };
+        entry.users -= 1;
+        self.unresolved_users -= usize::from(entry.unresolved);
+        if entry.users == 0 {
+            self.remove(slot.0);
+        }
+    }
+
+    fn remove(&mut self, slot: u32) {
+        let Some(entry) = self.slots[slot as usize].take() else { return };
+        self.by_id.remove(&entry.id);
+        let hash = self.hasher.hash_one(&*entry.raw);
+        if let Ok(found) = self.by_list.find_entry(hash, |&i| i == slot) {
+            found.remove();
+        }
+        self.free.push(slot);
+    }
+
+    /// Removes lists without users. A fuzzy snapshot holds such lists if their znodes were deleted while it was
+    /// written.
+    pub(super) fn purge(&mut self) {
+        let unused = |e: &Option<Entry>| e.as_ref().is_some_and(|e| e.users == 0);
+        let slots: Vec<u32> =
+            (0..self.slots.len()).filter(|&i| unused(&self.slots[i])).map(|i| i as u32).collect();
+        for slot in slots {
+            self.remove(slot);
+        }
+    }
+
+    pub(super) fn list(&self, slot: AclSlot) -> AclList<'_> {
+        match self.entry(slot) {
+            Some(entry) => AclList::from_checked(&entry.raw),
+            None => AclList::OPEN,
+        }
+    }
+
+    pub(super) fn id(&self, slot: AclSlot) -> i64 {
+        self.entry(slot).map_or(OPEN_ACL_ID, |e| e.id)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// All lists with their ids, in ascending order of ids.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (i64, AclList<'_>)> {
+        self.by_id.iter().map(|(&id, &slot)| (id, self.list(AclSlot(slot))))
+    }
+
+    /// Number of users by id.
+    #[cfg(test)]
+    pub(super) fn users(&self) -> BTreeMap<i64, u32> {
+        self.slots.iter().flatten().map(|e| (e.id, e.users)).collect()
+    }
+
+    /// Number of znodes whose list is not known.
+    pub(super) fn unresolved_users(&self) -> usize {
+        self.unresolved_users
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_are_interned_counted_and_their_ids_never_used_again() {
+        let mut table = AclTable::new(1);
+        let open = table.intern(AclList::OPEN);
+        assert_eq!(table.intern(AclList::OPEN), open);
+        assert_eq!((table.id(open), table.len()), (1, 1));
+        table.release(open);
+        assert_eq!(table.len(), 1);
+        table.release(open);
+        assert_eq!(table.len(), 0);
+        let again = table.intern(AclList::READ_ONLY);
+        assert_eq!(table.id(again), 2);
+        assert_eq!(table.list(AclSlot::OPEN), AclList::OPEN);
+        assert_eq!(table.intern(AclList::NULL), AclSlot::OPEN);
+    }
+
+    #[test]
+    fn an_unknown_id_allows_nothing_and_is_counted() {
+        let mut table = AclTable::new(1);
+        table.load(3, AclList::OPEN);
+        table.load(4, AclList::READ_ONLY);
+        let unknown = table.use_id(9);
+        assert_eq!(table.list(unknown), AclList::CLOSED);
+        assert_eq!(table.unresolved_users(), 1);
+        let known = table.use_id(3);
+        table.purge();
+        assert_eq!(table.len(), 2);
+        table.release(unknown);
+        assert_eq!(table.unresolved_users(), 0);
+        let fresh = table.intern(AclList::CLOSED);
+        assert_eq!(table.id(fresh), 10);
+        assert_eq!(table.intern(AclList::OPEN), known);
+    }
+}

@@ -1,0 +1,362 @@
+//! How each kind of txn changes the tree, both when it is new and when it is replayed from the log.
+//!
+//! Apache's snapshots are fuzzy: they may already hold changes of txns that are then replayed over them. So every txn
+//! can be applied a second time, by the original's rules:
+//! - create: if the znode exists, it gets the txn's ACL. The parent's cversion and pzxid are raised, never lowered.
+//! - delete: if the znode does not exist, the parent's pzxid is raised all the same.
+//!
+//! One rule is our own: delete also removes the znode's children, which only replay can find there. Later txns of the
+//! log create them again. The original leaves them without a parent.
+
+use super::acl_table::AclSlot;
+use super::arena::ROOT;
+use super::{OwnerKind, Tree, client_stat, content_crc, path};
+use zkctl_proto::format::snapshot::StoredStat;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::jute::Strings;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::{EventKind, Stat};
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, DIGEST_VERSION, MultiTxn, Txn, TxnDigest, TxnHeader};
+use zkctl_proto::zxid::Zxid;
+
+/// A change that fires watches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Trigger<'a> {
+    pub kind: EventKind,
+    /// The znode whose watches fire; the root is `/`.
+    pub path: &'a str,
+    /// Zxid of the txn.
+    pub zxid: Zxid,
+    /// The ACL of this znode, or the last one it had if it is deleted. Clients without READ permission are not
+    /// notified.
+    pub acl: AclList<'a>,
+}
+
+/// Result of comparing the tree's digest with the one that the txn carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DigestCheck {
+    /// The txn carries no digest, or one of another version.
+    Absent,
+    Match,
+    /// Expected while replaying over a fuzzy snapshot. At any other time, this server's tree differs from the one on
+    /// the server that wrote the txn.
+    Mismatch,
+}
+
+/// Result of applying a txn.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// The error of an error txn, or of the operation that made a multi fail. Any other error comes from replay, such
+    /// as NODEEXISTS for a znode that the snapshot already holds.
+    pub err: ErrorCode,
+    /// The znode's stat after create, setData and setACL; zeros after other txns.
+    pub stat: Stat,
+    /// One result for each operation of a multi; empty for other txns.
+    pub subs: Vec<SubOutcome>,
+    pub digest: DigestCheck,
+}
+
+/// Result of one operation of a multi.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SubOutcome {
+    /// The type of the operation; `Error` for all operations of a failed multi.
+    pub op: OpCode,
+    /// In a failed multi: the error of the operation that failed, OK for those before it, RUNTIMEINCONSISTENCY for
+    /// those after it.
+    pub err: ErrorCode,
+    /// As in `Outcome`.
+    pub stat: Stat,
+}
+
+impl SubOutcome {
+    fn of_failed_multi(err: ErrorCode) -> SubOutcome {
+        SubOutcome { op: OpCode::Error, err, stat: Stat::default() }
+    }
+}
+
+type Events<'e> = &'e mut dyn FnMut(Trigger<'_>);
+type Change = Result<Stat, ErrorCode>;
+
+impl Tree {
+    /// Applies a txn. Calls `events` for every change that fires watches, in the same order as the original. Sets the
+    /// last zxid at the end, also for a request that failed.
+    pub fn apply(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        digest: Option<TxnDigest>,
+        events: Events<'_>,
+    ) -> Outcome {
+        let mut outcome = Outcome {
+            err: ErrorCode::OK,
+            stat: Stat::default(),
+            subs: Vec::new(),
+            digest: DigestCheck::Absent,
+        };
+        match txn {
+            Txn::Multi(multi) => {
+                outcome.subs = self.apply_multi(header, *multi, events);
+                if let Some(failed) = outcome.subs.iter().find(|s| !s.err.is_ok()) {
+                    outcome.err = failed.err;
+                }
+            }
+            single => match self.apply_one(header, single, events) {
+                Ok(stat) => outcome.stat = stat,
+                Err(err) => outcome.err = err,
+            },
+        }
+        self.last_zxid = self.last_zxid.max(header.zxid);
+        if let Some(digest) = digest
+            && digest.version == DIGEST_VERSION
+        {
+            let same = digest.tree == self.digest;
+            outcome.digest = if same { DigestCheck::Match } else { DigestCheck::Mismatch };
+        }
+        outcome
+    }
+
+    fn apply_multi(
+        &mut self,
+        header: &TxnHeader,
+        multi: MultiTxn<'_>,
+        events: Events<'_>,
+    ) -> Vec<SubOutcome> {
+        let mut subs = Vec::with_capacity(multi.len());
+        let mut after_failure = false;
+        for (op, txn) in multi.iter() {
+            let sub = match (multi.failed(), &txn) {
+                (true, Txn::Error { err }) => {
+                    after_failure = true;
+                    SubOutcome::of_failed_multi(*err)
+                }
+                (true, _) if after_failure => SubOutcome::of_failed_multi(ErrorCode::RUNTIMEINCONSISTENCY),
+                (true, txn) => {
+                    if mutants::on(Mutant::FailedMultiHalfApplied) {
+                        let _ = self.apply_one(header, txn, events);
+                    }
+                    SubOutcome::of_failed_multi(ErrorCode::OK)
+                }
+                (false, txn) => {
+                    let change = self.apply_one(header, txn, events);
+                    let err = change.err().unwrap_or_default();
+                    SubOutcome { op, err, stat: change.unwrap_or_default() }
+                }
+            };
+            subs.push(sub);
+        }
+        subs
+    }
+
+    fn apply_one(&mut self, header: &TxnHeader, txn: &Txn<'_>, events: Events<'_>) -> Change {
+        match txn {
+            Txn::Create(create) => self.apply_create(header, create, events),
+            Txn::Delete { path } => self.apply_delete(path, header.zxid, events),
+            Txn::SetData { path, data, version } => {
+                self.apply_set_data(header, path, *data, *version, events)
+            }
+            Txn::SetAcl { path, acl, version } => self.apply_set_acl(path, *acl, *version),
+            Txn::CloseSession { paths } => {
+                self.apply_close(header.session, header.zxid, *paths, events);
+                Ok(Stat::default())
+            }
+            Txn::Error { err } => Err(*err),
+            Txn::Check { .. } | Txn::CreateSession { .. } => Ok(Stat::default()),
+            // Not reached: decoding a txn refuses a multi within a multi.
+            Txn::Multi(_) => Err(ErrorCode::MARSHALLINGERROR),
+        }
+    }
+
+    fn apply_create(&mut self, header: &TxnHeader, create: &CreateTxn<'_>, events: Events<'_>) -> Change {
+        let (parent_path, name) = path::split(create.path).ok_or(ErrorCode::NONODE)?;
+        let parent = self.arena.find(parent_path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        let existing = match name {
+            "" if create.path == "/" => Some(ROOT),
+            "" => return Err(ErrorCode::BADARGUMENTS),
+            _ => self.arena.child(parent, name.as_bytes()),
+        };
+        let acl = self.acls.intern(create.acl);
+        if let Some(existing) = existing {
+            self.save_before_image(existing);
+            let old = std::mem::replace(&mut self.arena.node_mut(existing).acl, acl);
+            self.acls.release(old);
+            self.raise_cversion(parent, create.parent_cversion, header.zxid);
+            return Err(ErrorCode::NODEEXISTS);
+        }
+        self.raise_cversion(parent, create.parent_cversion, header.zxid);
+
+        let stat = new_stat(header.zxid, header.time, owner_of(create.kind, header.session));
+        let parent_node = self.arena.node(parent);
+        let hidden = parent_node.is_outside_digest() || (parent_path == path::ZOOKEEPER);
+        let parent_acl = parent_node.acl;
+        let index = self.arena.insert(parent, name.as_bytes(), create.data, &stat, hidden);
+        self.arena.node_mut(index).acl = acl;
+        self.mark_slot_empty(index);
+        self.add_to_totals(index, create.path);
+        self.begin_usage(index, create.path);
+
+        let zxid = header.zxid;
+        events(Trigger { kind: EventKind::Created, path: create.path, zxid, acl: self.acls.list(acl) });
+        self.fire_child_watches(create.path, zxid, parent_acl, events);
+        Ok(client_stat(&stat, create.data.map_or(0, <[u8]>::len), 0, self.options))
+    }
+
+    /// Raises a parent's cversion and sets its pzxid. Does nothing if the parent already has this cversion or a higher
+    /// one. So a cversion stays at `i32::MAX` once it is there, as in the original. -1 stands for the present cversion
+    /// plus one.
+    fn raise_cversion(&mut self, parent: u32, cversion: i32, zxid: Zxid) {
+        let stat = self.arena.node(parent).stat();
+        let cversion = if cversion == -1 { stat.cversion.wrapping_add(1) } else { cversion };
+        if cversion > stat.cversion {
+            self.save_before_image(parent);
+            self.change_stat(parent, &StoredStat { cversion, pzxid: zxid.wire(), ..stat });
+        }
+    }
+
+    /// Reports that a child was created or deleted at `path`. `acl` is the ACL of its parent.
+    fn fire_child_watches(&mut self, path: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
+        let path = path::watched_parent(path);
+        events(Trigger { kind: EventKind::ChildrenChanged, path, zxid, acl: self.acls.list(acl) });
+    }
+
+    fn apply_delete(&mut self, path: &str, zxid: Zxid, events: Events<'_>) -> Change {
+        let (parent_path, name) = path::split(path).ok_or(ErrorCode::NONODE)?;
+        let parent = self.arena.find(parent_path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        let stat = self.arena.node(parent).stat();
+        let mut is_newer = zxid.wire() > stat.pzxid;
+        mutants::replace(Mutant::DeleteKeepsPzxid, &mut is_newer, false);
+        if is_newer {
+            self.save_before_image(parent);
+            self.change_stat(parent, &StoredStat { pzxid: zxid.wire(), ..stat });
+        }
+        let index = self.arena.child(parent, name.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        self.remove_descendants(index, path.len());
+        let acl = self.remove_leaf(index, path.len());
+        events(Trigger { kind: EventKind::Deleted, path, zxid, acl: self.acls.list(acl) });
+        self.acls.release(acl);
+        let parent_acl = self.arena.node(parent).acl;
+        if mutants::on(Mutant::ChildWatchMissesDelete) {
+            return Ok(Stat::default());
+        }
+        self.fire_child_watches(path, zxid, parent_acl, events);
+        Ok(Stat::default())
+    }
+
+    /// Removes a znode without children. Returns its ACL, which the caller must release.
+    fn remove_leaf(&mut self, index: u32, path_len: usize) -> AclSlot {
+        self.save_before_image(index);
+        self.remove_from_totals(index, path_len);
+        let acl = self.arena.node(index).acl;
+        self.arena.remove(index);
+        acl
+    }
+
+    /// Removes everything below a znode. There is nothing, except while replaying over a fuzzy snapshot.
+    fn remove_descendants(&mut self, top: u32, top_len: usize) {
+        let mut stack = vec![(top, top_len)];
+        while let Some(&(at, len)) = stack.last() {
+            let child = self.arena.children(at).next();
+            match child {
+                Some(child) => stack.push((child, len + 1 + self.arena.node(child).name().len())),
+                None => {
+                    stack.pop();
+                    if at != top {
+                        let acl = self.remove_leaf(at, len);
+                        self.acls.release(acl);
+                    }
+                }
+            }
+        }
+    }
+
+    fn apply_set_data(
+        &mut self,
+        header: &TxnHeader,
+        path: &str,
+        data: Option<&[u8]>,
+        version: i32,
+        events: Events<'_>,
+    ) -> Change {
+        let index = self.arena.find(path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        self.save_before_image(index);
+        let node = self.arena.node_mut(index);
+        let (digest, len_before) = (node.digest(), node.data_len() as u64);
+        let stat = StoredStat { version, mzxid: header.zxid.wire(), mtime: header.time, ..node.stat() };
+        node.set_data(data);
+        node.set_stat(&stat);
+        if !node.is_outside_digest() {
+            let digested = if index == ROOT { "" } else { path };
+            node.content_crc = content_crc(digested.as_bytes(), data);
+        }
+        let (acl, children, len) = (node.acl, node.children, node.data_len());
+        let digest_after = node.digest();
+        self.replace_in_digest(digest, digest_after);
+        self.data_bytes = self.data_bytes - len_before + len as u64;
+        self.change_usage(path, 0, len as i64 - len_before as i64);
+        self.restore_usage(path);
+        let kind = EventKind::DataChanged;
+        events(Trigger { kind, path, zxid: header.zxid, acl: self.acls.list(acl) });
+        Ok(client_stat(&stat, len, children, self.options))
+    }
+
+    fn apply_set_acl(&mut self, path: &str, acl: AclList<'_>, version: i32) -> Change {
+        let index = self.arena.find(path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        self.save_before_image(index);
+        let slot = self.acls.intern(acl);
+        let node = self.arena.node_mut(index);
+        let old = std::mem::replace(&mut node.acl, slot);
+        let stat = StoredStat { aversion: version, ..node.stat() };
+        let (children, len) = (node.children, node.data_len());
+        self.acls.release(old);
+        self.change_stat(index, &stat);
+        Ok(client_stat(&stat, len, children, self.options))
+    }
+
+    /// Deletes the ephemerals of a closed session: first the paths that the txn lists, then all others that the session
+    /// owns. A listed path is deleted even if another session owns it. This happens only in replay over a fuzzy
+    /// snapshot, and a later txn of the log creates the znode again.
+    fn apply_close(
+        &mut self,
+        session: SessionId,
+        zxid: Zxid,
+        listed: Option<Strings<'_>>,
+        events: Events<'_>,
+    ) {
+        if mutants::on(Mutant::CloseKeepsEphemerals) {
+            return;
+        }
+        for path in listed.unwrap_or_default().iter() {
+            // NONODE is no error here: the path may be deleted already. The parent's pzxid is set all the same.
+            let _ = self.apply_delete(path, zxid, events);
+        }
+        let left: Vec<String> = self.ephemerals(session).collect();
+        for path in left {
+            let _ = self.apply_delete(&path, zxid, events);
+        }
+    }
+}
+
+/// Kind of the znode that a create of this kind makes for `session`.
+pub(crate) fn owner_of(kind: CreateKind, session: SessionId) -> OwnerKind {
+    match kind {
+        CreateKind::Plain { ephemeral: false } => OwnerKind::Persistent,
+        CreateKind::Plain { ephemeral: true } => OwnerKind::Ephemeral(session),
+        CreateKind::Container => OwnerKind::Container,
+        CreateKind::Ttl { ms } => OwnerKind::Ttl(ms),
+    }
+}
+
+/// Stat of a znode that was created by the txn `zxid`.
+pub(crate) fn new_stat(zxid: Zxid, time: i64, owner: OwnerKind) -> StoredStat {
+    StoredStat {
+        czxid: zxid.wire(),
+        mzxid: zxid.wire(),
+        pzxid: zxid.wire(),
+        ctime: time,
+        mtime: time,
+        owner: owner.stored(),
+        ..StoredStat::default()
+    }
+}

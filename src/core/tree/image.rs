@@ -1,0 +1,215 @@
+//! Images of the tree, for snapshots and SNAP transfers. An image shows the tree exactly as it was between two txns,
+//! though it is read in slices while later txns are applied.
+//!
+//! A cursor reads the slots in order, so parents come before their children. Before a txn changes or removes a znode
+//! that a cursor has not read yet, the znode's record is saved for this cursor: its before-image. If a new znode takes
+//! a slot that a cursor has not read yet, the slot is marked as empty for this cursor. Several cursors may be open at
+//! once, each with an image of another moment.
+//!
+//! Deliberately absent: header, seals and checksums (`format::snapshot`), and when images are read (`server`).
+
+use super::Tree;
+use super::arena::Node;
+use std::collections::BTreeMap;
+use zkctl_proto::format::snapshot::{self, NodeRecord};
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::jute;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// Id of a cursor. A tree never reuses one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CursorId(u64);
+
+/// The moment that an image shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ImagePoint {
+    /// Zxid of the last txn that the image includes.
+    pub zxid: Zxid,
+    /// Digest of the tree after that txn.
+    pub digest: u64,
+}
+
+struct Cursor {
+    border: ImagePoint,
+    /// Sessions and ACL table, encoded when the cursor was opened.
+    prologue: Vec<u8>,
+    prologue_read: usize,
+    /// The next slot to read.
+    next: u32,
+    /// Slots from here on were not in use when the cursor was opened.
+    end: u32,
+    /// Before-images of slots that are still to be read; `None` for a slot that was empty.
+    saved: BTreeMap<u32, Option<Box<[u8]>>>,
+    saved_bytes: usize,
+    done: bool,
+}
+
+impl Cursor {
+    /// Whether the slot is still to be read and has no before-image yet.
+    fn needs_before_image(&self, index: u32) -> bool {
+        index >= self.next && index < self.end && !self.saved.contains_key(&index)
+    }
+}
+
+/// All open cursors.
+#[derive(Default)]
+pub(super) struct Cursors {
+    open: BTreeMap<CursorId, Cursor>,
+    opened: u64,
+}
+
+impl Tree {
+    /// Opens a cursor on the tree as it is now. `sessions` are the replicated sessions of the same moment: ids and
+    /// timeouts in milliseconds.
+    pub fn open_cursor(&mut self, sessions: impl ExactSizeIterator<Item = (SessionId, i32)>) -> CursorId {
+        let mut prologue = Vec::with_capacity(64 + sessions.len() * 12);
+        let mut count = sessions.len();
+        mutants::replace(Mutant::SnapshotWithoutSessions, &mut count, 0);
+        jute::put_vec_len(&mut prologue, count);
+        for (id, timeout_ms) in sessions.take(count) {
+            snapshot::write_session(&mut prologue, id.0, timeout_ms);
+        }
+        jute::put_vec_len(&mut prologue, self.acls.len());
+        for (id, list) in self.acls.iter() {
+            snapshot::write_acl(&mut prologue, id, list);
+        }
+        let cursor = Cursor {
+            border: ImagePoint { zxid: self.last_zxid, digest: self.digest },
+            prologue,
+            prologue_read: 0,
+            next: 0,
+            end: self.arena.end(),
+            saved: BTreeMap::new(),
+            saved_bytes: 0,
+            done: false,
+        };
+        let id = CursorId(self.cursors.opened);
+        self.cursors.opened += 1;
+        self.cursors.open.insert(id, cursor);
+        id
+    }
+
+    /// The moment that an open cursor's image shows; `None` if the cursor is not open.
+    pub fn image_point(&self, id: CursorId) -> Option<ImagePoint> {
+        self.cursors.open.get(&id).map(|c| c.border)
+    }
+
+    /// Appends the next part of a cursor's image to `out`. Stops when `budget` bytes are reached, which the last znode
+    /// may exceed. May append nothing if many slots are empty. Returns whether the image is complete; the cursor then
+    /// still has to be closed. Also returns true if the cursor is not open.
+    pub fn read_cursor(&mut self, id: CursorId, budget: usize, out: &mut Vec<u8>) -> bool {
+        let Some(mut cursor) = self.cursors.open.remove(&id) else { return true };
+        let from = out.len();
+        let sliced = (cursor.prologue.len() - cursor.prologue_read).min(budget.max(1));
+        out.extend_from_slice(&cursor.prologue[cursor.prologue_read..cursor.prologue_read + sliced]);
+        cursor.prologue_read += sliced;
+        if cursor.prologue_read == cursor.prologue.len() {
+            cursor.prologue = Vec::new();
+            cursor.prologue_read = 0;
+            self.read_nodes(&mut cursor, from, budget, out);
+        }
+        let done = cursor.done;
+        self.cursors.open.insert(id, cursor);
+        done
+    }
+
+    fn read_nodes(&mut self, cursor: &mut Cursor, from: usize, budget: usize, out: &mut Vec<u8>) {
+        let mut paths = PathCache::default();
+        // Empty slots take time but add no bytes, so the number of slots is limited as well.
+        let mut steps = budget / 16 + 1;
+        while cursor.next < cursor.end && steps > 0 {
+            let index = cursor.next;
+            cursor.next += 1;
+            steps -= 1;
+            match cursor.saved.remove(&index) {
+                Some(Some(record)) => {
+                    cursor.saved_bytes -= record.len();
+                    out.extend_from_slice(&record);
+                }
+                Some(None) => {}
+                None => {
+                    let node = self.arena.node(index);
+                    if node.is_live() {
+                        self.put_record(node, paths.of(self, index, node), out);
+                    }
+                }
+            }
+            if out.len() - from >= budget {
+                break;
+            }
+        }
+        if cursor.next >= cursor.end && !cursor.done {
+            jute::put_string(out, snapshot::END_PATH);
+            cursor.done = true;
+        }
+    }
+
+    /// Closes a cursor and drops its before-images.
+    pub fn close_cursor(&mut self, id: CursorId) {
+        self.cursors.open.remove(&id);
+    }
+
+    /// Bytes that a cursor's before-images take in memory now. The caller reads faster, or closes the cursor, when they
+    /// grow too many.
+    pub fn saved_bytes(&self, id: CursorId) -> usize {
+        self.cursors.open.get(&id).map_or(0, |c| c.saved_bytes)
+    }
+
+    fn put_record(&self, node: &Node, path: &[u8], out: &mut Vec<u8>) {
+        // Cannot fail: all names were strings when the znodes were created.
+        let path = std::str::from_utf8(path).unwrap_or_default();
+        let record =
+            NodeRecord { path, data: node.data(), acl_id: self.acls.id(node.acl), stat: node.stat() };
+        record.write(out);
+    }
+
+    /// Saves a znode's record for the cursors that have not read it yet. Must be called before the znode's data, ACL or
+    /// stat changes, and before the znode is removed.
+    pub(super) fn save_before_image(&mut self, index: u32) {
+        if self.cursors.open.is_empty() || !self.cursors.open.values().any(|c| c.needs_before_image(index)) {
+            return;
+        }
+        let mut path = Vec::new();
+        self.arena.push_path(index, &mut path);
+        let mut record = Vec::new();
+        self.put_record(self.arena.node(index), &path, &mut record);
+        for cursor in self.cursors.open.values_mut().filter(|c| c.needs_before_image(index)) {
+            cursor.saved_bytes += record.len();
+            cursor.saved.insert(index, Some(record.clone().into_boxed_slice()));
+        }
+    }
+
+    /// Marks a slot as empty for the cursors that have not read it yet. Must be called when a new znode has taken it.
+    pub(super) fn mark_slot_empty(&mut self, index: u32) {
+        for cursor in self.cursors.open.values_mut().filter(|c| c.needs_before_image(index)) {
+            cursor.saved.insert(index, None);
+        }
+    }
+}
+
+/// The path of the last znode's parent, kept within one slice, since siblings often follow each other.
+#[derive(Default)]
+struct PathCache {
+    parent: Option<u32>,
+    parent_len: usize,
+    path: Vec<u8>,
+}
+
+impl PathCache {
+    fn of(&mut self, tree: &Tree, index: u32, node: &Node) -> &[u8] {
+        if index == super::ROOT {
+            return b"";
+        }
+        if self.parent != Some(node.parent) {
+            self.path.clear();
+            tree.arena.push_path(node.parent, &mut self.path);
+            self.parent = Some(node.parent);
+            self.parent_len = self.path.len();
+        }
+        self.path.truncate(self.parent_len);
+        self.path.push(b'/');
+        self.path.extend_from_slice(node.name());
+        &self.path
+    }
+}

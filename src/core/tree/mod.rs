@@ -1,0 +1,418 @@
+//! The replicated tree of znodes: what is stored, and how a txn changes it.
+//!
+//! `Tree::apply` makes every change, except that a server writes its own copy of the member list (`set_config`).
+//! Each change also updates the digest of the tree, as the original computes it. `image` reads the tree as it was
+//! between two txns, while later txns are applied; `loader` builds a tree from what `image` has read.
+//!
+//! Deliberately absent: sessions (`session`), permissions (`auth`), requests and replies (`pipeline`).
+
+mod acl_table;
+mod apply;
+mod arena;
+mod audit;
+mod expiry;
+mod image;
+mod loader;
+mod owner;
+pub mod path;
+mod quota;
+pub mod shared;
+mod sync;
+pub mod watch;
+
+pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
+pub(crate) use apply::{new_stat, owner_of};
+pub use expiry::{ExpiryRule, Search};
+pub use image::{CursorId, ImagePoint};
+pub use loader::{LoadError, Loader, Progress};
+pub use owner::{CONTAINER_OWNER, ExtendedTypes, OwnerKind, TTL_MAX_MS};
+pub use quota::ExceededLimit;
+pub use watch::{WatchMode, WatchTable, WatcherType};
+
+use acl_table::AclTable;
+use arena::{Arena, NIL, Node, ROOT};
+use image::Cursors;
+use quota::Usages;
+use std::collections::{BTreeMap, BTreeSet};
+use zkctl_proto::format::snapshot::StoredStat;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::reply::Stat;
+use zkctl_proto::zxid::Zxid;
+
+/// Settings of a tree, fixed when it is built.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TreeOptions {
+    /// Seed of the hash tables: random in a server, fixed in a simulation.
+    pub seed: u64,
+    /// Which values of `ephemeralOwner` hold a time to live.
+    pub extended_types: ExtendedTypes,
+}
+
+/// All znodes, with totals that are updated on every change.
+pub struct Tree {
+    options: TreeOptions,
+    arena: Arena,
+    acls: AclTable,
+    /// Slots of each session's ephemerals.
+    owners: BTreeMap<SessionId, BTreeSet<u32>>,
+    /// Slots of containers and TTL znodes.
+    expiring: BTreeSet<u32>,
+    last_zxid: Zxid,
+    digest: u64,
+    data_bytes: u64,
+    usages: Usages,
+    cursors: Cursors,
+}
+
+impl Tree {
+    /// The tree of an empty database: `/`, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
+    pub fn new(options: TreeOptions) -> Tree {
+        let mut tree = Tree::with_root_only(options);
+        tree.add_system_znodes();
+        tree
+    }
+
+    /// Creates `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config` where they are missing, as the original's
+    /// constructor does.
+    fn add_system_znodes(&mut self) {
+        for path in [path::ZOOKEEPER, path::QUOTA, path::CONFIG] {
+            let Some((parent_path, name)) = path::split(path) else { continue };
+            let parent = self.arena.find(parent_path.as_bytes()).unwrap_or(ROOT);
+            if self.arena.child(parent, name.as_bytes()).is_some() {
+                continue;
+            }
+            let config = path == path::CONFIG;
+            let stat = StoredStat { aversion: if config { -1 } else { 0 }, ..StoredStat::default() };
+            let index = self.arena.insert(parent, name.as_bytes(), Some(b""), &stat, is_outside_digest(path));
+            if config {
+                self.arena.node_mut(index).acl = self.acls.intern(AclList::READ_ONLY);
+            }
+            self.add_to_totals(index, path);
+        }
+    }
+
+    /// A tree with nothing but the root, for the loader to fill.
+    fn with_root_only(options: TreeOptions) -> Tree {
+        let mut tree = Tree {
+            options,
+            arena: Arena::new(options.seed),
+            acls: AclTable::new(options.seed),
+            owners: BTreeMap::new(),
+            expiring: BTreeSet::new(),
+            last_zxid: Zxid::ZERO,
+            digest: 0,
+            // The original has the root under two paths, "" and "/", and counts the bytes of both.
+            data_bytes: 1,
+            usages: Usages::new(),
+            cursors: Cursors::default(),
+        };
+        tree.digest = tree.arena.node(ROOT).digest().into();
+        tree
+    }
+
+    pub fn options(&self) -> TreeOptions {
+        self.options
+    }
+
+    /// Zxid of the last txn that was applied completely.
+    pub fn last_zxid(&self) -> Zxid {
+        self.last_zxid
+    }
+
+    /// Sets the last zxid without applying a txn, as after loading a snapshot.
+    pub fn set_last_zxid(&mut self, zxid: Zxid) {
+        self.last_zxid = zxid;
+    }
+
+    /// Digest of the whole tree: the sum of the znodes' digests, as the original computes it (version 2).
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// Number of znodes as `srvr` and `mntr` report it: they count the root twice.
+    pub fn node_count(&self) -> usize {
+        self.arena.live() + 1
+    }
+
+    /// Bytes of all paths and data: `zk_approximate_data_size` in `mntr`.
+    pub fn data_size(&self) -> u64 {
+        self.data_bytes
+    }
+
+    pub fn ephemeral_count(&self) -> usize {
+        self.owners.values().map(BTreeSet::len).sum()
+    }
+
+    /// Number of sessions that own ephemerals.
+    pub fn owner_count(&self) -> usize {
+        self.owners.len()
+    }
+
+    /// Lists up to `count` ephemerals with their sessions, in the order of session ids, beginning at `from`. The second
+    /// result is where the next call continues; `None` after the last ephemeral.
+    pub fn list_ephemerals(
+        &self,
+        from: EphemeralPlace,
+        count: usize,
+    ) -> (Vec<(SessionId, String)>, Option<EphemeralPlace>) {
+        let slots = |session: SessionId| if session == from.session { from.slot.. } else { 0.. };
+        let all = self.owners.range(from.session..);
+        let mut all =
+            all.flat_map(|(session, owned)| owned.range(slots(*session)).map(|slot| (*session, *slot)));
+        let some = all.by_ref().take(count).map(|(session, slot)| (session, self.path_of(slot))).collect();
+        (some, all.next().map(|(session, slot)| EphemeralPlace { session, slot }))
+    }
+
+    /// The sessions that own ephemerals, in the order of their ids.
+    pub fn owning_sessions(&self) -> impl Iterator<Item = SessionId> {
+        self.owners.keys().copied()
+    }
+
+    /// Paths of a session's ephemerals.
+    pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = String> {
+        let owned = self.owners.get(&session);
+        owned.into_iter().flatten().map(|&index| self.path_of(index))
+    }
+
+    /// Number of znodes whose ACL is unknown, because a fuzzy snapshot held only the ACL's id. They permit nothing to
+    /// anyone. Replaying the log must give each of them its ACL: if the number is not 0 then, the history is damaged.
+    pub fn unresolved_acls(&self) -> usize {
+        self.acls.unresolved_users()
+    }
+
+    pub fn find(&self, path: &str) -> Option<Znode<'_>> {
+        self.arena.find(path.as_bytes()).map(|index| self.znode(index))
+    }
+
+    /// Whether `later` can be a later state of this tree, from the same ensemble: one of the persistent znodes below `/`
+    /// is still there, or there are none to compare.
+    pub fn can_become(&self, later: &Tree) -> bool {
+        let children = |tree: &'_ Tree| {
+            let all = tree.arena.children(ROOT).map(|index| tree.arena.node(index));
+            let own = all.filter(|node| node.stat().czxid != 0);
+            let persistent = own
+                .filter(|n| OwnerKind::of(n.owner(), tree.options.extended_types) == OwnerKind::Persistent);
+            persistent.map(|n| (n.name().to_vec(), n.stat().czxid, n.stat().ctime)).collect::<BTreeSet<_>>()
+        };
+        let ours = children(self);
+        ours.is_empty() || !ours.is_disjoint(&children(later))
+    }
+
+    fn znode(&self, index: u32) -> Znode<'_> {
+        Znode { tree: self, index, node: self.arena.node(index) }
+    }
+
+    /// Number of znodes below `top`, at any depth. Visits each of them, unless `top` is the root.
+    pub fn descendants(&self, top: Znode<'_>) -> usize {
+        if top.index == ROOT {
+            return self.arena.live() - 1;
+        }
+        let mut count = 0;
+        let mut todo = vec![top.index];
+        while let Some(at) = todo.pop() {
+            for child in self.arena.children(at) {
+                count += 1;
+                if self.arena.node(child).first_child != NIL {
+                    todo.push(child);
+                }
+            }
+        }
+        count
+    }
+
+    /// The version of the member list in `/zookeeper/config`; 0 if there is none.
+    pub fn config_version(&self) -> u64 {
+        let node = self.arena.find(path::CONFIG.as_bytes()).map(|index| self.arena.node(index));
+        node.map_or(0, |node| node.stat().mzxid as u64)
+    }
+
+    /// Replaces the member list in `/zookeeper/config`, as a server does for itself when its role changes.
+    /// `version` is the version of the member list, and becomes the znode's mzxid; `time` is the wall clock in
+    /// milliseconds. This znode is not part of the digest, so servers may differ in it.
+    pub fn set_config(&mut self, text: &[u8], version: i64, time: i64) {
+        let Some(index) = self.arena.find(path::CONFIG.as_bytes()) else { return };
+        self.save_before_image(index);
+        let node = self.arena.node_mut(index);
+        let before = node.data_len() as u64;
+        node.set_data(Some(text));
+        let stat = StoredStat { version: -1, mzxid: version, mtime: time, ..node.stat() };
+        node.set_stat(&stat);
+        self.data_bytes = self.data_bytes - before + text.len() as u64;
+    }
+
+    fn path_of(&self, index: u32) -> String {
+        let mut path = Vec::new();
+        self.arena.push_path(index, &mut path);
+        String::from_utf8(path).unwrap_or_default()
+    }
+
+    /// Adds a new znode to the digest, the data size, the usages of quotas, and `owners` or `expiring`. The caller sets
+    /// the ACL.
+    fn add_to_totals(&mut self, index: u32, path: &str) {
+        let node = self.arena.node_mut(index);
+        if !node.is_outside_digest() {
+            node.content_crc = content_crc(path.as_bytes(), node.data());
+        }
+        let digest = node.digest();
+        self.replace_in_digest(0, digest);
+        let node = self.arena.node(index);
+        let (len, owner) = (node.data_len(), node.owner());
+        self.data_bytes += (path.len() + len) as u64;
+        self.change_usage(path, 1, len as i64);
+        match OwnerKind::of(owner, self.options.extended_types) {
+            OwnerKind::Persistent => {}
+            OwnerKind::Ephemeral(session) => {
+                self.owners.entry(session).or_default().insert(index);
+            }
+            OwnerKind::Container | OwnerKind::Ttl(_) => {
+                self.expiring.insert(index);
+            }
+        }
+    }
+
+    /// Reverses `add_to_totals` for a znode that is about to be removed.
+    fn remove_from_totals(&mut self, index: u32, path_len: usize) {
+        self.remove_from_usages(index);
+        let node = self.arena.node(index);
+        self.digest = self.digest.wrapping_sub(node.digest().into());
+        self.data_bytes -= (path_len + node.data_len()) as u64;
+        let session = match OwnerKind::of(node.owner(), self.options.extended_types) {
+            OwnerKind::Persistent => return,
+            OwnerKind::Ephemeral(session) => session,
+            OwnerKind::Container | OwnerKind::Ttl(_) => {
+                self.expiring.remove(&index);
+                return;
+            }
+        };
+        if let Some(owned) = self.owners.get_mut(&session)
+            && owned.remove(&index)
+            && owned.is_empty()
+        {
+            self.owners.remove(&session);
+        }
+    }
+
+    /// Sets a znode's stat and updates the tree's digest.
+    fn change_stat(&mut self, index: u32, stat: &StoredStat) {
+        let node = self.arena.node_mut(index);
+        let before = node.digest();
+        node.set_stat(stat);
+        let after = node.digest();
+        self.replace_in_digest(before, after);
+    }
+
+    /// Subtracts a znode's old digest from the tree's, and adds the new one.
+    fn replace_in_digest(&mut self, before: u32, after: u32) {
+        self.digest = self.digest.wrapping_sub(before.into()).wrapping_add(after.into());
+    }
+}
+
+/// CRC-32 of a znode's path and data, from which `node_digest` continues. `path` is empty for the root.
+pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(path);
+    crc.update(data.unwrap_or_default());
+    crc.finalize()
+}
+
+/// A znode's digest: CRC-32 of path, data and stat, computed from `content_crc` and the stat. Znodes below
+/// `/zookeeper` have no digest (`is_outside_digest`).
+pub fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
+    let mut crc = crc32fast::Hasher::new_with_initial(content_crc);
+    crc.update(&stat.digest_bytes());
+    crc.finalize()
+}
+
+/// Whether the digest of the tree leaves this znode out. It leaves out all znodes below `/zookeeper`, but not
+/// `/zookeeper` itself.
+pub fn is_outside_digest(path: &str) -> bool {
+    path.strip_prefix(path::ZOOKEEPER).is_some_and(|rest| rest.starts_with('/'))
+}
+
+/// A position in the list of all ephemerals, for `Tree::list_ephemerals`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EphemeralPlace {
+    session: SessionId,
+    slot: u32,
+}
+
+impl EphemeralPlace {
+    /// The beginning of the list.
+    pub const FIRST: EphemeralPlace = EphemeralPlace { session: SessionId(i64::MIN), slot: 0 };
+}
+
+/// Read access to one znode.
+#[derive(Clone, Copy)]
+pub struct Znode<'a> {
+    tree: &'a Tree,
+    index: u32,
+    node: &'a Node,
+}
+
+impl<'a> Znode<'a> {
+    /// The data; `None` if it was set to null.
+    pub fn data(self) -> Option<&'a [u8]> {
+        self.node.data()
+    }
+
+    pub fn acl(self) -> AclList<'a> {
+        self.tree.acls.list(self.node.acl)
+    }
+
+    /// The stat as snapshots hold it.
+    pub fn stored(self) -> StoredStat {
+        self.node.stat()
+    }
+
+    /// The stat as clients see it.
+    pub fn stat(self) -> Stat {
+        client_stat(&self.node.stat(), self.node.data_len(), self.node.children, self.tree.options)
+    }
+
+    pub fn child_count(self) -> usize {
+        self.node.children as usize
+    }
+
+    /// Names of the children, in no particular order.
+    pub fn children(self) -> impl Iterator<Item = &'a [u8]> {
+        self.tree.arena.children(self.index).map(|i| self.tree.arena.node(i).name())
+    }
+
+    /// Whether the znode is persistent, ephemeral, a container or a TTL znode.
+    pub fn owner(self) -> OwnerKind {
+        OwnerKind::of(self.node.owner(), self.tree.options.extended_types)
+    }
+
+    /// See `node_digest`; 0 below `/zookeeper`.
+    pub fn digest(self) -> u32 {
+        self.node.digest()
+    }
+
+    /// See the function `content_crc`; 0 below `/zookeeper`.
+    pub fn content_crc(self) -> u32 {
+        self.node.content_crc
+    }
+}
+
+/// Converts a stored stat to what clients see. The stored cversion is the number of children created so far; clients
+/// see the number of children created plus deleted. `ephemeralOwner` becomes 0 unless it is a session.
+pub fn client_stat(stored: &StoredStat, data_len: usize, children: u32, options: TreeOptions) -> Stat {
+    let owner = match OwnerKind::of(stored.owner, options.extended_types) {
+        OwnerKind::Ephemeral(session) => session.0,
+        _ => 0,
+    };
+    Stat {
+        czxid: stored.czxid,
+        mzxid: stored.mzxid,
+        ctime: stored.ctime,
+        mtime: stored.mtime,
+        version: stored.version,
+        cversion: stored.cversion.wrapping_mul(2).wrapping_sub(children as i32),
+        aversion: stored.aversion,
+        ephemeral_owner: owner,
+        data_length: data_len as i32,
+        num_children: children as i32,
+        pzxid: stored.pzxid,
+    }
+}

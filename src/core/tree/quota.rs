@@ -1,0 +1,175 @@
+//! Quotas: how many znodes and bytes of data there are at a path and below it, which
+//! `/zookeeper/quota/PATH/zookeeper_stats` shows, and the limits in `zookeeper_limits` beside it.
+//!
+//! Each server writes the usage into its own tree, without a txn, as in the original. The usage follows from the other
+//! znodes alone, so all servers show the same, also after a restart. `/` and `/zookeeper` have no usage, because servers
+//! may differ in `/zookeeper/config`.
+
+use super::{Tree, is_outside_digest, path};
+use std::collections::BTreeMap;
+use std::fmt;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, USAGE};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Usage {
+    /// The path itself counts too.
+    znodes: i64,
+    bytes: i64,
+}
+
+/// The usage of a path, and the slot of the znode that shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Shown {
+    usage: Usage,
+    slot: u32,
+}
+
+/// A limit that a write would exceed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExceededLimit {
+    pub path: String,
+    pub limit: Limit,
+    pub max: i64,
+    /// What the write would make of the usage.
+    pub usage: i64,
+}
+
+impl fmt::Display for ExceededLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let unit = if self.limit.counts_znodes() { "znodes" } else { "bytes" };
+        let result = if self.limit.is_hard() { "refused" } else { "allowed" };
+        let ExceededLimit { path, limit, max, usage } = self;
+        write!(f, "quota of {path}: a write was {result} that makes it {usage} {unit}; {}={max}", limit.key())
+    }
+}
+
+/// The usages that are shown, by the path that is counted.
+pub(super) type Usages = BTreeMap<String, Shown>;
+
+/// The path whose usage the znode `path` shows; `None` if it shows none.
+fn counted_path(path: &str) -> Option<&str> {
+    let counted = path.strip_prefix(path::QUOTA)?.strip_suffix(USAGE)?.strip_suffix('/')?;
+    let has_usage = counted.starts_with('/') && counted != path::ZOOKEEPER && !is_outside_digest(counted);
+    has_usage.then_some(counted)
+}
+
+/// A path and those above it, without the root.
+fn upwards(path: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(path), |&path| path::split(path).map(|(parent, _)| parent))
+        .take_while(|path| !path.is_empty())
+}
+
+impl Tree {
+    /// Begins to count the usage that the znode in this slot shows, if it shows one.
+    pub(super) fn begin_usage(&mut self, slot: u32, path: &str) {
+        let Some(counted) = counted_path(path) else { return };
+        let shown = Shown { usage: self.count_usage(counted), slot };
+        self.usages.insert(counted.to_owned(), shown);
+        self.show(shown);
+    }
+
+    /// Begins to count all usages, after a tree has been loaded.
+    pub(super) fn begin_all_usages(&mut self) {
+        if mutants::on(Mutant::UsageNotCountedAfterLoad) {
+            return;
+        }
+        let mut todo: Vec<u32> = self.arena.find(path::QUOTA.as_bytes()).into_iter().collect();
+        while let Some(slot) = todo.pop() {
+            todo.extend(self.arena.children(slot));
+            let path = self.path_of(slot);
+            self.begin_usage(slot, &path);
+        }
+    }
+
+    fn count_usage(&self, path: &str) -> Usage {
+        let mut usage = Usage::default();
+        let mut todo: Vec<u32> = self.arena.find(path.as_bytes()).into_iter().collect();
+        while let Some(slot) = todo.pop() {
+            todo.extend(self.arena.children(slot));
+            usage.znodes += 1;
+            usage.bytes += self.arena.node(slot).data_len() as i64;
+        }
+        usage
+    }
+
+    /// Adds a change at `path` to the usage of this path and of those above it.
+    pub(super) fn change_usage(&mut self, path: &str, znodes: i64, bytes: i64) {
+        if self.usages.is_empty() || (znodes, bytes) == (0, 0) {
+            return;
+        }
+        for above in upwards(path) {
+            let Some(shown) = self.usages.get_mut(above) else { continue };
+            shown.usage.znodes += znodes;
+            shown.usage.bytes += bytes;
+            let shown = *shown;
+            self.show(shown);
+        }
+    }
+
+    /// Takes a znode that is about to be removed out of all usages.
+    pub(super) fn remove_from_usages(&mut self, slot: u32) {
+        if self.usages.is_empty() {
+            return;
+        }
+        let path = self.path_of(slot);
+        if let Some(counted) = counted_path(&path) {
+            self.usages.remove(counted);
+        }
+        let bytes = self.arena.node(slot).data_len() as i64;
+        self.change_usage(&path, -1, -bytes);
+    }
+
+    /// Shows a usage again, after a client has written something else into the znode that shows it.
+    pub(super) fn restore_usage(&mut self, path: &str) {
+        if let Some(shown) = counted_path(path).and_then(|counted| self.usages.get(counted)) {
+            self.show(*shown);
+        }
+    }
+
+    fn show(&mut self, Shown { usage, slot }: Shown) {
+        self.save_before_image(slot);
+        let text = format!("count={},bytes={}", usage.znodes, usage.bytes);
+        let node = self.arena.node_mut(slot);
+        let len_before = node.data_len() as u64;
+        node.set_data(Some(text.as_bytes()));
+        self.data_bytes = self.data_bytes - len_before + text.len() as u64;
+    }
+
+    /// The limit that a change at `path` would exceed. As in the original, only the nearest quota counts, changes that
+    /// are proposed and not yet applied do not, and a hard limit replaces the other one.
+    pub fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
+        if self.usages.is_empty() {
+            return None;
+        }
+        let (above, limits) = upwards(path).find_map(|above| Some((above, self.limits_of(above)?)))?;
+        let usage = self.usages.get(above)?.usage;
+        let exceeded = |change: i64, usage: i64, hard: Limit, soft: Limit| {
+            let limit = if limits.get(hard) > -1 { hard } else { soft };
+            let (max, usage) = (limits.get(limit), usage + change);
+            let exceeds = change != 0 && max > -1 && usage > max;
+            exceeds.then(|| ExceededLimit { path: above.to_owned(), limit, max, usage })
+        };
+        let by_znodes = exceeded(znodes, usage.znodes, Limit::ZnodesHard, Limit::Znodes);
+        let by_bytes = exceeded(bytes, usage.bytes, Limit::BytesHard, Limit::Bytes);
+        match by_znodes {
+            Some(exceeded) if exceeded.limit.is_hard() || by_bytes.is_none() => Some(exceeded),
+            _ => by_bytes,
+        }
+    }
+
+    fn limits_of(&self, path: &str) -> Option<Quota> {
+        self.find(&format!("{}{path}/{LIMITS}", path::QUOTA))?.data().map(Quota::parse)
+    }
+
+    /// Panics if a usage is not that of the znodes, or is not shown.
+    #[cfg(test)]
+    pub(super) fn audit_usages(&self) {
+        for (path, shown) in &self.usages {
+            assert_eq!(shown.usage, self.count_usage(path), "usage of {path}");
+            assert_eq!(self.path_of(shown.slot), format!("{}{path}/{USAGE}", path::QUOTA));
+            let text = format!("count={},bytes={}", shown.usage.znodes, shown.usage.bytes);
+            assert_eq!(self.arena.node(shown.slot).data(), Some(text.as_bytes()), "usage shown of {path}");
+        }
+    }
+}

@@ -1,0 +1,531 @@
+//! Watches: which connections are notified of changes of which path.
+//!
+//! Data watches (set by getData and exists) and child watches (getChildren) fire once and are then removed. Persistent
+//! and recursive watches stay. A connection may have all kinds of watches on one path, and is notified of each event
+//! once (ZOOKEEPER-4466).
+//!
+//! Deliberately absent: permissions (the caller checks them against the ACL in the `Trigger`, ZOOKEEPER-4799), and
+//! sessions: watches end with the connection.
+
+use super::path::watched_parent;
+use foldhash::quality::FixedState;
+use hashbrown::HashTable;
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::keyed_map::KeyedMap;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::reply::EventKind;
+
+// Bits of the modes in which a connection watches a path.
+const ONE_SHOT: u8 = 1;
+const PERSISTENT: u8 = 2;
+const RECURSIVE: u8 = 4;
+
+/// Kinds of watches to register.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchMode {
+    /// Fires once: when the znode is created or deleted, or its data changes.
+    Data,
+    /// Fires once: when a child is created or deleted, or the znode itself is deleted.
+    Child,
+    /// Fires at every event at which `Data` or `Child` would fire.
+    Persistent,
+    /// Fires whenever the znode or any znode below it is created or deleted, or its data changes.
+    Recursive,
+}
+
+/// Kinds of watches that checkWatches and removeWatches name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatcherType {
+    /// Child watches that fire once.
+    Children,
+    /// Data watches that fire once.
+    Data,
+    /// All kinds.
+    Any,
+    Persistent,
+    Recursive,
+}
+
+impl WatcherType {
+    /// The type that a number in a request stands for; `None` for an unknown number.
+    pub fn from_wire(number: i32) -> Option<WatcherType> {
+        match number {
+            1 => Some(WatcherType::Children),
+            2 => Some(WatcherType::Data),
+            3 => Some(WatcherType::Any),
+            4 => Some(WatcherType::Persistent),
+            5 => Some(WatcherType::Recursive),
+            _ => None,
+        }
+    }
+
+    /// The modes that belong to this type, among data watchers and among child watchers.
+    fn modes(self) -> (u8, u8) {
+        match self {
+            WatcherType::Children => (0, ONE_SHOT),
+            WatcherType::Data => (ONE_SHOT, 0),
+            WatcherType::Any => (u8::MAX, u8::MAX),
+            WatcherType::Persistent => (PERSISTENT, PERSISTENT),
+            WatcherType::Recursive => (RECURSIVE, 0),
+        }
+    }
+}
+
+/// Connections that watch one path, each with its modes. A path has two of these sets: data watchers and child
+/// watchers.
+#[derive(Debug, Default)]
+enum Watchers {
+    #[default]
+    None,
+    /// Most paths have a single watcher.
+    One(ConnId, u8),
+    Many(BTreeMap<ConnId, u8>),
+}
+
+impl Watchers {
+    fn is_empty(&self) -> bool {
+        match self {
+            Watchers::None => true,
+            Watchers::One(..) => false,
+            Watchers::Many(map) => map.is_empty(),
+        }
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            Watchers::None => 0,
+            Watchers::One(..) => 1,
+            Watchers::Many(map) => map.len(),
+        }
+    }
+
+    fn modes(&self, conn: ConnId) -> u8 {
+        match self {
+            Watchers::One(one, modes) if *one == conn => *modes,
+            Watchers::Many(map) => map.get(&conn).copied().unwrap_or(0),
+            _ => 0,
+        }
+    }
+
+    /// Adds a mode. Returns whether the connection was not in this set before.
+    fn add(&mut self, conn: ConnId, mode: u8) -> bool {
+        match self {
+            Watchers::None => *self = Watchers::One(conn, mode),
+            Watchers::One(one, modes) if *one == conn => {
+                *modes |= mode;
+                return false;
+            }
+            Watchers::One(one, modes) => {
+                *self = Watchers::Many(BTreeMap::from([(*one, *modes), (conn, mode)]));
+            }
+            Watchers::Many(map) => {
+                let mut new = false;
+                *map.entry(conn).or_insert_with(|| {
+                    new = true;
+                    0
+                }) |= mode;
+                return new;
+            }
+        }
+        true
+    }
+
+    /// Removes modes of a connection. Returns those that it had.
+    fn remove(&mut self, conn: ConnId, modes: u8) -> u8 {
+        match self {
+            Watchers::One(one, held) if *one == conn => {
+                let taken = *held & modes;
+                *held &= !modes;
+                if *held == 0 {
+                    *self = Watchers::None;
+                }
+                taken
+            }
+            Watchers::Many(map) => {
+                let Some(held) = map.get_mut(&conn) else { return 0 };
+                let taken = *held & modes;
+                *held &= !modes;
+                if *held == 0 {
+                    map.remove(&conn);
+                }
+                taken
+            }
+            _ => 0,
+        }
+    }
+
+    /// Appends all connections to `out`, and removes their one-shot modes.
+    fn fire(&mut self, out: &mut Vec<ConnId>) {
+        match self {
+            Watchers::None => {}
+            Watchers::One(conn, modes) => {
+                out.push(*conn);
+                let mut left = *modes & !ONE_SHOT;
+                mutants::replace(Mutant::OneShotFiresTwice, &mut left, *modes);
+                *modes = left;
+                if *modes == 0 {
+                    *self = Watchers::None;
+                }
+            }
+            Watchers::Many(map) => {
+                out.extend(map.keys());
+                if map.values().all(|&modes| modes == ONE_SHOT) {
+                    *self = Watchers::None;
+                } else {
+                    map.retain(|_, modes| {
+                        *modes &= !ONE_SHOT;
+                        *modes != 0
+                    });
+                }
+            }
+        }
+    }
+
+    fn connections(&self) -> Vec<ConnId> {
+        match self {
+            Watchers::None => Vec::new(),
+            Watchers::One(conn, _) => vec![*conn],
+            Watchers::Many(map) => map.keys().copied().collect(),
+        }
+    }
+
+    /// Appends the connections with recursive watches to `out`.
+    fn append_recursive(&self, out: &mut Vec<ConnId>) {
+        match self {
+            Watchers::One(conn, modes) if modes & RECURSIVE != 0 => out.push(*conn),
+            Watchers::Many(map) => {
+                out.extend(map.iter().filter(|(_, modes)| *modes & RECURSIVE != 0).map(|(conn, _)| conn));
+            }
+            _ => {}
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct PathEntry {
+    path: Box<str>,
+    data: Watchers,
+    child: Watchers,
+}
+
+/// Slots of the paths that a connection watches. A watch that fires leaves its slot in this list, so that firing does
+/// not have to search the list. Such stale slots are removed when the list has doubled in length.
+#[derive(Debug, Default)]
+struct ConnPaths {
+    paths: Vec<u32>,
+    sweep_at: usize,
+}
+
+/// All watches of a server.
+pub struct WatchTable {
+    entries: Vec<PathEntry>,
+    free: Vec<u32>,
+    by_path: HashTable<u32>,
+    hasher: FixedState,
+    conns: KeyedMap<ConnId, ConnPaths>,
+    /// See `watch_count`.
+    watches: usize,
+    /// Number of recursive watches.
+    recursive: usize,
+}
+
+impl WatchTable {
+    /// An empty table. `seed` is the seed of its hash tables.
+    pub fn new(seed: u64) -> WatchTable {
+        WatchTable {
+            entries: Vec::new(),
+            free: Vec::new(),
+            by_path: HashTable::new(),
+            hasher: FixedState::with_seed(seed),
+            conns: KeyedMap::new(seed),
+            watches: 0,
+            recursive: 0,
+        }
+    }
+
+    /// Number of watched paths.
+    pub fn path_count(&self) -> usize {
+        self.by_path.len()
+    }
+
+    /// Number of watches. A connection counts once for each path on which it has data watches, and once for each path
+    /// on which it has child watches.
+    pub fn watch_count(&self) -> usize {
+        self.watches
+    }
+
+    /// Lists data watches by path, for `wchp`. Looks at `count` slots, beginning at `from`. The second result is where
+    /// the next call continues; `None` after the last slot.
+    pub fn data_watches(&self, from: usize, count: usize) -> (Vec<(&str, Vec<ConnId>)>, Option<usize>) {
+        let to = (from + count).min(self.entries.len());
+        let some = self.entries[from.min(to)..to].iter().filter(|entry| !entry.data.is_empty());
+        let some = some.map(|entry| (&*entry.path, entry.data.connections())).collect();
+        (some, (to < self.entries.len()).then_some(to))
+    }
+
+    /// The slots of the paths on which a connection has data watches; with `or_child`, also of those with child watches.
+    pub fn slots(&self, conn: ConnId, or_child: bool) -> Vec<u32> {
+        let mut slots = self.conns.get(&conn).map(|paths| paths.paths.clone()).unwrap_or_default();
+        slots.sort_unstable();
+        slots.dedup();
+        slots.retain(|slot| self.path_in(conn, *slot, or_child).is_some());
+        slots
+    }
+
+    /// The path in a slot; `None` if the connection has no such watch there any more.
+    pub fn path_in(&self, conn: ConnId, slot: u32, or_child: bool) -> Option<&str> {
+        let entry = self.entries.get(slot as usize)?;
+        let is_watched = entry.data.modes(conn) != 0 || (or_child && entry.child.modes(conn) != 0);
+        is_watched.then_some(&*entry.path)
+    }
+
+    fn find(&self, path: &str) -> Option<u32> {
+        let hash = self.hasher.hash_one(path);
+        self.by_path.find(hash, |&i| *self.entries[i as usize].path == *path).copied()
+    }
+
+    fn find_or_add(&mut self, path: &str) -> u32 {
+        if let Some(index) = self.find(path) {
+            return index;
+        }
+        let entry = PathEntry { path: path.into(), ..PathEntry::default() };
+        let index = match self.free.pop() {
+            Some(index) => {
+                self.entries[index as usize] = entry;
+                index
+            }
+            None => {
+                self.entries.push(entry);
+                (self.entries.len() - 1) as u32
+            }
+        };
+        let (hasher, entries) = (&self.hasher, &self.entries);
+        let rehash = |&i: &u32| hasher.hash_one(&*entries[i as usize].path);
+        self.by_path.insert_unique(hasher.hash_one(path), index, rehash);
+        index
+    }
+
+    fn drop_if_unwatched(&mut self, index: u32) {
+        let entry = &mut self.entries[index as usize];
+        if !entry.data.is_empty() || !entry.child.is_empty() {
+            return;
+        }
+        let path = std::mem::take(&mut entry.path);
+        let hash = self.hasher.hash_one(&*path);
+        if let Ok(found) = self.by_path.find_entry(hash, |&i| i == index) {
+            found.remove();
+            self.free.push(index);
+        }
+    }
+
+    /// Registers a watch. Has no effect if the connection already has it.
+    pub fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode) {
+        let (data, child) = match mode {
+            WatchMode::Data => (ONE_SHOT, 0),
+            WatchMode::Child => (0, ONE_SHOT),
+            WatchMode::Persistent => (PERSISTENT, PERSISTENT),
+            WatchMode::Recursive => (RECURSIVE, 0),
+        };
+        let index = self.find_or_add(path);
+        let entry = &mut self.entries[index as usize];
+        if mode == WatchMode::Recursive && entry.data.modes(conn) & RECURSIVE == 0 {
+            self.recursive += 1;
+        }
+        let known = entry.data.modes(conn) | entry.child.modes(conn) != 0;
+        for (set, modes) in [(&mut entry.data, data), (&mut entry.child, child)] {
+            if modes != 0 && set.add(conn, modes) {
+                self.watches += 1;
+            }
+        }
+        if !known {
+            self.add_path(conn, index);
+        }
+    }
+
+    fn add_path(&mut self, conn: ConnId, index: u32) {
+        let paths = self.conns.get_or_insert_with(conn, ConnPaths::default);
+        paths.paths.push(index);
+        if paths.paths.len() > paths.sweep_at {
+            let entries = &self.entries;
+            paths.paths.sort_unstable();
+            paths.paths.dedup();
+            paths.paths.retain(|&i| {
+                let entry = &entries[i as usize];
+                entry.data.modes(conn) | entry.child.modes(conn) != 0
+            });
+            paths.sweep_at = paths.paths.len() * 2 + 16;
+        }
+    }
+
+    /// Removes all watches of a connection.
+    pub fn remove_conn(&mut self, conn: ConnId) {
+        let Some(paths) = self.conns.remove(&conn) else { return };
+        for index in paths.paths {
+            self.remove_modes(index, conn, u8::MAX, u8::MAX);
+        }
+    }
+
+    /// Removes modes from a connection's data watches and child watches on a path. Returns whether it had any of them.
+    fn remove_modes(&mut self, index: u32, conn: ConnId, data: u8, child: u8) -> bool {
+        let entry = &mut self.entries[index as usize];
+        let before = entry.data.len() + entry.child.len();
+        let taken = entry.data.remove(conn, data);
+        let taken_child = entry.child.remove(conn, child);
+        self.watches -= before - entry.data.len() - entry.child.len();
+        self.recursive -= usize::from(taken & RECURSIVE != 0);
+        self.drop_if_unwatched(index);
+        taken | taken_child != 0
+    }
+
+    /// Whether a connection has a watch of this type on a path.
+    pub fn contains(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+        let Some(index) = self.find(path) else { return false };
+        let entry = &self.entries[index as usize];
+        // Persistent watches are in both sets. The original looks at data watchers only, with the same result.
+        let (data, child) = kind.modes();
+        entry.data.modes(conn) & data != 0 || entry.child.modes(conn) & child != 0
+    }
+
+    /// Removes a connection's watches of this type from a path. Returns whether there was any.
+    pub fn remove(&mut self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
+        let Some(index) = self.find(path) else { return false };
+        if mutants::on(Mutant::RemovedWatchStays) {
+            return self.contains(conn, path, kind);
+        }
+        let (data, child) = kind.modes();
+        self.remove_modes(index, conn, data, child)
+    }
+
+    /// Appends to `out` every connection to be notified of an event, each once, and removes the watches that fire only
+    /// once.
+    pub fn fire(&mut self, kind: EventKind, path: &str, out: &mut Vec<ConnId>) {
+        let from = out.len();
+        if let Some(index) = self.find(path) {
+            let entry = &mut self.entries[index as usize];
+            let before = entry.data.len() + entry.child.len();
+            if kind != EventKind::ChildrenChanged {
+                entry.data.fire(out);
+            }
+            if matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted) {
+                entry.child.fire(out);
+            }
+            self.watches -= before - entry.data.len() - entry.child.len();
+            self.drop_if_unwatched(index);
+        }
+        if self.recursive > 0 && kind != EventKind::ChildrenChanged {
+            let mut ancestor = path;
+            while ancestor.len() > 1 {
+                ancestor = watched_parent(ancestor);
+                if let Some(index) = self.find(ancestor) {
+                    self.entries[index as usize].data.append_recursive(out);
+                }
+            }
+        }
+        if out.len() - from > 1 {
+            out[from..].sort_unstable();
+            let mut kept = from + 1;
+            for at in from + 1..out.len() {
+                if out[at] != out[kept - 1] {
+                    out[kept] = out[at];
+                    kept += 1;
+                }
+            }
+            out.truncate(kept);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zkctl_proto::prng::Prng;
+
+    const A: ConnId = ConnId(1);
+    const B: ConnId = ConnId(2);
+
+    fn fire(table: &mut WatchTable, kind: EventKind, path: &str) -> Vec<u64> {
+        let mut out = Vec::new();
+        table.fire(kind, path, &mut out);
+        out.iter().map(|c| c.0).collect()
+    }
+
+    #[test]
+    fn one_shot_watches_fire_once_and_on_their_events_only() {
+        let mut table = WatchTable::new(1);
+        table.add(A, "/a", WatchMode::Data);
+        table.add(B, "/a", WatchMode::Child);
+        assert_eq!(table.watch_count(), 2);
+        assert!(fire(&mut table, EventKind::DataChanged, "/b").is_empty());
+        assert_eq!(fire(&mut table, EventKind::DataChanged, "/a"), [1]);
+        assert!(fire(&mut table, EventKind::DataChanged, "/a").is_empty());
+        assert_eq!(fire(&mut table, EventKind::ChildrenChanged, "/a"), [2]);
+        assert_eq!((table.watch_count(), table.path_count()), (0, 0));
+    }
+
+    #[test]
+    fn a_delete_tells_each_watcher_once() {
+        let mut table = WatchTable::new(1);
+        table.add(A, "/a", WatchMode::Data);
+        table.add(A, "/a", WatchMode::Child);
+        table.add(B, "/a", WatchMode::Persistent);
+        assert_eq!(fire(&mut table, EventKind::Deleted, "/a"), [1, 2]);
+        assert_eq!(fire(&mut table, EventKind::Created, "/a"), [2]);
+        assert_eq!(fire(&mut table, EventKind::ChildrenChanged, "/a"), [2]);
+    }
+
+    #[test]
+    fn recursive_watches_hear_from_below_but_not_of_children() {
+        let mut table = WatchTable::new(1);
+        table.add(A, "/a", WatchMode::Recursive);
+        table.add(A, "/a/b/c", WatchMode::Data);
+        table.add(B, "/", WatchMode::Recursive);
+        assert_eq!(fire(&mut table, EventKind::Created, "/a/b/c"), [1, 2]);
+        assert!(fire(&mut table, EventKind::ChildrenChanged, "/a").is_empty());
+        assert_eq!(fire(&mut table, EventKind::DataChanged, "/ab"), [2]);
+        assert!(table.remove(B, "/", WatcherType::Recursive));
+        assert_eq!(fire(&mut table, EventKind::Deleted, "/a"), [1]);
+        table.remove_conn(A);
+        assert_eq!((table.watch_count(), table.recursive), (0, 0));
+    }
+
+    #[test]
+    fn modes_coexist_and_are_taken_back_one_by_one() {
+        let mut table = WatchTable::new(1);
+        for mode in [WatchMode::Data, WatchMode::Child, WatchMode::Persistent, WatchMode::Recursive] {
+            table.add(A, "/a", mode);
+        }
+        assert!(table.contains(A, "/a", WatcherType::Data));
+        assert!(table.remove(A, "/a", WatcherType::Data));
+        assert!(!table.remove(A, "/a", WatcherType::Data));
+        assert!(table.contains(A, "/a", WatcherType::Children));
+        assert!(table.remove(A, "/a", WatcherType::Persistent));
+        assert!(!table.contains(A, "/a", WatcherType::Persistent));
+        assert!(table.contains(A, "/a", WatcherType::Any));
+        assert!(table.remove(A, "/a", WatcherType::Any));
+        assert!(!table.contains(A, "/a", WatcherType::Any));
+        assert_eq!(table.path_count(), 0);
+    }
+
+    #[test]
+    fn connections_leave_nothing_behind() {
+        let mut table = WatchTable::new(1);
+        let mut prng = Prng::new(7);
+        let mut out = Vec::new();
+        for _ in 0..20_000 {
+            let conn = ConnId(prng.below(20));
+            let path = format!("/{}", prng.below(50));
+            match prng.below(10) {
+                0 => table.remove_conn(conn),
+                1..4 => table.fire(EventKind::Deleted, &path, &mut out),
+                4..7 => table.add(conn, &path, WatchMode::Child),
+                _ => table.add(conn, &path, WatchMode::Data),
+            }
+        }
+        for conn in 0..20 {
+            table.remove_conn(ConnId(conn));
+        }
+        assert_eq!((table.watch_count(), table.path_count(), table.conns.len()), (0, 0, 0));
+    }
+}

@@ -1,0 +1,562 @@
+//! Discovery, synchronization and broadcast on the leader's side.
+//!
+//! Holds the progress of each learner, and commits txns. The leader's own acknowledgement is the completion of its
+//! write to disk. Deliberately absent: clients, and what a txn means.
+
+mod promises;
+mod reconfig;
+
+use super::action::{Action, LearnerPort, Service};
+use super::disk_space::{self, DiskSpace, Voter};
+use super::hand_over::Successor;
+use super::history::Proposal;
+use super::learners::Learners;
+use super::message::Message;
+use super::oracle::epoch_alone;
+use super::progress::{Kind, LearnerProgress, Stage};
+use super::shared::{Ctx, DatabaseState, DiskWrite, NextRole};
+pub(super) use promises::HistoryEnd;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// When only this fraction of an epoch's counters is left, the leader ends the epoch as soon as no proposal is
+/// outstanding, so that writes are not interrupted later (ZOOKEEPER-1277).
+const COUNTER_RESERVE_SHARE: u32 = 16;
+
+/// How long a server leads before it may hand over for lack of disk space, in ticks. An election may choose a server
+/// with little space, and another one must not follow at once.
+const LEADING_TICKS_MIN: u64 = 4;
+
+/// How far a new leader's epoch follows the promises that voters claim, beyond its own promise. Each failed election
+/// raises the promises of the servers that took part by one, and a server that missed a few elections may lead next. If
+/// it missed more, the next elections close the gap in steps of this size.
+const EPOCH_CLAIM_MAX: u32 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    /// Waiting for a quorum of FOLLOWERINFOs.
+    Discovery,
+    /// Writing acceptedEpoch.
+    Promising,
+    /// Waiting for a quorum of ACKEPOCHs.
+    Promises,
+    /// Waiting for a quorum of ACKs of NEWLEADER.
+    Synchronization,
+    /// Established: clients are served.
+    Broadcast,
+}
+
+impl Phase {
+    /// For the log: what the leader was doing.
+    fn text(self) -> &'static str {
+        match self {
+            Phase::Discovery => "waiting for followers",
+            Phase::Promising => "writing its epoch",
+            Phase::Promises => "waiting for followers to accept its epoch",
+            Phase::Synchronization => "synchronising followers",
+            Phase::Broadcast => "serving",
+        }
+    }
+}
+
+/// A check whether a quorum still follows this leader.
+#[derive(Debug)]
+struct LeadershipCheck {
+    id: u64,
+    /// The last zxid proposed before the check. It must be delivered before the check succeeds.
+    after: Zxid,
+    /// For each learner's link, the number of the PING whose answer counts.
+    pings: BTreeMap<LinkId, u64>,
+    /// The learner that gets a SYNC when the check succeeds; `None` for a check on behalf of this server's clients.
+    learner: Option<LinkId>,
+}
+
+/// The state of a server while it leads.
+#[derive(Debug)]
+pub(super) struct Leader {
+    phase: Phase,
+    pub(super) learners: Learners,
+    /// Whether currentEpoch of this epoch is on our disk.
+    epoch_entered: bool,
+    phase_deadline: Millis,
+    next_quorum_check: Millis,
+    checks: VecDeque<LeadershipCheck>,
+    next_check_id: u64,
+    pinged_this_turn: bool,
+    /// Too few voters have disk space for more writes, or we are handing over.
+    refuses_writes: bool,
+    /// Our disk has little space, and another voter has more: we step down as soon as everything proposed is committed.
+    handing_over: bool,
+    /// We do not hand over before this time.
+    hand_over_from: Millis,
+    /// Since when another voter has had more disk space.
+    better_candidate_since: Option<Millis>,
+    /// Who is to lead next, as soon as it has everything.
+    pub(super) successor: Option<Successor>,
+}
+
+impl Leader {
+    /// Opens the quorum port and waits for learners.
+    pub(super) fn begin(ctx: &mut Ctx<'_>) -> (Leader, NextRole) {
+        assert_eq!(ctx.shared.database, DatabaseState::Trusted, "who may have lost something does not lead");
+        ctx.out.push(Action::Listen(LearnerPort::Quorum));
+        let cfg = &ctx.shared.cfg;
+        let mut leader = Leader {
+            phase: Phase::Discovery,
+            // This server's whole history becomes committed when it is established.
+            learners: Learners::new(ctx, Epoch(0), ctx.shared.history.last()),
+            epoch_entered: false,
+            phase_deadline: ctx.now + cfg.init_ms(),
+            next_quorum_check: ctx.now + cfg.tick_ms,
+            checks: VecDeque::new(),
+            next_check_id: 1,
+            pinged_this_turn: false,
+            refuses_writes: false,
+            handing_over: false,
+            hand_over_from: Millis(0),
+            better_candidate_since: None,
+            successor: None,
+        };
+        let next = leader.discover(ctx);
+        (leader, next)
+    }
+
+    /// With a quorum of FOLLOWERINFOs, chooses the new epoch: one above the highest promise of the voters, as far as
+    /// their claims are believed.
+    fn discover(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
+        let quorum = ctx.shared.members.quorum();
+        if !quorum.is_quorum(self.us_and_followers(ctx, |s| s != Stage::Silent)) {
+            return NextRole::Same;
+        }
+        let own = ctx.shared.accepted_epoch;
+        let believed = Epoch(own.0.saturating_add(EPOCH_CLAIM_MAX));
+        let voters = self.learners.by_link.values().filter(|l| l.votes(quorum));
+        let mut claimed = voters.map(|l| l.accepted_epoch).max();
+        mutants::replace(Mutant::PromiseCountedTwice, &mut claimed, None);
+        let promised = claimed.map_or(own, |claimed| claimed.min(believed).max(own));
+        let Some(epoch) = promised.successor() else {
+            return NextRole::looking("there is no later epoch: the last one is used up");
+        };
+        self.learners.epoch = match quorum.decides_alone() {
+            true => epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied()),
+            false => epoch,
+        };
+        self.phase = Phase::Promising;
+        self.phase_deadline = ctx.now + ctx.shared.cfg.init_ms();
+        ctx.write_accepted_epoch(self.learners.epoch);
+        NextRole::Same
+    }
+
+    pub(super) fn epoch(&self) -> Epoch {
+        self.learners.epoch
+    }
+
+    pub(super) fn committed(&self) -> Zxid {
+        self.learners.committed
+    }
+
+    pub(super) fn is_established(&self) -> bool {
+        self.phase == Phase::Broadcast
+    }
+
+    /// The number of followers in broadcast, how many of them vote, and the number of observers.
+    pub(super) fn counts(&self, is_voter: impl Fn(Sid) -> bool) -> (usize, usize, usize) {
+        let active = || self.learners.by_link.values().filter(|l| l.stage == Stage::Active);
+        let followers = active().filter(|l| l.kind == Kind::Follower).count();
+        let voting = active().filter(|l| l.kind == Kind::Follower && is_voter(l.sid)).count();
+        (followers, voting, active().count() - followers)
+    }
+
+    /// Closes the quorum port and all learners' links. The caller begins an election.
+    pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
+        self.learners.end(ctx, reason);
+        ctx.out.push(Action::StopListening);
+    }
+
+    /// Begins an election at once if the quorum is lost: nothing can be committed, and the followers that have left may
+    /// be waiting for an election already.
+    pub(super) fn on_link_down(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> NextRole {
+        self.learners.on_link_down(ctx, link);
+        let quorum = ctx.shared.members.quorum();
+        let is_quorum = quorum
+            .is_quorum(self.us_and_followers(ctx, |s| matches!(s, Stage::Synchronized | Stage::Active)));
+        let mut lost_quorum = self.phase == Phase::Broadcast && !is_quorum;
+        mutants::replace(Mutant::LeaderWithoutQuorumStays, &mut lost_quorum, false);
+        if lost_quorum {
+            return NextRole::looking("too few followers are connected for a quorum");
+        }
+        self.check_disk_space(ctx)
+    }
+
+    /// The servers that have joined as followers, or are doing so.
+    pub(super) fn followers(&self) -> impl Iterator<Item = Sid> {
+        let known =
+            self.learners.by_link.values().filter(|l| l.stage != Stage::Silent && l.kind == Kind::Follower);
+        known.map(|l| l.sid)
+    }
+
+    /// A learner is receiving a SNAP. The leader may need it for a quorum, so the deadlines of both move.
+    pub(super) fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+        self.learners.on_snapshot_progress(ctx, link);
+        let votes = |l: &LearnerProgress| l.votes(ctx.shared.members.quorum());
+        if self.phase == Phase::Synchronization && self.learners.by_link.get(&link).is_some_and(votes) {
+            self.phase_deadline = ctx.now + ctx.shared.cfg.init_ms();
+        }
+    }
+
+    /// This server, and the followers for whose stage `has_stage` is true.
+    fn us_and_followers<'a>(
+        &'a self,
+        ctx: &Ctx<'_>,
+        has_stage: fn(Stage) -> bool,
+    ) -> impl Iterator<Item = Sid> + 'a {
+        let me = ctx.shared.cfg.me;
+        let mut counted = [Kind::Follower].as_slice();
+        mutants::replace(Mutant::ObserversCounted, &mut counted, &[Kind::Follower, Kind::Observer]);
+        let others =
+            self.learners.by_link.values().filter(move |l| counted.contains(&l.kind) && has_stage(l.stage));
+        std::iter::once(me).chain(others.map(|l| l.sid))
+    }
+
+    pub(super) fn on_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: Message) -> NextRole {
+        let epoch = self.learners.epoch;
+        let Some(learner) = self.learners.hear(ctx, link) else { return NextRole::Same };
+        match (learner.stage, message) {
+            (Stage::Silent, Message::Info { accepted_epoch, info, observer }) => {
+                if !self.learners.identify(ctx, link, accepted_epoch, &info, observer) {
+                    return NextRole::Same;
+                }
+                match self.phase {
+                    Phase::Discovery => return self.discover(ctx),
+                    Phase::Promising => {}
+                    _ => self.learners.answer_info(ctx, link),
+                }
+                NextRole::Same
+            }
+            (Stage::Asked, Message::AckEpoch { last, current_epoch }) => {
+                self.on_ack_epoch(ctx, link, last, current_epoch)
+            }
+            (Stage::Synchronizing, Message::Ack(zxid)) if zxid == epoch.first_zxid() => {
+                self.on_new_leader_ack(ctx, link)
+            }
+            (Stage::Synchronizing | Stage::Synchronized | Stage::Active, Message::Ack(zxid)) => {
+                // Counter 0 is an Apache follower's second ACK of NEWLEADER, sent after UPTODATE. Apache 3.8 may also
+                // acknowledge proposals before NEWLEADER (ZOOKEEPER-4685): they count from the next `commit` on.
+                if zxid.counter() != 0 {
+                    learner.acked = learner.acked.max(zxid);
+                    self.commit(ctx);
+                }
+                NextRole::Same
+            }
+            (Stage::Synchronized, Message::Ping { .. }) => {
+                learner.pongs += u64::from(learner.zkctl);
+                NextRole::Same
+            }
+            (Stage::Active, message @ Message::Ping { .. }) => {
+                self.learners.on_client_message(ctx, link, message);
+                self.confirm_checks(ctx);
+                NextRole::Same
+            }
+            (_, message) => {
+                self.learners.on_client_message(ctx, link, message);
+                NextRole::Same
+            }
+        }
+    }
+
+    fn on_ack_epoch(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        last: Option<Zxid>,
+        current_epoch: Option<Epoch>,
+    ) -> NextRole {
+        let Some(learner) = self.learners.by_link.get_mut(&link) else { return NextRole::Same };
+        learner.promise(self.learners.epoch, last, current_epoch);
+        match self.phase {
+            Phase::Promises => return self.count_promises(ctx),
+            Phase::Synchronization | Phase::Broadcast => self.learners.synchronize(ctx, link),
+            Phase::Discovery | Phase::Promising => {}
+        }
+        NextRole::Same
+    }
+
+    fn on_new_leader_ack(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> NextRole {
+        self.learners.on_synchronized(ctx, link);
+        if self.phase == Phase::Broadcast {
+            self.learners.activate(ctx, link);
+            // It may have acknowledged more than NEWLEADER already.
+            self.commit(ctx);
+        } else {
+            self.establish(ctx);
+        }
+        NextRole::Same
+    }
+
+    /// Begins broadcast if a quorum, including this server, has the whole history and the new epoch on disk.
+    fn establish(&mut self, ctx: &mut Ctx<'_>) {
+        let synchronized = self.us_and_followers(ctx, |s| s == Stage::Synchronized);
+        let mut is_quorum = ctx.shared.members.quorum().is_quorum(synchronized);
+        mutants::replace(Mutant::NewLeaderAcksNotAwaited, &mut is_quorum, true);
+        if self.phase != Phase::Synchronization || !self.epoch_entered || !is_quorum {
+            return;
+        }
+        self.phase = Phase::Broadcast;
+        self.learners.is_established = true;
+        ctx.number_members(self.learners.members_version(ctx.shared));
+        ctx.decide_reconfig(self.learners.committed);
+        self.next_quorum_check = ctx.now + ctx.shared.cfg.tick_ms;
+        self.hand_over_from = ctx.now + LEADING_TICKS_MIN * ctx.shared.cfg.tick_ms;
+        ctx.deliver(self.learners.committed);
+        assert_eq!(
+            ctx.shared.history.delivered(),
+            self.learners.committed,
+            "a leader has delivered its history"
+        );
+        for link in self.learners.links_at(Stage::Synchronized) {
+            self.learners.activate(ctx, link);
+        }
+        ctx.out.push(Action::Serve(Service::Leading(self.learners.epoch)));
+    }
+
+    /// The zxid for the next proposal; `None` if the epoch has no counter left.
+    pub(super) fn next_zxid(&self, ctx: &Ctx<'_>) -> Option<Zxid> {
+        let last = ctx.shared.history.last();
+        if last.epoch() != self.learners.epoch {
+            return self.learners.epoch.first_zxid().successor();
+        }
+        let next = last.successor().filter(|next| next.counter() <= ctx.shared.cfg.counter_max);
+        if mutants::on(Mutant::CounterWrapsIntoEpoch) {
+            return next.or(self.learners.epoch.successor().map(Epoch::first_zxid));
+        }
+        next
+    }
+
+    pub(super) fn propose(&mut self, ctx: &mut Ctx<'_>, proposal: Proposal) {
+        assert_eq!(self.phase, Phase::Broadcast, "only an established leader proposes");
+        assert_eq!(Some(proposal.zxid), self.next_zxid(ctx));
+        if ctx.accept_reconfig(&proposal) {
+            self.admit_new_voters(ctx);
+        }
+        let accepted = ctx.shared.history.accept(proposal.clone());
+        assert_eq!(accepted, Ok(true), "our own proposals follow each other");
+        for (link, learner) in &self.learners.by_link {
+            if learner.is_forwarding() && learner.kind == Kind::Follower {
+                ctx.out.push(Action::Send { link: *link, message: Message::Propose(proposal.clone()) });
+            }
+        }
+        ctx.append(proposal);
+    }
+
+    /// Commits the txns that a quorum has on disk. A reconfig changes who decides about the txns after it.
+    fn commit(&mut self, ctx: &mut Ctx<'_>) {
+        if self.phase != Phase::Broadcast {
+            return;
+        }
+        while let Some(upto) = self.reached(ctx) {
+            self.commit_to(ctx, upto);
+            if !ctx.decide_reconfig(upto) {
+                break;
+            }
+        }
+        ctx.deliver(self.learners.committed);
+        self.confirm_checks(ctx);
+    }
+
+    /// The last txn that a quorum has on disk, or the reconfig before it. `None` if it is committed already.
+    fn reached(&self, ctx: &Ctx<'_>) -> Option<Zxid> {
+        let mut durable = ctx.shared.durable;
+        mutants::replace(Mutant::LeaderCountsUnsynced, &mut durable, ctx.shared.history.last());
+        let me = (ctx.shared.cfg.me, durable);
+        let followers =
+            self.learners.by_link.values().filter(|l| {
+                l.kind == Kind::Follower && matches!(l.stage, Stage::Synchronized | Stage::Active)
+            });
+        let acked: BTreeMap<Sid, Zxid> = followers.map(|l| (l.sid, l.acked)).chain([me]).collect();
+        let members = &ctx.shared.members;
+        let reached = members.quorum().reached(acked.into_iter())?.min(ctx.shared.history.last());
+        let upto = members.proposed().map_or(reached, |list| reached.min(Zxid(list.version)));
+        (upto > self.learners.committed).then_some(upto)
+    }
+
+    fn commit_to(&mut self, ctx: &mut Ctx<'_>, upto: Zxid) {
+        let next_leader = self.leader_after(ctx.shared, upto);
+        self.learners.commit_to(ctx, upto, |proposal| next_leader.filter(|_| proposal.zxid == upto));
+    }
+
+    pub(super) fn on_durable(&mut self, ctx: &mut Ctx<'_>, done: &[DiskWrite]) -> NextRole {
+        if self.phase == Phase::Promising && done.contains(&DiskWrite::AcceptedEpoch(self.learners.epoch)) {
+            self.phase = Phase::Promises;
+            self.phase_deadline = ctx.now + ctx.shared.cfg.init_ms();
+            for link in self.learners.links_at(Stage::Waiting) {
+                self.learners.send_leader_info(ctx, link);
+            }
+            return self.count_promises(ctx);
+        }
+        if done.contains(&DiskWrite::CurrentEpoch(self.learners.epoch)) {
+            self.epoch_entered = true;
+            self.establish(ctx);
+        }
+        if done.iter().any(|w| matches!(w, DiskWrite::Append(_))) {
+            self.commit(ctx);
+        }
+        NextRole::Same
+    }
+
+    /// Begins a check that a quorum still follows this leader, and returns the id of the check. `learner` gets a SYNC
+    /// when it succeeds.
+    pub(super) fn check_leadership(&mut self, ctx: &mut Ctx<'_>, learner: Option<LinkId>) -> u64 {
+        let id = self.next_check_id;
+        self.next_check_id += 1;
+        if !self.pinged_this_turn {
+            self.learners.ping(ctx);
+            self.pinged_this_turn = true;
+        }
+        let active = self.learners.by_link.iter().filter(|(_, l)| l.stage == Stage::Active);
+        let pings = active.map(|(link, l)| (*link, l.pings)).collect();
+        let after = ctx.shared.history.last();
+        if let Some(learner) = learner.and_then(|link| self.learners.by_link.get_mut(&link)) {
+            learner.syncs.push_back(after);
+        }
+        self.checks.push_back(LeadershipCheck { id, after, pings, learner });
+        self.confirm_checks(ctx);
+        id
+    }
+
+    /// The next check will send its own PINGs.
+    pub(super) fn on_turn_end(&mut self) {
+        self.pinged_this_turn = false;
+    }
+
+    fn confirm_checks(&mut self, ctx: &mut Ctx<'_>) {
+        while let Some(check) = self.checks.front() {
+            // A follower that has joined since the check began was first pinged after that, so its first answer counts.
+            // If only the earlier followers counted, a check could wait for ever after they reconnect, and block all
+            // later ones.
+            let asked = |link| check.pings.get(link).copied().unwrap_or(1);
+            let followers = self.learners.by_link.iter().filter(|(_, l)| l.kind == Kind::Follower);
+            let confirmed = followers.filter(|(link, l)| l.pongs >= asked(*link)).map(|(_, l)| l.sid);
+            let confirmed: BTreeSet<Sid> = confirmed.chain([ctx.shared.cfg.me]).collect();
+            let mut is_quorum = ctx.shared.members.quorum().is_quorum(confirmed.into_iter());
+            mutants::replace(Mutant::SyncWithoutQuorum, &mut is_quorum, true);
+            if !is_quorum || check.after > ctx.shared.history.delivered() {
+                return;
+            }
+            let (id, after, learner) = (check.id, check.after, check.learner);
+            self.checks.pop_front();
+            match learner {
+                Some(link) => self.learners.send_sync(ctx, link, after),
+                None => ctx.out.push(Action::LeadershipConfirmed(id)),
+            }
+        }
+    }
+
+    pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
+        let now = ctx.now;
+        if self.phase < Phase::Broadcast && now >= self.phase_deadline {
+            return NextRole::looking(format!(
+                "no quorum of followers within initLimit, while this server was {}",
+                self.phase.text()
+            ));
+        }
+        self.learners.on_tick(ctx);
+        if self.phase == Phase::Broadcast && now >= self.next_quorum_check {
+            self.next_quorum_check = now + ctx.shared.cfg.tick_ms;
+            let active = self.us_and_followers(ctx, |s| s == Stage::Active);
+            let mut lost_quorum = !ctx.shared.members.quorum().is_quorum(active);
+            mutants::replace(Mutant::LeaderWithoutQuorumStays, &mut lost_quorum, false);
+            if lost_quorum {
+                return NextRole::looking("too few followers are connected for a quorum");
+            }
+            let last = ctx.shared.history.last();
+            let quiet = last == self.learners.committed && last.epoch() == self.learners.epoch;
+            let counter_max = ctx.shared.cfg.counter_max;
+            if quiet && last.counter() >= counter_max - counter_max / COUNTER_RESERVE_SHARE {
+                return NextRole::looking(
+                    "the zxids of this epoch are nearly used up, and an election begins the next epoch",
+                );
+            }
+            return self.check_disk_space(ctx);
+        }
+        NextRole::Same
+    }
+
+    pub(super) fn refuses_writes(&self) -> bool {
+        self.refuses_writes
+    }
+
+    pub(super) fn is_leaving_for_disk_space(&self) -> bool {
+        self.handing_over
+    }
+
+    pub(super) fn on_learner_disk_space(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        disk_space: DiskSpace,
+    ) -> NextRole {
+        let Some(learner) = self.learners.by_link.get_mut(&link) else { return NextRole::Same };
+        if learner.disk_space.replace(disk_space) == Some(disk_space) {
+            return NextRole::Same;
+        }
+        self.check_disk_space(ctx)
+    }
+
+    /// Compares the free disk space of the voters in broadcast. Hands over, refuses writes or closes links accordingly.
+    pub(super) fn check_disk_space(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
+        if self.phase != Phase::Broadcast {
+            return NextRole::Same;
+        }
+        let (shared, last) = (&ctx.shared, ctx.shared.history.last());
+        let is_active_voter =
+            |l: &LearnerProgress| l.stage == Stage::Active && l.votes(shared.members.quorum());
+        let active = self.learners.by_link.iter().filter(|(_, l)| is_active_voter(l));
+        let voter = |(link, l): (&LinkId, &LearnerProgress)| Voter {
+            link: *link,
+            sid: l.sid,
+            reports: l.zkctl,
+            disk_space: l.disk_space,
+            caught_up: l.acked.max(l.new_leader_covers) >= last,
+        };
+        let voters: Vec<Voter> = active.map(voter).collect();
+        let decision = disk_space::decide(shared.cfg.me, shared.disk_space, &voters, shared.members.quorum());
+        let better_candidate_since =
+            decision.better_leader.map(|_| self.better_candidate_since.unwrap_or(ctx.now));
+        // When all disks fill up or are emptied at the same time, the reports arrive one after the other. Do not hand
+        // over before each server has measured its disk and reported the result.
+        let reports_ms = limits::DISK_SPACE_EVERY_MS + ctx.shared.cfg.tick_ms;
+        let reports_are_current = better_candidate_since.is_some_and(|since| ctx.now >= since + reports_ms);
+        self.better_candidate_since = better_candidate_since;
+        self.handing_over = reports_are_current && ctx.now >= self.hand_over_from;
+        if let (true, Some((sid, true)), true) =
+            (self.handing_over, decision.better_leader, last == self.learners.committed)
+        {
+            return NextRole::looking(format!(
+                "disk space on this server is {}; server {sid} has more and can lead",
+                shared.disk_space.text()
+            ));
+        }
+        let refuses_writes = decision.refuses_writes || self.handing_over;
+        if std::mem::replace(&mut self.refuses_writes, refuses_writes) != refuses_writes {
+            let text = match (refuses_writes, self.handing_over) {
+                (false, _) => "writes are accepted again",
+                (true, true) => "disk space is low: writes wait until another server leads",
+                (true, false) => "writes are refused: the disks of too many voters are full",
+            };
+            ctx.out.push(Action::Note(text.into()));
+        }
+        for link in decision.not_needed {
+            self.learners.drop(ctx, link, "its disk is full, and the others are a quorum without it");
+        }
+        NextRole::Same
+    }
+
+    pub(super) fn next_deadline(&self) -> Millis {
+        let phase = if self.phase < Phase::Broadcast { self.phase_deadline } else { self.next_quorum_check };
+        self.successor_deadline().into_iter().fold(self.learners.next_deadline().min(phase), Millis::min)
+    }
+}

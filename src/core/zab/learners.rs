@@ -1,0 +1,425 @@
+//! The learners of this server, and what they are sent: the history that they lack, then what is committed.
+//!
+//! A leader has such learners, and so has an observer master. How far their claims are trusted: `joining`. Deliberately absent:
+//! quorums, and what a txn means.
+
+mod joining;
+
+use super::action::Action;
+use super::history::Proposal;
+use super::members::MemberLists;
+use super::message::Message;
+use super::progress::{Kind, LearnerProgress, Stage};
+use super::shared::{Ctx, Shared};
+use super::sync_plan::{SyncPlan, plan};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// The learners by their links, and what they may know.
+#[derive(Debug)]
+pub(super) struct Learners {
+    pub(super) epoch: Epoch,
+    /// The last txn of which learners are told that it is committed.
+    pub(super) committed: Zxid,
+    /// Whether the leader of this epoch is established.
+    pub(super) is_established: bool,
+    pub(super) by_link: BTreeMap<LinkId, LearnerProgress>,
+    next_ping: Millis,
+}
+
+impl Learners {
+    /// No learners yet. Those of `epoch` will be told that everything up to `committed` is committed.
+    pub(super) fn new(ctx: &Ctx<'_>, epoch: Epoch, committed: Zxid) -> Learners {
+        let next_ping = ctx.now + ctx.shared.cfg.ping_ms();
+        Learners { epoch, committed, is_established: false, by_link: BTreeMap::new(), next_ping }
+    }
+
+    /// Closes all links.
+    pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
+        for link in self.by_link.keys() {
+            ctx.close(*link, reason);
+        }
+    }
+
+    /// A learner's link has ended.
+    pub(super) fn on_link_down(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        self.forget(ctx, link, "its connection has ended");
+        self.admit_conflicting(ctx, link);
+    }
+
+    /// A `sync` of this learner is on its way to the leader.
+    pub(super) fn expect_sync(&mut self, link: LinkId) {
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.syncs.push_back(Zxid::ZERO);
+        }
+    }
+
+    /// The learner that has sent a message. In broadcast it may then be silent for another syncLimit.
+    pub(super) fn hear(&mut self, ctx: &Ctx<'_>, link: LinkId) -> Option<&mut LearnerProgress> {
+        let learner = self.by_link.get_mut(&link)?;
+        if learner.stage == Stage::Active {
+            learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
+        }
+        Some(learner)
+    }
+
+    /// Handles what a learner in broadcast sends on behalf of its clients. Any other message ends its link.
+    pub(super) fn on_client_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: Message) {
+        let Some(learner) = self.by_link.get_mut(&link) else { return };
+        let sid = learner.sid;
+        match (learner.stage, &message) {
+            (Stage::Active, Message::Ping { .. }) => {
+                learner.pongs += 1;
+                self.refuse_conflicting(ctx, link);
+            }
+            (Stage::Active, Message::Request { .. } | Message::Revalidate { .. }) => {}
+            (stage, _) => {
+                let reason = format!("learner {sid} sent {} while it was {}", message.name(), stage.text());
+                return self.drop(ctx, link, reason);
+            }
+        }
+        ctx.out.push(Action::ForClients { link, learner: Some(sid), message });
+    }
+
+    /// A learner is receiving a SNAP. A large tree may take longer than the limits, so its deadline moves.
+    pub(super) fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+        let cfg = &ctx.shared.cfg;
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.deadline = learner.deadline.max(ctx.now + cfg.init_ms() + cfg.sync_ms());
+        }
+    }
+
+    /// The log on disk was searched for the txns that a learner lacks.
+    pub(super) fn on_log_searched(&mut self, ctx: &mut Ctx<'_>, link: LinkId, is_usable: bool) {
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.log_is_usable = Some(is_usable);
+            self.synchronize(ctx, link);
+        }
+    }
+
+    /// A learner has acknowledged NEWLEADER.
+    pub(super) fn on_synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.stage = Stage::Synchronized;
+            let sid = learner.sid;
+            self.drop_other_links(ctx, link, sid);
+        }
+    }
+
+    /// Closes the links of silent learners, and sends PINGs when they are due.
+    pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) {
+        let silent = self.by_link.iter().filter(|(_, l)| ctx.now >= l.deadline).map(|(link, _)| *link);
+        for link in silent.collect::<Vec<_>>() {
+            self.drop(ctx, link, "the learner did not answer in time");
+        }
+        if ctx.now >= self.next_ping {
+            self.next_ping = ctx.now + ctx.shared.cfg.ping_ms();
+            self.ping(ctx);
+        }
+    }
+
+    pub(super) fn next_deadline(&self) -> Millis {
+        self.by_link.values().map(|l| l.deadline).fold(self.next_ping, Millis::min)
+    }
+
+    pub(super) fn has(&self, link: LinkId) -> bool {
+        self.by_link.contains_key(&link)
+    }
+
+    pub(super) fn drop(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reason: impl Into<String>) {
+        let reason = reason.into();
+        self.forget(ctx, link, &reason);
+        ctx.close(link, reason);
+        self.admit_conflicting(ctx, link);
+    }
+
+    /// Removes a learner whose link has ended.
+    fn forget(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reason: &str) {
+        if let Some(learner) = self.by_link.remove(&link).filter(|l| l.stage == Stage::Active) {
+            ctx.note(format!("server {} has left: {reason}", learner.sid));
+        }
+    }
+
+    pub(super) fn send_leader_info(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let epoch = self.epoch;
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.stage = Stage::Asked;
+            let zkctl = learner.zkctl;
+            ctx.send(link, Message::LeaderInfo { epoch, zkctl });
+        }
+    }
+
+    pub(super) fn links_at(&self, stage: Stage) -> Vec<LinkId> {
+        self.by_link.iter().filter(|(_, l)| l.stage == stage).map(|(link, _)| *link).collect()
+    }
+
+    /// Chooses how a learner gets the history that it lacks. `None`: the log on disk is searched first.
+    pub(super) fn choose_sync(&self, ctx: &mut Ctx<'_>, link: LinkId) -> Option<SyncPlan> {
+        let learner = self.by_link.get(&link)?;
+        let history = &ctx.shared.history;
+        let base = history.base();
+        let chosen = plan(learner.last, history, self.committed);
+        let from = match chosen {
+            SyncPlan::Diff(from) | SyncPlan::Trunc(from) => from,
+            SyncPlan::Log(_) => base,
+            SyncPlan::Snap => return Some(SyncPlan::Snap),
+        };
+        // No log record has counter 0. An Apache learner would keep a record too many.
+        let is_misread = matches!(chosen, SyncPlan::Trunc(_)) && from.counter() == 0 && !learner.zkctl;
+        if is_misread || from < base || history.has_gap_after(from) {
+            return Some(SyncPlan::Snap);
+        }
+        match (chosen, learner.log_is_usable) {
+            (SyncPlan::Log(Zxid::ZERO), _) | (SyncPlan::Log(_), Some(false)) => Some(SyncPlan::Snap),
+            (SyncPlan::Log(after), None) => {
+                let in_memory = history.window_bytes() as u64;
+                ctx.out.push(Action::SearchLog { link, after, upto: base, in_memory });
+                None
+            }
+            _ => Some(chosen),
+        }
+    }
+
+    /// Why this learner has to come back later: a new leader cannot send it the right tree yet, or too many others are being
+    /// synchronized in the same way. The ensemble may need a follower, so only observers wait for others.
+    fn must_come_back(&self, ctx: &Ctx<'_>, link: LinkId, gets_snap: bool) -> Option<&'static str> {
+        if gets_snap && !self.is_established && self.keeps_log_behind_snap(ctx, link) {
+            return Some("its log is longer than the new leader's, which is not established yet");
+        }
+        let cfg = &ctx.shared.cfg;
+        let (max, reason) = match gets_snap {
+            true => {
+                (cfg.syncs_max.snap, "other learners are being sent the tree (leader.maxConcurrentSnapSyncs)")
+            }
+            false => {
+                (cfg.syncs_max.diff, "other learners are being sent txns (leader.maxConcurrentDiffSyncs)")
+            }
+        };
+        let is_under_way = |l: &&LearnerProgress| l.gets_snap == gets_snap && l.stage == Stage::Synchronizing;
+        let is_observer = self.by_link.get(&link).is_some_and(|learner| learner.kind == Kind::Observer);
+        (is_observer && self.by_link.values().filter(is_under_way).count() >= max as usize).then_some(reason)
+    }
+
+    /// Whether an Apache learner has txns behind the tree that it would be sent. It does not delete them, and would replay them at
+    /// its next start.
+    fn keeps_log_behind_snap(&self, ctx: &Ctx<'_>, link: LinkId) -> bool {
+        // Everything that is committed is delivered before the tree is sent.
+        let tree = ctx.shared.history.delivered().max(self.committed);
+        self.by_link.get(&link).is_some_and(|l| !l.zkctl && l.last.is_some_and(|last| last > tree))
+    }
+
+    /// The zxid of a SNAP: the tree is sent as it is now, so the txns to send after it begin at the last delivered one.
+    fn tree_zxid(&self, ctx: &Ctx<'_>, link: LinkId) -> Zxid {
+        // Nothing has been written in this epoch then, so the tree is that of its beginning.
+        let is_of_beginning = self.keeps_log_behind_snap(ctx, link);
+        if is_of_beginning { self.epoch.first_zxid() } else { ctx.shared.history.delivered() }
+    }
+
+    /// Sends the learner the history that it lacks, then NEWLEADER. From here on it also gets all new proposals, so
+    /// that none can be missed in between (ZOOKEEPER-3104).
+    pub(super) fn synchronize(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let for_zkctl = self.by_link.get(&link).is_some_and(|l| l.zkctl);
+        let config = Bytes::from(self.member_lists(ctx.shared, for_zkctl));
+        let Some(chosen) = self.choose_sync(ctx, link) else { return };
+        if let Some(reason) = self.must_come_back(ctx, link, chosen == SyncPlan::Snap) {
+            return self.drop(ctx, link, reason);
+        }
+        if matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) {
+            self.drop_earlier_attempts(ctx, link);
+        }
+        // Without the end of our history, the snapshot could replace a longer database: until the rest has arrived, the
+        // learner could not vote. The tree may be ahead of what is committed, as it is after a restart.
+        if chosen == SyncPlan::Snap {
+            ctx.deliver(self.committed);
+        }
+        let mut tree_zxid = self.tree_zxid(ctx, link);
+        let Some(learner) = self.by_link.get_mut(&link) else { return };
+        let history = &ctx.shared.history;
+        mutants::replace(Mutant::SnapPointAheadOfTree, &mut tree_zxid, self.committed);
+        let from = match chosen {
+            SyncPlan::Diff(from) | SyncPlan::Trunc(from) => from,
+            SyncPlan::Log(_) => history.base(),
+            SyncPlan::Snap => tree_zxid,
+        };
+        let first = match chosen {
+            SyncPlan::Diff(_) | SyncPlan::Log(_) => Message::Diff(self.committed),
+            SyncPlan::Trunc(to) => Message::Trunc(to),
+            SyncPlan::Snap => {
+                // Without a reconfig, the learner has the list in its zoo.cfg.
+                let lists = Some(&config).filter(|_| for_zkctl && ctx.shared.members.has_reconfig());
+                Message::Snap { zxid: from, lists: lists.cloned().unwrap_or_default() }
+            }
+        };
+        let last = learner
+            .last
+            .map_or("whose database is incomplete".into(), |last| format!("whose last txn is {last}"));
+        let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
+        let observer = learner.kind == Kind::Observer;
+        learner.stage = Stage::Synchronizing;
+        learner.gets_snap = chosen == SyncPlan::Snap;
+        learner.acked = Zxid::ZERO;
+        learner.new_leader_covers = self.committed;
+        let mut missing = history.behind(from);
+        if mutants::on(Mutant::DiffWithHole) {
+            missing.next();
+        }
+        let (committed, outstanding): (Vec<_>, Vec<_>) =
+            missing.cloned().partition(|p| p.zxid <= self.committed);
+        let mut messages = Vec::new();
+        for proposal in committed {
+            let zxid = proposal.zxid;
+            messages.extend([Message::Propose(proposal), Message::Commit(zxid)]);
+        }
+        messages.push(Message::NewLeader { zxid: self.epoch.first_zxid(), config });
+        // Uncommitted proposals follow NEWLEADER: an Apache 3.8.0 follower forgets those before it, and fails when they
+        // are committed (ZOOKEEPER-4394).
+        if !observer {
+            messages.extend(outstanding.into_iter().map(Message::Propose));
+        }
+        ctx.out.push(Action::Note(note));
+        ctx.send(link, first);
+        match chosen {
+            SyncPlan::Diff(_) | SyncPlan::Trunc(_) => {}
+            SyncPlan::Log(after) => ctx.out.push(Action::SendLog { link, after, upto: from }),
+            SyncPlan::Snap => ctx.out.push(Action::SendSnapshot(link)),
+        }
+        for message in messages {
+            ctx.send(link, message);
+        }
+    }
+
+    pub(super) fn activate(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        if let Some(learner) = self.by_link.get_mut(&link) {
+            learner.stage = Stage::Active;
+            learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
+            let role = if learner.kind == Kind::Follower { "follows" } else { "observes" };
+            let note = format!("server {} {role} this server", learner.sid);
+            ctx.send(link, Message::UpToDate);
+            ctx.note(note);
+        }
+    }
+
+    /// Sends the oldest SYNC that a learner waits for, and the commits that had to wait for it. `after` is the last txn that the
+    /// leader had proposed before the sync.
+    pub(super) fn send_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, after: Zxid) {
+        let Some(learner) = self.by_link.get_mut(&link) else { return };
+        if let Some(oldest) = learner.syncs.front_mut() {
+            *oldest = after;
+        }
+        learner.release_commits(ctx, link);
+        learner.syncs.pop_front();
+        ctx.send(link, Message::Sync(after));
+        learner.release_commits(ctx, link);
+    }
+
+    /// The observers that follow this leader now.
+    pub(super) fn observers(&self) -> Vec<Sid> {
+        let observers =
+            self.by_link.values().filter(|l| l.kind == Kind::Observer && l.stage == Stage::Active);
+        observers.map(|l| l.sid).collect()
+    }
+
+    /// The number of SYNCs that learners wait for.
+    pub(super) fn pending_syncs(&self) -> usize {
+        self.by_link.values().map(|l| l.syncs.len()).sum()
+    }
+
+    pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>) {
+        let zxid = ctx.shared.history.last().wire();
+        // A learner that waits for UPTODATE would leave if it heard nothing while another one receives a SNAP.
+        for (link, learner) in self.by_link.iter_mut().filter(|(_, l)| l.stage >= Stage::Synchronized) {
+            // An Apache learner does not answer before UPTODATE.
+            let is_answered = learner.zkctl || learner.stage == Stage::Active;
+            learner.pings += u64::from(is_answered);
+            if learner.stage == Stage::Synchronized {
+                learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
+            }
+            let message = Message::Ping { zxid, touched: None };
+            ctx.out.push(Action::Send { link: *link, message });
+        }
+    }
+
+    /// This server was suspended. What clients have sent to a learner meanwhile is known when that has answered the next PING.
+    pub(super) fn call_roll(&mut self) {
+        for learner in self.by_link.values_mut().filter(|l| l.stage == Stage::Active) {
+            learner.roll_call = learner.pings + 1;
+        }
+    }
+
+    pub(super) fn is_roll_complete(&self) -> bool {
+        self.by_link.values().all(|l| l.pongs >= l.roll_call)
+    }
+
+    /// Sends a PING with a body. Returns false, and sends nothing, if the learner is not a zkctl server in broadcast.
+    pub(super) fn ping_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, touched: Bytes) -> bool {
+        let zxid = ctx.shared.history.last().wire();
+        let Some(learner) = self.by_link.get_mut(&link).filter(|l| l.zkctl && l.stage == Stage::Active)
+        else {
+            return false;
+        };
+        learner.pings += 1;
+        ctx.send(link, Message::Ping { zxid, touched: Some(touched) });
+        true
+    }
+
+    /// Closes a learner's link, unless it has ended already.
+    pub(super) fn disconnect(&mut self, ctx: &mut Ctx<'_>, link: LinkId, why: &str) {
+        if self.has(link) {
+            self.drop(ctx, link, why);
+        }
+    }
+
+    /// Everything up to `upto` is committed: tells the learners. `next_leader` names the one to follow after a reconfig.
+    pub(super) fn commit_to(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        upto: Zxid,
+        next_leader: impl Fn(&Proposal) -> Option<Sid>,
+    ) {
+        let committed: Vec<Proposal> =
+            ctx.shared.history.behind(self.committed).take_while(|p| p.zxid <= upto).cloned().collect();
+        self.committed = upto;
+        for (link, learner) in self.by_link.iter_mut().filter(|(_, l)| l.is_forwarding()) {
+            if learner.kind == Kind::Follower && learner.zkctl {
+                ctx.send(*link, Message::Commit(self.committed));
+                continue;
+            }
+            for proposal in &committed {
+                let message = learner.commit_message(proposal, next_leader(proposal));
+                if learner.must_wait_for_sync(proposal.zxid) {
+                    learner.held_commits.push_back((proposal.zxid, message));
+                } else {
+                    ctx.send(*link, message);
+                }
+            }
+        }
+    }
+
+    /// The version of our member list. If it has none yet, it gets one from this epoch, so that learners prefer it to the
+    /// list of a server that has not joined (ZOOKEEPER-1783).
+    pub(super) fn members_version(&self, shared: &Shared) -> u64 {
+        match shared.members.list().version {
+            0 if shared.cfg.reconfig => self.epoch.first_zxid().0,
+            known => known,
+        }
+    }
+
+    /// The text of our member lists for NEWLEADER. An Apache learner takes one list, which is in effect from UPTODATE on.
+    /// By then this leader is established, and a reconfig in its first history is decided.
+    pub(super) fn member_lists(&self, shared: &Shared, for_zkctl: bool) -> String {
+        let MemberLists { decided, proposed } = shared.members.lists();
+        let decided = MemberList { version: self.members_version(shared), ..decided.clone() };
+        match proposed {
+            Some(list) if !for_zkctl && !self.is_established => list.to_dynamic_text(),
+            proposed => {
+                let proposed = proposed.clone().filter(|_| for_zkctl);
+                MemberLists { decided, proposed }.to_text()
+            }
+        }
+    }
+}

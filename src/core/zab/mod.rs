@@ -1,0 +1,827 @@
+//! Zab, the ZooKeeper atomic broadcast protocol: election, discovery, synchronization, broadcast.
+//!
+//! `Zab` is the protocol state of one server. It takes inputs and returns actions, and does no IO itself. It alone
+//! decides in which order epochs and proposals are written, and it alone sends acknowledgements. Deliberately absent:
+//! sockets, files, clocks, packet bytes, and what a txn means.
+
+mod action;
+mod disk_full;
+mod disk_space;
+mod election;
+mod hand_over;
+mod history;
+mod leader;
+mod learner;
+mod learners;
+mod members;
+mod message;
+mod observer_master;
+mod oracle;
+mod progress;
+mod quorum;
+mod reconfig;
+mod shared;
+mod sync_plan;
+mod votes;
+
+pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
+pub use disk_space::DiskSpace;
+pub use hand_over::Appointment;
+pub use history::{Gap, History, Proposal};
+pub use members::{MemberLists, Members, MembersDiffer};
+pub use message::Message;
+pub use quorum::Majority;
+pub use reconfig::reconfigured;
+pub use shared::{Config, DatabaseState, Recovered};
+pub use sync_plan::{SyncPlan, plan};
+
+use disk_full::DiskFullBackoff;
+use election::{Election, ElectionAction, ElectionCtx, Setup};
+use leader::Leader;
+use learner::Learner;
+use learners::Learners;
+use progress::Stage;
+use shared::{Ctx, DiskWrite, NextRole, Shared};
+use std::collections::BTreeMap;
+use votes::Vote;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::vote::{Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+#[derive(Debug)]
+enum Role {
+    /// Not in an election yet: writes to the disk are pending, or the disk is full and this server backs off.
+    WaitingForDisk,
+    Looking,
+    Leading(Box<Leader>),
+    Learning(Box<Learner>),
+    /// The only server: a txn is committed once it is on its disk.
+    Standalone,
+}
+
+impl Role {
+    /// The servers that learn from this one.
+    fn learners(&mut self) -> Option<&mut Learners> {
+        match self {
+            Role::Leading(leader) => Some(&mut leader.learners),
+            Role::Learning(learner) => learner.observers.as_mut(),
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => None,
+        }
+    }
+
+    fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+        match self {
+            Role::Leading(leader) => leader.on_snapshot_progress(ctx, link),
+            Role::Learning(learner) if learner.has(link) => learner.on_snapshot_progress(ctx),
+            Role::Learning(learner) => {
+                learner.observers.iter_mut().for_each(|observers| observers.on_snapshot_progress(ctx, link));
+            }
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => {}
+        }
+    }
+}
+
+/// The protocol state of one server.
+#[derive(Debug)]
+pub struct Zab {
+    shared: Shared,
+    election: Election,
+    role: Role,
+    is_initialising: bool,
+    serving: bool,
+    stopped: bool,
+    backoff: DiskFullBackoff,
+    /// When to report next which voters an election is waiting for.
+    report_missing_at: Millis,
+    /// When to begin or to cease to go by the member lists that other servers have named.
+    change_lists_at: Millis,
+    /// Who leads next, while this server still waits for its disk.
+    appointment: Option<Appointment>,
+    /// Until when an appointed leader must serve.
+    take_over_until: Option<Millis>,
+    /// When this server began to look for a leader.
+    looking_since: Millis,
+    /// Until when the oracle lets this server decide without the other voter.
+    approved_until: Option<Millis>,
+}
+
+/// An election reports the voters it is waiting for: first after this long, then at this interval, in milliseconds.
+const REPORT_MISSING_MS: (u64, u64) = (1000, 10_000);
+
+/// How long a server looks for a leader by its own member lists, in milliseconds. If others have named later ones, it may have
+/// missed a reconfig: then it goes by those for some turns, then by its own for one, and so on. The others may be wrong, or
+/// strangers.
+const LISTS_TURN_MS: u64 = 2000;
+
+/// More than one: two servers that missed the same reconfig may be needed at once, and have begun at any time.
+const TURNS_BY_HEARD_LISTS: u64 = 3;
+
+impl Zab {
+    /// Starts from what recovery found on the disk. Nothing happens before `start`.
+    pub fn new(config: Config, members: Members, recovered: Recovered) -> Zab {
+        let setup =
+            Setup { me: config.me, finalize_wait_ms: config.finalize_wait_ms, resend_ms: config.resend_ms };
+        Zab {
+            shared: Shared::new(config, members, recovered),
+            election: Election::new(setup),
+            role: Role::WaitingForDisk,
+            is_initialising: false,
+            serving: false,
+            stopped: false,
+            backoff: DiskFullBackoff::default(),
+            report_missing_at: Millis(0),
+            change_lists_at: Millis(0),
+            appointment: None,
+            take_over_until: None,
+            looking_since: Millis(0),
+            approved_until: None,
+        }
+    }
+
+    /// Begins an election, or serves at once when standalone.
+    pub fn start(&mut self, now: Millis, out: &mut Vec<Action>) {
+        self.change_lists_at = now + LISTS_TURN_MS;
+        if !self.shared.cfg.standalone {
+            self.look(now, "start", out);
+            return;
+        }
+        self.role = Role::Standalone;
+        if self.shared.database == DatabaseState::New {
+            let ticket = self.shared.begin_write(now, DiskWrite::Initialise);
+            out.push(Action::Initialise { ticket });
+        } else {
+            self.serve(Service::Standalone, out);
+        }
+    }
+
+    /// Handles one input and appends the actions that follow from it.
+    pub fn handle(&mut self, now: Millis, input: Input, out: &mut Vec<Action>) {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        let next = match input {
+            Input::Tick => return self.on_tick(now, out),
+            Input::ElectionUp(peer) => {
+                return self.run_election(now, out, |election, ctx| election.on_link_up(ctx, peer));
+            }
+            Input::ElectionUnanswered(_) => return self.election.on_unanswered(now),
+            Input::ElectionUnreachable(peer) => {
+                self.run_election(now, out, |election, ctx| election.on_unreachable(ctx, peer));
+                return self.check_election_result(now, out);
+            }
+            Input::Notified { from, notification } => return self.on_notified(now, from, &notification, out),
+            Input::DiskDone(ticket) => return self.on_disk_done(now, ticket, out),
+            Input::Oracle(approves) => return self.on_oracle(now, approves, out),
+            Input::DiskSpace(disk_space) => return self.on_disk_space(now, disk_space, out),
+            Input::LearnerDiskSpace { link, room } => match &mut self.role {
+                Role::Leading(leader) => leader.on_learner_disk_space(&mut ctx, link, room),
+                _ => NextRole::Same,
+            },
+            Input::Dialled { leader, link } => match &mut self.role {
+                Role::Learning(learner) if learner.source() == leader => learner.on_dialled(&mut ctx, link),
+                _ => {
+                    ctx.close(link, "this connection is no longer needed");
+                    NextRole::Same
+                }
+            },
+            Input::DialFailed(leader) => {
+                if let Role::Learning(learner) = &mut self.role
+                    && learner.source() == leader
+                {
+                    learner.on_dial_failed(now);
+                }
+                NextRole::Same
+            }
+            Input::Accepted(link) => {
+                match self.role.learners() {
+                    Some(learners) => learners.on_accepted(&mut ctx, link),
+                    None => ctx.close(link, "this server does not lead"),
+                }
+                NextRole::Same
+            }
+            Input::LinkDown(link) => return self.on_link_down(now, link, out),
+            Input::Received { link, message } => self.on_received(now, link, message, out),
+            Input::SnapshotProgress(link) => {
+                self.role.on_snapshot_progress(&ctx, link);
+                NextRole::Same
+            }
+            Input::LogSearched { link, is_usable } => {
+                if let Some(learners) = self.role.learners() {
+                    learners.on_log_searched(&mut ctx, link, is_usable);
+                }
+                NextRole::Same
+            }
+            Input::SnapshotLoaded { link, members_version: version } => match &mut self.role {
+                Role::Learning(learner) if learner.has(link) => learner.on_snapshot_loaded(&mut ctx, version),
+                _ => NextRole::Same,
+            },
+            Input::Reloaded(reloaded) => match &mut self.role {
+                Role::Learning(learner) => learner.on_reloaded(&mut ctx, reloaded),
+                _ => {
+                    ctx.reloaded(reloaded);
+                    NextRole::Same
+                }
+            },
+        };
+        self.change_role(now, next, out);
+    }
+
+    fn on_received(
+        &mut self,
+        now: Millis,
+        link: LinkId,
+        message: Message,
+        out: &mut Vec<Action>,
+    ) -> NextRole {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Leading(leader) if leader.learners.has(link) => leader.on_message(&mut ctx, link, message),
+            Role::Learning(learner) if learner.has(link) => {
+                let next = learner.on_message(&mut ctx, link, message);
+                let is_replaced = learner.replaces_database();
+                if is_replaced && self.take_over_deadline().is_some() {
+                    // Clients are still connected after a hand-over, and could miss events.
+                    self.serve(Service::Down, out);
+                }
+                next
+            }
+            Role::Learning(learner) => {
+                learner.on_observer_message(&mut ctx, link, message);
+                NextRole::Same
+            }
+            _ => NextRole::Same,
+        }
+    }
+
+    fn change_role(&mut self, now: Millis, next: NextRole, out: &mut Vec<Action>) {
+        if self.shared.members.quorum().decides_alone() {
+            self.consult_oracle(now, out);
+        }
+        let next = match (&mut self.role, next) {
+            // A leader whose disk is almost full leaves as soon as everything it has proposed is committed.
+            (Role::Leading(leader), NextRole::Same) if leader.is_leaving_for_disk_space() => {
+                leader.check_disk_space(&mut Ctx { now, shared: &mut self.shared, out })
+            }
+            (_, next) => next,
+        };
+        let next = if next == NextRole::Same { self.check_successor(now, out) } else { next };
+        match next {
+            NextRole::Same => {}
+            NextRole::Looking(reason) => self.look(now, &reason, out),
+            NextRole::Appointed(appointment) => self.on_appointed(now, appointment, out),
+        }
+    }
+
+    fn serve(&mut self, service: Service, out: &mut Vec<Action>) {
+        self.serving = service == Service::Standalone;
+        if service != Service::Changing {
+            (self.appointment, self.take_over_until) = (None, None);
+        }
+        out.push(Action::Serve(service));
+    }
+
+    /// Gives up the current role, stops serving clients, and begins an election once the disk is idle.
+    fn look(&mut self, now: Millis, reason: &str, out: &mut Vec<Action>) {
+        let was_active = matches!(&self.role, Role::Learning(learner) if learner.is_active());
+        if !self.stopped {
+            out.push(Action::Note(format!("looking for a leader: {reason}")));
+        }
+        self.leave_role(now, reason, out);
+        self.serve(Service::Down, out);
+        if was_active {
+            self.back_off(now, out);
+        }
+        self.begin_election(now, out);
+    }
+
+    /// Closes the links of the current role.
+    fn leave_role(&mut self, now: Millis, reason: &str, out: &mut Vec<Action>) {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Leading(leader) => leader.end(&mut ctx, reason),
+            Role::Learning(learner) => learner.end(&mut ctx, reason),
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => {}
+        }
+        // A leader names the next list in NEWLEADER, ahead of the txn itself. If that has not arrived, the next leader may go on
+        // without it.
+        if !mutants::on(Mutant::LostReconfigKept) {
+            ctx.withdraw_reconfig(ctx.shared.history.last());
+        }
+        if self.is_in_broadcast() {
+            self.change_lists_at = now + LISTS_TURN_MS;
+            self.shared.members.go_by_own();
+        }
+        self.role = Role::WaitingForDisk;
+    }
+
+    fn begin_election(&mut self, now: Millis, out: &mut Vec<Action>) {
+        let mut disk_is_idle = self.shared.pending_writes.is_empty();
+        mutants::replace(Mutant::ElectionBeforeDisk, &mut disk_is_idle, true);
+        let is_waiting = matches!(self.role, Role::WaitingForDisk);
+        if self.stopped || !is_waiting || !disk_is_idle || self.backoff.is_running() {
+            return;
+        }
+        if self.take_appointed(now, out) {
+            return;
+        }
+        self.role = Role::Looking;
+        self.looking_since = now;
+        self.report_missing_at = self.report_missing_at.max(now + REPORT_MISSING_MS.0);
+        let own_state = self.shared.own_state();
+        self.run_election(now, out, |election, ctx| election.begin(ctx, own_state));
+    }
+
+    /// Leaves the ensemble for good, because the server stops.
+    pub fn stop(&mut self, now: Millis, out: &mut Vec<Action>) {
+        self.stopped = true;
+        self.election.end();
+        if !matches!(self.role, Role::Standalone) {
+            self.look(now, "this server stops", out);
+        }
+    }
+
+    /// Calls `run` on the election and carries out the actions it returns.
+    fn run_election(
+        &mut self,
+        now: Millis,
+        out: &mut Vec<Action>,
+        run: impl FnOnce(&mut Election, &mut ElectionCtx<'_>),
+    ) {
+        let mut actions = Vec::new();
+        let members = &self.shared.members;
+        run(&mut self.election, &mut ElectionCtx { now, members, out: &mut actions });
+        let looking = matches!(self.role, Role::Looking);
+        for action in actions {
+            match action {
+                ElectionAction::Notify(to, notification) => {
+                    let lists = self.shared.members.lists();
+                    let config = match self.election.is_zkctl(to) {
+                        true => lists.to_text(),
+                        false => lists.decided.to_dynamic_text(),
+                    };
+                    out.push(Action::Notify { to, notification: Notification { config, ..notification } });
+                }
+                ElectionAction::Connect(peer) => out.push(Action::Connect(peer)),
+                ElectionAction::Reconnect(peer) => out.push(Action::Reconnect(peer)),
+                ElectionAction::AllVotersNew if !self.is_initialising && looking => {
+                    self.is_initialising = true;
+                    let ticket = self.shared.begin_write(now, DiskWrite::Initialise);
+                    out.push(Action::Initialise { ticket });
+                }
+                ElectionAction::AllVotersNew => {}
+                ElectionAction::Elected(leader) => {
+                    assert!(looking, "an election ends only while looking");
+                    let round = self.election.round();
+                    out.push(Action::Note(format!("server {leader} is elected in round {round}")));
+                    self.on_elected(now, leader, out);
+                }
+            }
+        }
+    }
+
+    fn on_elected(&mut self, now: Millis, leader: Sid, out: &mut Vec<Action>) {
+        if leader != self.shared.cfg.me && self.stays_out() {
+            self.role = Role::WaitingForDisk;
+            self.back_off(now, out);
+            return self.begin_election(now, out);
+        }
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        let next = if leader == ctx.shared.cfg.me {
+            let (leader, next) = Leader::begin(&mut ctx);
+            self.role = Role::Leading(Box::new(leader));
+            next
+        } else {
+            self.role = Role::Learning(Box::new(Learner::begin(&mut ctx, leader)));
+            NextRole::Same
+        };
+        self.change_role(now, next, out);
+    }
+
+    /// The state and vote to answer notifications with, once a leader has been elected; `None` during an election.
+    fn state_and_vote(&self) -> Option<(PeerState, Vote)> {
+        match &self.role {
+            Role::Leading(leader) => {
+                let epoch = if leader.is_established() { leader.epoch() } else { self.shared.current_epoch };
+                let vote = Vote { epoch: epoch.0.into(), ..self.election.vote() };
+                Some((PeerState::Leading, vote))
+            }
+            Role::Learning(learner) => {
+                let state = if learner.votes() { PeerState::Following } else { PeerState::Observing };
+                let vote = self.election.vote_for(learner.leader(), self.shared.current_epoch.0.into());
+                Some((state, vote))
+            }
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => None,
+        }
+    }
+
+    fn on_notified(&mut self, now: Millis, from: Sid, n: &Notification, out: &mut Vec<Action>) {
+        let state_and_vote = self.state_and_vote();
+        if matches!(self.role, Role::Looking) {
+            self.shared.members.hear(&n.config);
+        }
+        self.run_election(now, out, |election, ctx| election.on_notification(ctx, from, n, state_and_vote));
+        if n.state == PeerState::Looking {
+            self.end_back_off_if_due(now, out);
+        }
+        self.check_election_result(now, out);
+    }
+
+    fn on_link_down(&mut self, now: Millis, link: LinkId, out: &mut Vec<Action>) {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        let next = match &mut self.role {
+            Role::Leading(leader) => leader.on_link_down(&mut ctx, link),
+            Role::Learning(learner) if learner.has(link) => {
+                NextRole::looking(format!("the connection to server {} ended", learner.source()))
+            }
+            Role::Learning(learner) => {
+                learner.observers.iter_mut().for_each(|observers| observers.on_link_down(&mut ctx, link));
+                NextRole::Same
+            }
+            _ => NextRole::Same,
+        };
+        self.change_role(now, next, out);
+        // A follower counts as connected while either its election link or its quorum link is up. The election link may
+        // have ended first, so check again.
+        self.check_election_result(now, out);
+    }
+
+    /// Begins another election at once if the last one has failed, instead of waiting for initLimit: this server was
+    /// elected and no longer has a quorum of supporters, or it is still connecting to a leader that has left.
+    fn check_election_result(&mut self, now: Millis, out: &mut Vec<Action>) {
+        let reason = match &self.role {
+            Role::Leading(leader)
+                if !leader.is_established()
+                    && self.election.lost_quorum(&self.shared.members, leader.followers()) =>
+            {
+                "too few of the voters that elected this server are left"
+            }
+            Role::Learning(learner) if learner.is_dialling() && self.election.leader_left() => {
+                "the elected leader cannot be reached"
+            }
+            _ => return,
+        };
+        self.look(now, reason, out);
+    }
+
+    fn on_disk_done(&mut self, now: Millis, ticket: Ticket, out: &mut Vec<Action>) {
+        let done = self.shared.complete_writes(now, ticket);
+        if done.is_empty() {
+            return;
+        }
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        let next = match &mut self.role {
+            Role::Leading(leader) => leader.on_durable(&mut ctx, &done),
+            Role::Learning(learner) => learner.on_durable(&mut ctx, &done),
+            Role::Standalone => {
+                let durable = ctx.shared.durable;
+                ctx.deliver(durable);
+                // A new epoch: currentEpoch must follow. Apache's server refuses to start in an ensemble when its log
+                // is ahead of currentEpoch.
+                let entered = done
+                    .iter()
+                    .find_map(|w| if let DiskWrite::AcceptedEpoch(e) = w { Some(*e) } else { None });
+                if let Some(epoch) = entered {
+                    ctx.write_current_epoch(epoch);
+                }
+                if done.contains(&DiskWrite::Initialise) {
+                    self.serve(Service::Standalone, out);
+                }
+                return;
+            }
+            Role::Looking => {
+                if done.contains(&DiskWrite::Initialise) {
+                    let own_state = self.shared.own_state();
+                    self.run_election(now, out, |election, ctx| election.trusted(ctx, own_state));
+                }
+                return;
+            }
+            Role::WaitingForDisk => return self.begin_election(now, out),
+        };
+        self.change_role(now, next, out);
+    }
+
+    /// When a server in broadcast gives up on its own disk: a leader with a stalled disk would answer PINGs but apply
+    /// nothing, and a follower would serve ever older data. It takes part in elections again once the disk has
+    /// answered. With `zkctl.leader.silenceMs` this also holds for a leader that is not established yet: the disk of an
+    /// idle follower may have hung unnoticed before its election.
+    fn disk_deadline(&self) -> Option<Millis> {
+        let (_, limit_ms) = self.disk_limit();
+        let is_impatient = limit_ms < self.shared.cfg.sync_ms();
+        self.shared.disk_deadline(limit_ms).filter(|_| self.is_in_broadcast() || is_impatient)
+    }
+
+    /// The setting that limits how long a write to the disk may take, and its milliseconds.
+    fn disk_limit(&self) -> (&'static str, u64) {
+        match self.role {
+            Role::Leading(_) => self.shared.cfg.leader_silence(),
+            _ => ("syncLimit", self.shared.cfg.sync_ms()),
+        }
+    }
+
+    fn is_in_broadcast(&self) -> bool {
+        match &self.role {
+            Role::Leading(leader) => leader.is_established(),
+            Role::Learning(learner) => learner.is_active(),
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => false,
+        }
+    }
+
+    /// When to cease to wait for an appointed leader.
+    fn take_over_deadline(&self) -> Option<Millis> {
+        self.take_over_until.filter(|_| !self.is_in_broadcast())
+    }
+
+    fn on_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
+        if self.disk_deadline().is_some_and(|at| now >= at) {
+            let (limit, _) = self.disk_limit();
+            let reason = format!("this server's disk has not finished a write within {limit}");
+            return self.look(now, &reason, out);
+        }
+        if self.take_over_deadline().is_some_and(|until| now >= until) {
+            return self.look(now, "the server that was to lead did not begin in time", out);
+        }
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        let next = match &mut self.role {
+            Role::Leading(leader) => leader.on_tick(&mut ctx),
+            Role::Learning(learner) => {
+                learner.observers.iter_mut().for_each(|observers| observers.on_tick(&mut ctx));
+                learner.on_tick(&mut ctx)
+            }
+            Role::Looking => {
+                if self.change_lists_due().is_some_and(|due| now >= due) {
+                    self.shared.members.change_turn();
+                    let by_heard = self.shared.members.heard_quorum().is_some();
+                    let turns = if by_heard { TURNS_BY_HEARD_LISTS } else { 1 };
+                    self.change_lists_at = now + LISTS_TURN_MS * turns;
+                    self.run_election(now, out, |election, ctx| election.on_other_voters(ctx));
+                }
+                self.run_election(now, out, |election, ctx| election.on_tick(ctx));
+                self.report_missing_voters(now, out);
+                return self.check_election_result(now, out);
+            }
+            Role::WaitingForDisk => return self.end_back_off_if_due(now, out),
+            Role::Standalone => NextRole::Same,
+        };
+        self.change_role(now, next, out);
+    }
+
+    fn change_lists_due(&self) -> Option<Millis> {
+        self.shared.members.has_heard().then_some(self.change_lists_at)
+    }
+
+    /// Whether this server's disk is empty and it may not vote until all voters have reported empty disks.
+    fn waits_for_new_voters(&self) -> bool {
+        self.shared.database == DatabaseState::New && self.shared.is_voter() && !self.is_initialising
+    }
+
+    fn report_missing_voters(&mut self, now: Millis, out: &mut Vec<Action>) {
+        if now < self.report_missing_at {
+            return;
+        }
+        let is_new = self.waits_for_new_voters();
+        let members = &self.shared.members;
+        let missing = match is_new {
+            true => self.election.voters_not_new(members),
+            false => self.election.missing_voters(members),
+        };
+        let wait_ms = if missing.is_empty() { REPORT_MISSING_MS.0 } else { REPORT_MISSING_MS.1 };
+        self.report_missing_at = now + wait_ms;
+        if !missing.is_empty() {
+            out.push(Action::WaitingForVoters { missing, is_new });
+        }
+    }
+
+    /// When `Input::Tick` is due next.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let role = match &self.role {
+            Role::Leading(leader) => Some(leader.next_deadline()),
+            Role::Learning(learner) => {
+                let observers = learner.observers.iter().map(Learners::next_deadline);
+                observers.chain([learner.next_deadline()]).min()
+            }
+            Role::Looking => {
+                let own =
+                    [Some(self.report_missing_at), self.change_lists_due(), self.election.next_deadline()];
+                own.into_iter().flatten().min()
+            }
+            Role::WaitingForDisk => self.back_off_deadline(),
+            Role::Standalone => None,
+        };
+        role.into_iter().chain(self.disk_deadline()).chain(self.take_over_deadline()).min()
+    }
+
+    /// The zxid for the next proposal; `None` when this server cannot propose now.
+    pub fn next_zxid(&mut self, now: Millis) -> Option<Zxid> {
+        let mut unused = Vec::new();
+        let ctx = Ctx { now, shared: &mut self.shared, out: &mut unused };
+        match &self.role {
+            Role::Leading(leader) if leader.is_established() => leader.next_zxid(&ctx),
+            Role::Standalone if self.serving => {
+                let last = self.shared.history.last();
+                let in_epoch = last.successor().filter(|next| next.counter() <= self.shared.cfg.counter_max);
+                // A standalone server begins the next epoch by itself: no other server has to promise it.
+                in_epoch.or_else(|| last.epoch().successor()?.first_zxid().successor())
+            }
+            _ => None,
+        }
+    }
+
+    /// Proposes a txn, which must carry the zxid that `next_zxid` returned.
+    pub fn propose(&mut self, now: Millis, proposal: Proposal, out: &mut Vec<Action>) {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Leading(leader) => leader.propose(&mut ctx, proposal),
+            Role::Standalone => {
+                let accepted = ctx.shared.history.accept(proposal.clone());
+                assert_eq!(accepted, Ok(true), "our own proposals follow each other");
+                let epoch = proposal.zxid.epoch();
+                if proposal.zxid.counter() == 1 && epoch > ctx.shared.accepted_epoch {
+                    ctx.write_accepted_epoch(epoch);
+                }
+                ctx.append(proposal);
+            }
+            role => panic!("proposing while {role:?}"),
+        }
+    }
+
+    /// Ends this leader's epoch because `next_zxid` has no zxid left. A new election begins.
+    pub fn end_epoch(&mut self, now: Millis, out: &mut Vec<Action>) {
+        // `next_zxid` is also `None` for a write that arrives after this server has stopped leading. An election is
+        // under way then.
+        if matches!(self.role, Role::Leading(_)) {
+            self.look(now, "the zxids of this epoch are used up", out);
+        }
+    }
+
+    /// Begins a check that this server still leads, which a `sync` needs. `Action::LeadershipConfirmed` with the
+    /// returned id follows when a quorum has answered PINGs sent in this turn or later, and everything proposed so far
+    /// is delivered. `None` unless this server is an established leader.
+    pub fn check_leadership(&mut self, now: Millis, out: &mut Vec<Action>) -> Option<u64> {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Leading(leader) if leader.is_established() => Some(leader.check_leadership(&mut ctx, None)),
+            _ => None,
+        }
+    }
+
+    /// A learner forwards a `sync`. It gets its SYNC after such a check, in order with the commits of its writes. An observer
+    /// master sends it with `answer_observer_sync`.
+    pub fn on_learner_sync(&mut self, now: Millis, link: LinkId, out: &mut Vec<Action>) {
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Leading(leader) if leader.is_established() => {
+                leader.check_leadership(&mut ctx, Some(link));
+            }
+            Role::Learning(learner) => learner.observers.iter_mut().for_each(|all| all.expect_sync(link)),
+            _ => {}
+        }
+    }
+
+    /// The leader has answered the oldest `sync` of the observer on this link. The txns up to `after` were proposed before it.
+    pub fn answer_observer_sync(&mut self, now: Millis, link: LinkId, after: Zxid, out: &mut Vec<Action>) {
+        if let Some(observers) = self.role.learners() {
+            observers.send_sync(&mut Ctx { now, shared: &mut self.shared, out }, link, after);
+        }
+    }
+
+    /// The number of forwarded syncs that are not answered yet.
+    pub fn pending_learner_syncs(&self) -> usize {
+        if let Role::Leading(leader) = &self.role { leader.learners.pending_syncs() } else { 0 }
+    }
+
+    /// Call this at the end of each turn of the event loop: leadership checks within one turn share their PINGs.
+    pub fn on_turn_end(&mut self) {
+        if let Role::Leading(leader) = &mut self.role {
+            leader.on_turn_end();
+        }
+    }
+
+    /// The last zxid that is on this server's disk.
+    pub fn durable(&self) -> Zxid {
+        self.shared.durable
+    }
+
+    /// The accepted txns, as far as they are still in memory.
+    pub fn history(&self) -> &History {
+        &self.shared.history
+    }
+
+    /// The last zxid that was handed over to be applied.
+    pub fn delivered(&self) -> Zxid {
+        self.shared.history.delivered()
+    }
+
+    /// The last committed zxid that this server knows as leader; in every other role the last delivered one.
+    pub fn committed(&self) -> Zxid {
+        match &self.role {
+            Role::Leading(leader) => leader.committed(),
+            _ => self.shared.history.delivered(),
+        }
+    }
+
+    /// `currentEpoch` and `acceptedEpoch`, as on disk.
+    pub fn epochs(&self) -> (Epoch, Epoch) {
+        (self.shared.current_epoch, self.shared.accepted_epoch)
+    }
+
+    /// Other servers have taken over these ids since: whoever has an earlier claim to one is kept out. That may be this server,
+    /// so its own claim stays as it is.
+    pub fn note_joined(&mut self, servers: &BTreeMap<Sid, i64>) {
+        for (sid, at) in servers.iter().filter(|(sid, _)| **sid != self.shared.cfg.me) {
+            let known = self.shared.cfg.joined.entry(*sid).or_insert(*at);
+            *known = (*known).max(*at);
+        }
+    }
+
+    /// Whether a quorum of this list is connected and has joined this leader, so that a reconfig can make it the ensemble's.
+    pub fn can_change_to(&self, list: &MemberList) -> bool {
+        let Role::Leading(leader) = &self.role else { return false };
+        leader.is_established() && leader.has_joined_quorum(self.shared.cfg.me, list)
+    }
+
+    /// The members of the ensemble.
+    pub fn members(&self) -> &Members {
+        &self.shared.members
+    }
+
+    /// Whether the database on disk is complete and may be voted with.
+    pub fn trust(&self) -> DatabaseState {
+        self.shared.database
+    }
+
+    /// The epoch that this server leads; `None` unless it is an established leader.
+    pub fn leading_epoch(&self) -> Option<Epoch> {
+        match &self.role {
+            Role::Leading(leader) if leader.is_established() => Some(leader.epoch()),
+            _ => None,
+        }
+    }
+
+    /// The state that notifications and `srvr` report.
+    pub fn state(&self) -> PeerState {
+        self.state_and_vote().map_or(PeerState::Looking, |(state, _)| state)
+    }
+
+    /// Why a notification does not count in the present election; `None` if it does, or if there is no election.
+    pub fn why_ignored(&self, from: Sid, n: &Notification) -> Option<&'static str> {
+        let members = &self.shared.members;
+        match self.role {
+            Role::Looking if !members.is_elector(from) => Some("it is no voter in this server's member list"),
+            Role::Looking if n.state == PeerState::Looking => self.election.why_ignored(members, n),
+            _ => None,
+        }
+    }
+
+    /// Whether a voter is known to run Apache ZooKeeper.
+    pub fn has_apache_voter(&self) -> bool {
+        self.election.has_apache_voter(self.members().quorum())
+    }
+
+    /// This server was suspended. Until `is_roll_complete`, clients only seem silent whose servers have not reported them yet. And what its
+    /// leader has said is still unread.
+    pub fn on_pause(&mut self, now: Millis) {
+        if self.shared.cfg.leader_silence_ms.is_some() {
+            self.shared.forgive_disk(now);
+            if let Role::Learning(learner) = &mut self.role {
+                learner.forgive(now + self.shared.cfg.tick_ms);
+            }
+        }
+        if let Role::Leading(leader) = &mut self.role {
+            leader.learners.call_roll();
+        }
+    }
+
+    /// Whether each learner has answered since `on_pause`, or has left.
+    pub fn is_roll_complete(&self) -> bool {
+        !matches!(&self.role, Role::Leading(leader) if !leader.learners.is_roll_complete())
+    }
+
+    /// The observers in broadcast that this server serves as an observer master; `None` if it is none.
+    pub fn observers(&self) -> Option<Vec<LinkId>> {
+        let Role::Learning(learner) = &self.role else { return None };
+        Some(learner.observers.as_ref()?.links_at(Stage::Active))
+    }
+
+    /// The observers in broadcast that get their txns from this server.
+    pub fn observer_sids(&self) -> Vec<Sid> {
+        match &self.role {
+            Role::Leading(leader) => leader.learners.observers(),
+            Role::Learning(learner) => learner.observers.as_ref().map_or_else(Vec::new, Learners::observers),
+            Role::WaitingForDisk | Role::Looking | Role::Standalone => Vec::new(),
+        }
+    }
+
+    /// The server from which this learner gets its txns: the leader, or an observer master.
+    pub fn source(&self) -> Option<Sid> {
+        if let Role::Learning(learner) = &self.role { Some(learner.source()) } else { None }
+    }
+
+    /// As leader: the number of followers in broadcast, how many of them vote, and the number of observers.
+    pub fn learner_counts(&self) -> Option<(usize, usize, usize)> {
+        match &self.role {
+            Role::Leading(leader) => Some(leader.counts(|sid| self.members().quorum().is_voter(sid))),
+            _ => None,
+        }
+    }
+}

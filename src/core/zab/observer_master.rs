@@ -1,0 +1,126 @@
+//! Observer masters (`observerMasterPort`): followers that serve observers in place of the leader.
+//!
+//! An observer master sends its observers what it has applied itself. So an observer is never ahead of its master, but it can be
+//! ahead of the next one. Deliberately absent: the requests of clients, which the server passes on to the leader.
+
+use super::action::{Action, LearnerPort};
+use super::hand_over::Appointment;
+use super::learner::Learner;
+use super::learners::Learners;
+use super::message::Message;
+use super::progress::{Kind, LearnerProgress, Stage};
+use super::reconfig::reconfigured;
+use super::shared::{Ctx, Shared};
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::zxid::Zxid;
+
+/// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
+/// begin with different ones.
+pub(super) fn next_master(shared: &mut Shared, leader: Sid) -> Option<(Sid, LearnerPort)> {
+    let port = shared.cfg.observer_master_port.filter(|_| !shared.is_follower())?;
+    let voters = shared.members.quorum().voters().iter();
+    let masters: Vec<Sid> = voters.filter(|sid| **sid != leader).copied().collect();
+    shared.masters_tried += 1;
+    let at = shared.cfg.me.0.unsigned_abs().wrapping_add(shared.masters_tried);
+    let master = masters.get(at.checked_rem(masters.len() as u64)? as usize)?;
+    Some((*master, LearnerPort::Observers(port)))
+}
+
+impl Learners {
+    /// Whether a learner has txns of this epoch that this server has not applied yet. They are committed, or will be: all of them
+    /// came from the leader of this epoch.
+    fn is_ahead(&self, learner: &LearnerProgress) -> bool {
+        let is_ahead =
+            |last: Zxid| last.epoch() == self.epoch && last.counter() != 0 && last > self.committed;
+        learner.stage == Stage::Promised && learner.last.is_some_and(is_ahead)
+    }
+}
+
+impl Learner {
+    /// Begins or ceases to serve observers: only a follower in broadcast does.
+    pub(super) fn review_observers(&mut self, ctx: &mut Ctx<'_>) {
+        let port = ctx.shared.cfg.observer_master_port.filter(|_| self.is_active() && self.votes());
+        match (port, &self.observers) {
+            (Some(port), None) => {
+                ctx.out.push(Action::Listen(LearnerPort::Observers(port)));
+                let mut observers = Learners::new(ctx, self.epoch(), ctx.shared.history.delivered());
+                observers.is_established = true;
+                self.observers = Some(observers);
+            }
+            (None, Some(_)) => self.end_observers(ctx, "this server is no follower any more"),
+            _ => {}
+        }
+    }
+
+    /// Closes the links of all observers, and the port for them.
+    pub(super) fn end_observers(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
+        if let Some(observers) = self.observers.take() {
+            observers.end(ctx, reason);
+            ctx.out.push(Action::StopListening);
+        }
+    }
+
+    pub(super) fn on_observer_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: Message) {
+        let leader_is_zkctl = self.leader_is_zkctl();
+        let Some(observers) = &mut self.observers else { return };
+        let epoch = observers.epoch;
+        let Some(observer) = observers.hear(ctx, link) else { return };
+        match (observer.stage, message) {
+            (Stage::Silent, Message::Info { accepted_epoch, info, observer: true }) => {
+                if !observers.identify(ctx, link, accepted_epoch, &info, true) {
+                    return;
+                }
+                if let Some(observer) = observers.by_link.get_mut(&link) {
+                    // A new voter learns here that it is one, and then joins the leader.
+                    observer.kind = Kind::Observer;
+                    // What an Apache leader does differently, such as skipping zxids, its observers have to expect here too.
+                    observer.zkctl &= leader_is_zkctl;
+                }
+                observers.answer_info(ctx, link);
+            }
+            (Stage::Asked, Message::AckEpoch { last, current_epoch }) => {
+                observer.promise(epoch, last, current_epoch);
+                if observers.by_link.get(&link).is_some_and(|observer| !observers.is_ahead(observer)) {
+                    observers.synchronize(ctx, link);
+                }
+            }
+            (Stage::Synchronizing, Message::Ack(zxid)) if zxid == epoch.first_zxid() => {
+                observers.on_synchronized(ctx, link);
+                observers.activate(ctx, link);
+            }
+            // An Apache observer acknowledges NEWLEADER a second time, after UPTODATE.
+            (Stage::Active, Message::Ack(_)) => {}
+            (_, message) => observers.on_client_message(ctx, link, message),
+        }
+    }
+
+    /// Sends the observers what this server is about to apply: everything up to `upto`.
+    pub(super) fn inform_observers(&mut self, ctx: &mut Ctx<'_>, upto: Zxid) {
+        let leader = self.leader();
+        let Some(observers) = &mut self.observers else { return };
+        let mut upto = upto.min(ctx.shared.durable);
+        mutants::replace(Mutant::ObserversInformedEarly, &mut upto, ctx.shared.durable);
+        if upto <= observers.committed {
+            return;
+        }
+        let ahead = observers.by_link.iter().filter(|(_, observer)| observers.is_ahead(observer));
+        let ahead: Vec<LinkId> = ahead.map(|(link, _)| *link).collect();
+        observers.commit_to(ctx, upto, |proposal| reconfigured(proposal).map(|_| leader));
+        for link in ahead {
+            if observers.by_link.get(&link).is_some_and(|observer| !observers.is_ahead(observer)) {
+                observers.synchronize(ctx, link);
+            }
+        }
+    }
+
+    /// The leader hands over. Observers that have everything may keep their clients, as this server does.
+    pub(super) fn pass_on_hand_over(&self, ctx: &mut Ctx<'_>, appointment: Appointment) {
+        let Some(observers) = self.observers.as_ref().filter(|all| all.committed >= appointment.last) else {
+            return;
+        };
+        for (link, _) in observers.by_link.iter().filter(|(_, l)| l.zkctl && l.stage == Stage::Active) {
+            ctx.send(*link, Message::HandOver(appointment));
+        }
+    }
+}

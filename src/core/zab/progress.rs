@@ -1,0 +1,189 @@
+//! What a leader knows about one of its learners: the state of the original's LearnerHandler, without its thread.
+
+use super::Proposal;
+use super::disk_space::DiskSpace;
+use super::leader::HistoryEnd;
+use super::message::Message;
+use super::quorum::Majority;
+use super::shared::Ctx;
+use std::collections::VecDeque;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// How far a learner has come in joining this leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// Connected; it has not sent FOLLOWERINFO or OBSERVERINFO yet.
+    Silent,
+    /// FOLLOWERINFO or OBSERVERINFO received, LEADERINFO not sent yet.
+    Waiting,
+    /// LEADERINFO sent.
+    Asked,
+    /// ACKEPOCH received. Synchronization begins when a quorum has sent it.
+    Promised,
+    /// The missing txns or a snapshot, and NEWLEADER, are sent.
+    Synchronizing,
+    /// NEWLEADER acknowledged. UPTODATE follows when a quorum has acknowledged it.
+    Synchronized,
+    /// UPTODATE sent: in broadcast.
+    Active,
+}
+
+impl Stage {
+    /// For the log: what the learner was doing.
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Stage::Silent => "expected to send its id",
+            Stage::Waiting | Stage::Asked => "joining",
+            Stage::Promised | Stage::Synchronizing => "synchronising",
+            Stage::Synchronized => "waiting for UPTODATE",
+            Stage::Active => "in broadcast",
+        }
+    }
+}
+
+/// As what a learner has joined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Gets proposals and acknowledges them. This counts if it is a voter by our member list.
+    Follower,
+    /// Gets committed txns only.
+    Observer,
+}
+
+/// A learner has joined with the id of a server that is in broadcast on another link. It waits: if that link ends, it
+/// may go on; if the server there answers a PING, the new link is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SidConflict {
+    pub(super) link: LinkId,
+    /// The number of the PING whose answer, on that link, closes the new one.
+    pub(super) ping: u64,
+}
+
+/// What the leader knows about one learner.
+#[derive(Debug)]
+pub(super) struct LearnerProgress {
+    pub(super) sid: Sid,
+    pub(super) kind: Kind,
+    pub(super) zkctl: bool,
+    pub(super) stage: Stage,
+    pub(super) conflict: Option<SidConflict>,
+    pub(super) accepted_epoch: Epoch,
+    /// The version of its member list when it joined.
+    pub(super) members_version: u64,
+    /// Its history, from ACKEPOCH. `None` if that does not count towards the quorum that the new epoch needs: the server
+    /// promised this epoch before, or its database is not trusted.
+    pub(super) history: Option<HistoryEnd>,
+    /// Its last zxid, from ACKEPOCH; `None` if its database is not trusted.
+    pub(super) last: Option<Zxid>,
+    /// Whether the log on disk can be sent to it; `None` until it has been searched.
+    pub(super) log_is_usable: Option<bool>,
+    /// Whether it is synchronized by a SNAP.
+    pub(super) gets_snap: bool,
+    /// The last zxid that it has acknowledged.
+    pub(super) acked: Zxid,
+    /// Its link is closed if nothing arrives until then.
+    pub(super) deadline: Millis,
+    pub(super) pings: u64,
+    pub(super) pongs: u64,
+    /// With its answer to this PING, we know which clients it has heard from while this server was suspended.
+    pub(super) roll_call: u64,
+    /// The free space on its disk, as it last reported.
+    pub(super) disk_space: Option<DiskSpace>,
+    /// The last committed zxid when NEWLEADER was sent. With its ACK of NEWLEADER, the learner has everything up to
+    /// here on disk.
+    pub(super) new_leader_covers: Zxid,
+    /// The SYNCs that it waits for: for each, the last txn that was proposed before its request. An observer master knows that
+    /// only when the leader answers; until then it is `Zxid::ZERO`.
+    pub(super) syncs: VecDeque<Zxid>,
+    /// What tells it of committed txns, and waits for the first of these SYNCs.
+    pub(super) held_commits: VecDeque<(Zxid, Message)>,
+}
+
+impl LearnerProgress {
+    pub(super) fn new(deadline: Millis) -> LearnerProgress {
+        LearnerProgress {
+            sid: Sid(-1),
+            kind: Kind::Follower,
+            zkctl: false,
+            stage: Stage::Silent,
+            conflict: None,
+            accepted_epoch: Epoch(0),
+            members_version: 0,
+            history: None,
+            last: None,
+            log_is_usable: None,
+            gets_snap: false,
+            acked: Zxid::ZERO,
+            deadline,
+            pings: 0,
+            pongs: 0,
+            roll_call: 0,
+            disk_space: None,
+            new_leader_covers: Zxid::ZERO,
+            syncs: VecDeque::new(),
+            held_commits: VecDeque::new(),
+        }
+    }
+
+    /// It has sent ACKEPOCH for `epoch`.
+    pub(super) fn promise(&mut self, epoch: Epoch, last: Option<Zxid>, current_epoch: Option<Epoch>) {
+        self.stage = Stage::Promised;
+        if self.accepted_epoch > epoch {
+            // It has promised a later epoch to another leader, and joins this one without a vote.
+            self.kind = Kind::Observer;
+        }
+        self.last = last;
+        self.history = current_epoch.zip(last);
+    }
+
+    /// Whether it has joined as a voter.
+    pub(super) fn votes(&self, quorum: &Majority) -> bool {
+        self.kind == Kind::Follower && quorum.is_voter(self.sid)
+    }
+
+    /// Whether it can acknowledge proposals in this epoch. A zkctl observer can become a follower without joining again,
+    /// unless it has promised a later epoch to another leader.
+    pub(super) fn can_follow(&self, epoch: Epoch) -> bool {
+        self.kind == Kind::Follower || (self.zkctl && self.accepted_epoch <= epoch)
+    }
+
+    /// Whether a commit must not be sent yet. An Apache learner keeps the writes and syncs of its clients in one queue, and
+    /// hangs for ever when the commit of a later write arrives before the SYNC of an earlier sync.
+    pub(super) fn must_wait_for_sync(&self, zxid: Zxid) -> bool {
+        !self.zkctl && self.syncs.front().is_some_and(|after| zxid > *after)
+    }
+
+    /// Sends the commits that need not wait for a SYNC any more.
+    pub(super) fn release_commits(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        while let Some((zxid, message)) = self.held_commits.pop_front() {
+            if self.must_wait_for_sync(zxid) {
+                self.held_commits.push_front((zxid, message));
+                return;
+            }
+            ctx.send(link, message);
+        }
+    }
+
+    /// What tells this learner that a txn is committed. After a reconfig, `leader` is the one to follow.
+    pub(super) fn commit_message(&self, proposal: &Proposal, leader: Option<Sid>) -> Message {
+        let zxid = proposal.zxid;
+        match (self.kind, leader) {
+            (Kind::Follower, None) => Message::Commit(zxid),
+            (Kind::Follower, Some(leader)) => Message::CommitAndActivate { zxid, leader },
+            (Kind::Observer, None) => Message::Inform(proposal.clone()),
+            (Kind::Observer, Some(leader)) => {
+                Message::InformAndActivate { reconfig: proposal.clone(), leader }
+            }
+        }
+    }
+
+    /// Whether it gets new proposals and commits.
+    pub(super) fn is_forwarding(&self) -> bool {
+        let mut first = Stage::Synchronizing;
+        mutants::replace(Mutant::ForwardedAfterAck, &mut first, Stage::Synchronized);
+        self.stage >= first
+    }
+}

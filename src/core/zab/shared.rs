@@ -1,0 +1,396 @@
+//! The state that all roles share: configuration, history, epochs, and what is known to be on disk.
+
+use super::action::{Action, Reloaded, Ticket};
+use super::disk_space::DiskSpace;
+use super::election::OwnState;
+use super::hand_over::Appointment;
+use super::history::{History, Proposal};
+use super::members::Members;
+use super::message::Message;
+use std::collections::{BTreeMap, VecDeque};
+use zkctl_proto::config::SyncsMax;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::limits;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// Settings that do not change while the server runs.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// This server's id.
+    pub me: Sid,
+    /// Whether this is the only server, without an ensemble.
+    pub standalone: bool,
+    /// When members got their ids, for those that took the id over from a server on another host (`zkctl.joined.N`).
+    pub joined: BTreeMap<Sid, i64>,
+    /// Whether a leader gives a version to a member list without one, and learners take it over, as in Apache
+    /// (`reconfigEnabled`).
+    pub reconfig: bool,
+    /// `observerMasterPort`: where followers let observers in, and where observers look for them.
+    pub observer_master_port: Option<u16>,
+    /// Length of a tick, in milliseconds.
+    pub tick_ms: u64,
+    /// How long a learner may take to join, in ticks.
+    pub init_limit: u64,
+    /// How long a learner may take to connect to its leader, in ticks.
+    pub connect_limit: u64,
+    /// How long a peer in broadcast may be silent, in ticks.
+    pub sync_limit: u64,
+    /// How long a leader in broadcast may be silent, or wait for its disk, in milliseconds. `None`: as `sync_limit`.
+    pub leader_silence_ms: Option<u64>,
+    /// To how many learners the history may be sent at once before further observers have to wait.
+    pub syncs_max: SyncsMax,
+    /// How long to wait for better votes at the end of an election (the original's `finalizeWait`), in milliseconds.
+    pub finalize_wait_ms: u64,
+    /// Shortest and longest interval for repeating notifications, in milliseconds.
+    pub resend_ms: (u64, u64),
+    /// How many delivered txns stay in memory for DIFFs, and how many bytes of them.
+    pub window: (usize, usize),
+    /// The last counter that an epoch may use. Always `Zxid::COUNTER_MAX`, except in tests of what happens there.
+    pub counter_max: u32,
+}
+
+impl Config {
+    /// initLimit in milliseconds.
+    pub(super) fn init_ms(&self) -> u64 {
+        self.tick_ms * self.init_limit
+    }
+
+    /// connectToLearnerMasterLimit in milliseconds.
+    pub(super) fn connect_ms(&self) -> u64 {
+        self.tick_ms * self.connect_limit
+    }
+
+    /// syncLimit in milliseconds.
+    pub(super) fn sync_ms(&self) -> u64 {
+        self.tick_ms * self.sync_limit
+    }
+
+    /// How long a leader in broadcast may be silent, or wait for its disk: the setting that counts, and its milliseconds.
+    pub(super) fn leader_silence(&self) -> (&'static str, u64) {
+        match self.leader_silence_ms {
+            Some(ms) if ms < self.sync_ms() => ("zkctl.leader.silenceMs", ms),
+            _ => ("syncLimit", self.sync_ms()),
+        }
+    }
+
+    /// How often a leader says something.
+    pub(super) fn ping_ms(&self) -> u64 {
+        (self.tick_ms / 2).min(self.leader_silence().1 / 4).max(1)
+    }
+}
+
+/// Whether the database on disk is complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DatabaseState {
+    /// It holds everything that this server has acknowledged.
+    Trusted,
+    /// There is none, and it is not known whether this is a new server or one that has lost its disk.
+    New,
+    /// Some of what this server has acknowledged is missing.
+    Lost,
+}
+
+impl DatabaseState {
+    /// For the log.
+    pub fn text(self) -> &'static str {
+        match self {
+            DatabaseState::Trusted => "complete",
+            DatabaseState::New => "new",
+            DatabaseState::Lost => "incomplete until a leader has sent its own",
+        }
+    }
+}
+
+/// What recovery found on the disk.
+#[derive(Clone, Debug)]
+pub struct Recovered {
+    /// `acceptedEpoch`.
+    pub accepted_epoch: Epoch,
+    /// `currentEpoch`.
+    pub current_epoch: Epoch,
+    /// The last zxid on disk.
+    pub last: Zxid,
+    /// The most recent txns, ending at `last`.
+    pub window: Vec<Proposal>,
+    /// Whether the database may be voted with.
+    pub trust: DatabaseState,
+}
+
+/// What an action with a ticket writes to the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DiskWrite {
+    Append(Zxid),
+    AcceptedEpoch(Epoch),
+    CurrentEpoch(Epoch),
+    Truncate { to: Zxid, reload: bool },
+    Install(Zxid),
+    Initialise,
+    Trust,
+    Members,
+}
+
+/// A write that has not completed, and when it began.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PendingWrite {
+    ticket: Ticket,
+    write: DiskWrite,
+    since: Millis,
+}
+
+/// A leader whose epoch is below the one that this server has promised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RefusedLeader {
+    pub(super) leader: Sid,
+    pub(super) epoch: Epoch,
+}
+
+/// How long to wait after each failed attempt to join the same leader, in milliseconds. The first one is repeated at once:
+/// in an ordinary election the leader may have begun another round.
+const JOIN_RETRY_MS: [u64; 7] = [0, 20, 50, 100, 200, 500, 1000];
+
+/// The attempts to join one leader that have failed since this server last followed it for a while.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FailedJoins {
+    pub(super) leader: Sid,
+    count: usize,
+    /// The leader is not dialled again before this time.
+    pub(super) until: Millis,
+}
+
+impl FailedJoins {
+    pub(super) fn none(leader: Sid) -> FailedJoins {
+        FailedJoins { leader, count: 0, until: Millis(0) }
+    }
+
+    /// One more attempt has failed. The next one waits at least `wait_ms`.
+    pub(super) fn add(self, now: Millis, wait_ms: u64) -> FailedJoins {
+        let wait_ms = wait_ms.max(JOIN_RETRY_MS[self.count]);
+        let count = (self.count + 1).min(JOIN_RETRY_MS.len() - 1);
+        FailedJoins { count, until: self.until.max(now + wait_ms), ..self }
+    }
+}
+
+/// The state that all roles share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) cfg: Config,
+    pub(super) members: Members,
+    pub(super) history: History,
+    pub(super) accepted_epoch: Epoch,
+    pub(super) current_epoch: Epoch,
+    /// The last zxid that is on disk.
+    pub(super) durable: Zxid,
+    pub(super) database: DatabaseState,
+    /// A leader's epoch and the zxid it has sent in a TRUNC, if our log may not hold this zxid. Set while the log is
+    /// read back, and kept if the zxid is not found: then we ask for a SNAP, also when a later leader sends the same
+    /// TRUNC.
+    pub(super) missing_trunc_point: Option<(Epoch, Zxid)>,
+    /// The epoch of a leader whose txns left out a counter, or committed one that we do not have: it is asked for a SNAP.
+    pub(super) gap_in: Option<Epoch>,
+    /// The leader that this server refused last.
+    pub(super) refused: Option<RefusedLeader>,
+    pub(super) failed_joins: FailedJoins,
+    /// How often this observer has dialled an observer master.
+    pub(super) masters_tried: u64,
+    pub(super) pending_writes: VecDeque<PendingWrite>,
+    /// The free space on our own disk, as measured last.
+    pub(super) disk_space: DiskSpace,
+    /// When the disk last completed a write.
+    last_completion: Millis,
+    /// The write for which the disk got more time, after this server was suspended.
+    forgiven_write: Option<Ticket>,
+    next_ticket: u64,
+}
+
+impl Shared {
+    pub(super) fn new(cfg: Config, members: Members, recovered: Recovered) -> Shared {
+        assert!(recovered.accepted_epoch >= recovered.current_epoch, "recovery settles the epochs");
+        Shared {
+            history: History::recovered(recovered.last, recovered.window).with_window(cfg.window),
+            members,
+            cfg,
+            accepted_epoch: recovered.accepted_epoch,
+            current_epoch: recovered.current_epoch,
+            durable: recovered.last,
+            database: recovered.trust,
+            missing_trunc_point: None,
+            gap_in: None,
+            refused: None,
+            failed_joins: FailedJoins::none(Sid(-1)),
+            masters_tried: 0,
+            pending_writes: VecDeque::new(),
+            disk_space: DiskSpace::Ample,
+            last_completion: Millis(0),
+            forgiven_write: None,
+            next_ticket: 1,
+        }
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.members.quorum().is_voter(self.cfg.me)
+    }
+
+    /// Whether an election could choose this server: it has a vote, and its vote has weight.
+    pub(super) fn may_lead(&self) -> bool {
+        self.members.quorum().may_lead(self.cfg.me)
+    }
+
+    /// Whether this server joins leaders as a follower: as a voter, or because no list names it and its zoo.cfg does not make it
+    /// an observer. As in Apache, a server can then get its vote by a reconfig.
+    pub(super) fn is_follower(&self) -> bool {
+        let me = self.cfg.me;
+        let observes = self.members.find(me).is_some_and(|own| !own.votes());
+        self.is_voter() || (!self.members.lists().names(me) && !observes)
+    }
+
+    /// Takes over the history that was read back from disk.
+    fn reloaded(&mut self, reloaded: Reloaded) {
+        self.history = History::recovered(reloaded.last, reloaded.window).with_window(self.cfg.window);
+        self.durable = reloaded.last;
+        self.missing_trunc_point = self.missing_trunc_point.filter(|(_, to)| *to != reloaded.last);
+    }
+
+    /// What this server's vote is based on: only what is on its disk.
+    pub(super) fn own_state(&self) -> OwnState {
+        assert_eq!(self.durable, self.history.last(), "an election waits for the disk");
+        let zxid = if self.database == DatabaseState::Trusted { self.durable.wire() } else { -1 };
+        // A log with txns of an epoch proves that this server has entered the epoch.
+        let epoch = self.current_epoch.max(self.durable.epoch());
+        // A server that has entered no epoch has acknowledged nothing, even if its first snapshot is written and it has
+        // promised an epoch. If new voters crash while some have written theirs, they must all still count as new, or they
+        // wait for each other for ever.
+        let mut holds_nothing = self.durable == Zxid::ZERO && self.current_epoch == Epoch(0);
+        mutants::replace(Mutant::FirstSnapshotEndsNew, &mut holds_nothing, false);
+        let is_new = match self.database {
+            DatabaseState::New => true,
+            DatabaseState::Trusted => holds_nothing,
+            DatabaseState::Lost => false,
+        };
+        let yields_ms = match self.disk_space {
+            DiskSpace::Ample => 0,
+            DiskSpace::Low => limits::DISK_SPACE_YIELD_MS,
+            DiskSpace::Full => 2 * limits::DISK_SPACE_YIELD_MS,
+        };
+        OwnState { epoch: epoch.0.into(), zxid, is_new, yields_ms }
+    }
+
+    /// When the disk counts as stalled: after `limit_ms` without any completion while a write is pending. A slow disk
+    /// that goes on completing writes is not stalled.
+    pub(super) fn disk_deadline(&self, limit_ms: u64) -> Option<Millis> {
+        self.pending_writes.front().map(|oldest| oldest.since.max(self.last_completion) + limit_ms)
+    }
+
+    /// The disk gets more time for its present write, though only once.
+    pub(super) fn forgive_disk(&mut self, now: Millis) {
+        let present = self.pending_writes.front().map(|write| write.ticket);
+        if present.is_some() && present != self.forgiven_write {
+            (self.forgiven_write, self.last_completion) = (present, now);
+        }
+    }
+
+    pub(super) fn begin_write(&mut self, since: Millis, write: DiskWrite) -> Ticket {
+        let ticket = Ticket(self.next_ticket);
+        self.next_ticket += 1;
+        self.pending_writes.push_back(PendingWrite { ticket, write, since });
+        ticket
+    }
+
+    /// Records the writes up to `ticket` as completed, and returns them.
+    pub(super) fn complete_writes(&mut self, now: Millis, ticket: Ticket) -> Vec<DiskWrite> {
+        self.last_completion = now;
+        let mut out = Vec::new();
+        while self.pending_writes.front().is_some_and(|p| p.ticket <= ticket) {
+            let Some(PendingWrite { write, .. }) = self.pending_writes.pop_front() else { break };
+            match write {
+                // This may be after the end of `history`, if a truncation that has yet to complete has dropped the txn
+                // from memory.
+                DiskWrite::Append(zxid) => self.durable = zxid,
+                DiskWrite::AcceptedEpoch(epoch) => self.accepted_epoch = epoch,
+                DiskWrite::CurrentEpoch(epoch) => self.current_epoch = epoch,
+                DiskWrite::Truncate { to, reload: false } => self.durable = self.durable.min(to),
+                DiskWrite::Truncate { reload: true, .. } => {}
+                DiskWrite::Install(zxid) => self.durable = zxid,
+                DiskWrite::Initialise => self.database = DatabaseState::Trusted,
+                DiskWrite::Trust => self.database = DatabaseState::Trusted,
+                DiskWrite::Members => {}
+            }
+            out.push(write);
+        }
+        out
+    }
+}
+
+/// What a role needs to handle one input: the time, the shared state, and a place for its actions.
+pub(super) struct Ctx<'a> {
+    pub(super) now: Millis,
+    pub(super) shared: &'a mut Shared,
+    pub(super) out: &'a mut Vec<Action>,
+}
+
+impl Ctx<'_> {
+    pub(super) fn send(&mut self, link: LinkId, message: Message) {
+        self.out.push(Action::Send { link, message });
+    }
+
+    pub(super) fn close(&mut self, link: LinkId, reason: impl Into<String>) {
+        self.out.push(Action::CloseLink { link, reason: reason.into() });
+    }
+
+    /// Writes a line to the log.
+    pub(super) fn note(&mut self, text: String) {
+        self.out.push(Action::Note(text));
+    }
+
+    pub(super) fn append(&mut self, proposal: Proposal) {
+        let ticket = self.shared.begin_write(self.now, DiskWrite::Append(proposal.zxid));
+        self.out.push(Action::Append { ticket, proposal });
+    }
+
+    pub(super) fn write_accepted_epoch(&mut self, epoch: Epoch) {
+        assert!(epoch > self.shared.accepted_epoch, "acceptedEpoch only grows");
+        let ticket = self.shared.begin_write(self.now, DiskWrite::AcceptedEpoch(epoch));
+        self.out.push(Action::WriteAcceptedEpoch { ticket, epoch });
+    }
+
+    pub(super) fn write_current_epoch(&mut self, epoch: Epoch) {
+        assert!(epoch >= self.shared.current_epoch, "currentEpoch only grows");
+        assert!(epoch <= self.shared.accepted_epoch, "an epoch is promised before it is entered");
+        let ticket = self.shared.begin_write(self.now, DiskWrite::CurrentEpoch(epoch));
+        self.out.push(Action::WriteCurrentEpoch { ticket, epoch });
+    }
+
+    /// The database was read back from disk, after a TRUNC.
+    pub(super) fn reloaded(&mut self, reloaded: Reloaded) {
+        let last = reloaded.last;
+        self.shared.reloaded(reloaded);
+        self.withdraw_reconfig(last);
+    }
+
+    /// Delivers the txns that are both committed and on our own disk (ZOOKEEPER-4882).
+    pub(super) fn deliver(&mut self, committed: Zxid) {
+        let mut upto = committed.min(self.shared.durable);
+        mutants::replace(Mutant::AppliedAheadOfDisk, &mut upto, committed);
+        mutants::replace(Mutant::AppliedAheadOfDecision, &mut upto, self.shared.durable);
+        for proposal in self.shared.history.deliver(upto) {
+            self.out.push(Action::Deliver(proposal));
+        }
+    }
+}
+
+/// Whether the server keeps its role.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum NextRole {
+    Same,
+    /// Begin an election, for this reason.
+    Looking(String),
+    /// Take up the role that the last leader has given this server.
+    Appointed(Appointment),
+}
+
+impl NextRole {
+    pub(super) fn looking(reason: impl Into<String>) -> NextRole {
+        NextRole::Looking(reason.into())
+    }
+}

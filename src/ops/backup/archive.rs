@@ -1,0 +1,195 @@
+//! The archive of a backup: a compressed tar file, which can be opened without zkctl. In its directory are `backup.json`
+//! and `version-2`, with which a server can start.
+//!
+//! Deliberately absent: what the database in it holds.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use sha2::{Digest as _, Sha256};
+use thiserror::Error;
+
+use crate::backup::manifest::{FileSum, Manifest, VERSION};
+use zkctl_proto::format::files::{SnapshotName, parse};
+
+const MANIFEST: &str = "backup.json";
+/// The longest `backup.json`: a line for each of many thousand files.
+const MANIFEST_MAX: u64 = 16 << 20;
+
+/// Why an archive cannot be used.
+#[derive(Debug, Error)]
+pub enum ArchiveError {
+    #[error("this is no backup of zkctl: {0}")]
+    NoBackup(String),
+    #[error("the backup is damaged: {0}")]
+    Damaged(String),
+    #[error("{}: {error}", path.display())]
+    Io { path: PathBuf, error: io::Error },
+}
+
+fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, ArchiveError> {
+    result.map_err(|error| ArchiveError::Io { path: path.to_owned(), error })
+}
+
+/// Whether a file belongs to a backup: a snapshot, a log or an epoch file.
+fn is_kept(name: &str) -> bool {
+    let is_log = parse(name, "log").is_some();
+    is_log || SnapshotName::parse(name).is_some() || matches!(name, "acceptedEpoch" | "currentEpoch")
+}
+
+/// Copies all of `from`; returns how much that was, and its checksum.
+fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<FileSum> {
+    let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 1 << 18]);
+    loop {
+        let n = match from.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(n) => n,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error),
+        };
+        hash.update(&buffer[..n]);
+        to.write_all(&buffer[..n])?;
+        bytes += n as u64;
+    }
+    Ok(FileSum { bytes, sha256: hash.finalize().iter().map(|b| format!("{b:02x}")).collect() })
+}
+
+/// Writes the database in `dir/version-2` as an archive whose directory is called `name`. Fills in the manifest's files.
+pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Result<(), ArchiveError> {
+    let version_2 = dir.join("version-2");
+    let mut files = BTreeMap::new();
+    for entry in at(&version_2, fs::read_dir(&version_2))? {
+        let path = at(&version_2, entry)?.path();
+        let file = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+        if is_kept(&file) {
+            let sum = File::open(&path).and_then(|mut from| copy(&mut from, &mut io::sink()));
+            files.insert(format!("version-2/{file}"), at(&path, sum)?);
+        }
+    }
+    let manifest = Manifest { files, ..manifest };
+    let mut text = serde_json::to_vec_pretty(&manifest).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
+    text.push(b'\n');
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
+    let mut add = |path: &str, bytes: u64, from: &mut dyn Read| {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes);
+        header.set_mode(0o640);
+        header.set_mtime(now);
+        archive.append_data(&mut header, format!("{name}/{path}"), from)
+    };
+    at(Path::new(MANIFEST), add(MANIFEST, text.len() as u64, &mut text.as_slice()))?;
+    for (path, sum) in &manifest.files {
+        let from = dir.join(path);
+        let added = File::open(&from).and_then(|mut file| add(path, sum.bytes, &mut file));
+        at(&from, added)?;
+    }
+    let ended = archive.into_inner().and_then(GzEncoder::finish).and_then(|mut out| out.flush());
+    at(Path::new(name), ended)
+}
+
+/// Reads an archive to its end, and compares each file with its checksum. Writes the files below `to`, if that is given.
+pub fn unpack(archive: impl Read, to: Option<&Path>) -> Result<Manifest, ArchiveError> {
+    let damaged = |e: io::Error| ArchiveError::Damaged(e.to_string());
+    let mut archive = tar::Archive::new(GzDecoder::new(archive));
+    let mut manifest: Option<Manifest> = None;
+    let mut missing = BTreeMap::new();
+    for entry in archive.entries().map_err(damaged)? {
+        let mut entry = entry.map_err(|error| match manifest {
+            Some(_) => damaged(error),
+            None => ArchiveError::NoBackup(error.to_string()),
+        })?;
+        // The first part of the path is the backup's name.
+        let path = entry.path().map_err(damaged)?.components().skip(1).collect::<PathBuf>();
+        let path = path.to_string_lossy().into_owned();
+        if manifest.is_none() {
+            let read = read_manifest(&path, &mut entry)?;
+            missing.clone_from(&read.files);
+            manifest = Some(read);
+            continue;
+        }
+        let name = path.strip_prefix("version-2/").filter(|name| is_kept(name));
+        let (Some(_), Some(expected)) = (name, missing.remove(&path)) else { continue };
+        let found = match to {
+            None => copy(&mut entry, &mut io::sink()).map_err(damaged)?,
+            Some(dir) => {
+                let path = dir.join(&path);
+                at(&path, fs::create_dir_all(dir.join("version-2")))?;
+                let mut file = at(&path, File::create(&path))?;
+                at(&path, copy(&mut entry, &mut file))?
+            }
+        };
+        if found != expected {
+            return Err(ArchiveError::Damaged(format!("{path} has another checksum than it had")));
+        }
+    }
+    // The checksum of the compressed file is at its end.
+    io::copy(&mut archive.into_inner(), &mut io::sink()).map_err(damaged)?;
+    match missing.keys().next() {
+        Some(path) => Err(ArchiveError::Damaged(format!("{path} is missing"))),
+        None => manifest.ok_or_else(|| ArchiveError::NoBackup("it is empty".into())),
+    }
+}
+
+fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveError> {
+    if path != MANIFEST {
+        return Err(ArchiveError::NoBackup(format!("it does not begin with {MANIFEST}")));
+    }
+    let mut text = String::new();
+    let read = entry.take(MANIFEST_MAX).read_to_string(&mut text);
+    read.map_err(|e| ArchiveError::Damaged(e.to_string()))?;
+    let manifest: Manifest =
+        serde_json::from_str(&text).map_err(|e| ArchiveError::Damaged(format!("{MANIFEST}: {e}")))?;
+    match manifest.version {
+        VERSION => Ok(manifest),
+        other => Err(ArchiveError::NoBackup(format!("its version is {other}; a later zkctl may know it"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn place(name: &str) -> PathBuf {
+        let dir = std::env::temp_dir().join(format!("zkctl-archive-{}-{name}", std::process::id()));
+        let _ = fs::remove_dir_all(&dir);
+        fs::create_dir_all(dir.join("version-2")).unwrap();
+        dir
+    }
+
+    #[test]
+    fn an_archive_holds_a_data_directory_and_every_damaged_byte_is_found() {
+        let (from, to) = (place("from"), place("to"));
+        for name in ["snapshot.5", "log.3", "acceptedEpoch", "zkctl.database", "log.3.zkctl-tmp"] {
+            fs::write(from.join("version-2").join(name), format!("what is in {name}")).unwrap();
+        }
+        let mut archive = Vec::new();
+        pack(&from, "prod-1", Manifest::example(), &mut archive).unwrap();
+        let manifest = unpack(archive.as_slice(), Some(&to)).unwrap();
+        let files = ["version-2/acceptedEpoch", "version-2/log.3", "version-2/snapshot.5"];
+        assert_eq!(manifest.files.keys().collect::<Vec<_>>(), files);
+        assert_eq!(Manifest { files: BTreeMap::new(), ..manifest.clone() }, Manifest::example());
+        for file in files {
+            assert_eq!(fs::read(to.join(file)).unwrap(), fs::read(from.join(file)).unwrap());
+        }
+        // The header of a gzip file has a time and other things that nobody reads.
+        for at in 10..archive.len() {
+            let mut damaged = archive.clone();
+            damaged[at] ^= 1;
+            // A few bits of a compressed file mean nothing.
+            assert!(unpack(damaged.as_slice(), None).map_or(true, |same| same == manifest), "byte {at}");
+            assert!(unpack(&archive[..at], None).is_err(), "cut at {at}");
+        }
+        let refused = unpack(&b"snapshot"[..], None).unwrap_err().to_string();
+        assert!(refused.starts_with("this is no backup of zkctl"), "{refused}");
+        for dir in [from, to] {
+            fs::remove_dir_all(dir).unwrap();
+        }
+    }
+}

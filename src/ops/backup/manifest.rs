@@ -1,0 +1,91 @@
+//! What a backup says of itself, in `backup.json` at the beginning of its archive.
+//!
+//! Deliberately absent: the archive (`archive`), and reading the database in it (`zkctl_runtime::Database`).
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use zkctl_proto::format::contents::Contents;
+use zkctl_proto::zxid::Epoch;
+
+/// The version of these types.
+pub const VERSION: u32 = 1;
+
+/// `backup.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// `VERSION`.
+    pub version: u32,
+    pub cluster: String,
+    /// The node whose files these are.
+    pub node: String,
+    /// When the backup was begun, by RFC 3339. Every write that was acknowledged before is in it.
+    pub taken: String,
+    /// The latest epoch that the node's server had accepted.
+    #[serde(with = "epoch")]
+    pub epoch: Epoch,
+    pub contents: Contents,
+    /// The files in the archive, by their paths.
+    pub files: BTreeMap<String, FileSum>,
+}
+
+/// A file's size and checksum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileSum {
+    pub bytes: u64,
+    pub sha256: String,
+}
+
+/// An epoch as a number.
+mod epoch {
+    use super::Epoch;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(epoch: &Epoch, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_u32(epoch.0)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Epoch, D::Error> {
+        u32::deserialize(deserializer).map(Epoch)
+    }
+}
+
+#[cfg(test)]
+impl Manifest {
+    /// A small backup, for tests.
+    pub(crate) fn example() -> Manifest {
+        use zkctl_proto::format::contents::Digest;
+        use zkctl_proto::zxid::Zxid;
+        Manifest {
+            version: VERSION,
+            cluster: "prod".into(),
+            node: "zk2".into(),
+            taken: "2026-12-22T05:15:00Z".into(),
+            epoch: Epoch(5),
+            contents: Contents {
+                first_zxid: Zxid(0x5_0000_0001),
+                last_zxid: Zxid(0x5_0000_0123),
+                last_time: Some("2026-12-22T05:14:58Z".into()),
+                znodes: 7,
+                bytes: 100,
+                ephemerals: 1,
+                sessions: 2,
+                digest: Digest::Same,
+            },
+            files: BTreeMap::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_manifest_is_read_back_and_its_numbers_are_those_of_the_field() {
+        let manifest = Manifest::example();
+        let text = serde_json::to_string(&manifest).unwrap();
+        assert!(text.contains(r#""last_zxid":"0x500000123""#) && text.contains(r#""epoch":5"#), "{text}");
+        assert_eq!(serde_json::from_str::<Manifest>(&text).unwrap(), manifest);
+        assert!(serde_json::from_str::<Manifest>(&text.replace("0x5", "five")).is_err());
+    }
+}

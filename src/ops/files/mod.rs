@@ -1,0 +1,5 @@
+//! Offline tools for snapshot and txn log files: inspection, repair and purging.
+
+pub mod purge;
+pub mod snapshot_file;
+pub mod txn_log_file;

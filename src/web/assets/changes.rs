@@ -1,0 +1,140 @@
+//! The last changes of znodes, from the end of a txn log. Apache's servers write the same log.
+
+use std::collections::VecDeque;
+use std::io::{self, Read, Seek, SeekFrom};
+
+use serde::{Deserialize, Serialize};
+
+use super::hex;
+use zkctl_proto::format::files;
+use zkctl_proto::format::txn_log::{Records, find_record};
+use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
+
+/// Changes that the page shows.
+pub const CHANGES: usize = 1000;
+/// Log files that are read at most, newest first.
+const FILES_MAX: usize = 3;
+/// Bytes that are read from the end of each.
+const TAIL: u64 = 4 << 20;
+
+/// What happened to a znode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Change {
+    /// In milliseconds since 1970.
+    pub time: i64,
+    /// As `0x...`.
+    pub zxid: String,
+    /// The session that did it, as `0x...`.
+    pub session: String,
+    /// `created`, `changed`, `deleted` or `acl`; `ended` is the end of the session that an ephemeral belonged to.
+    pub what: String,
+    pub path: String,
+}
+
+/// The last `count` changes, oldest first. `names` are the files of a log directory, one of which `open` opens.
+///
+/// # Errors
+/// A file cannot be read.
+pub fn last<F: Read + Seek>(
+    names: &[String],
+    count: usize,
+    open: impl Fn(&str) -> io::Result<F>,
+) -> io::Result<Vec<Change>> {
+    let mut all = VecDeque::new();
+    for first in files::all(names, "log").into_iter().rev().take(FILES_MAX) {
+        let name = files::log_name(first);
+        let read = open(&name).and_then(|mut file| tail(&mut file));
+        let (bytes, is_whole) = read.map_err(|e| io::Error::new(e.kind(), format!("{name}: {e}")))?;
+        for change in last_of(&bytes, count - all.len()).into_iter().rev() {
+            all.push_front(change);
+        }
+        if all.len() >= count || !is_whole {
+            break;
+        }
+    }
+    Ok(all.into())
+}
+
+/// The records at the end of a log file, and whether they are all it has. Servers reserve space, which is zero.
+fn tail(file: &mut (impl Read + Seek)) -> io::Result<(Vec<u8>, bool)> {
+    let mut end = file.seek(SeekFrom::End(0))?;
+    let mut before = |end: u64| {
+        let start = end.saturating_sub(TAIL);
+        let mut bytes = vec![0; (end - start) as usize];
+        file.seek(SeekFrom::Start(start))?;
+        file.read_exact(&mut bytes).map(|()| (start, bytes))
+    };
+    let (start, bytes) = loop {
+        let (start, bytes) = before(end)?;
+        match last_used(&bytes) {
+            Some(last) => break before(start + last as u64 + 1)?,
+            None if start == 0 => break (start, bytes),
+            None => end = start,
+        }
+    };
+    let from = find_record(&bytes).unwrap_or(bytes.len());
+    Ok((bytes[from..].to_vec(), start == 0))
+}
+
+/// Where the last byte is that is not zero. Whole blocks are compared first: most of a new log file is zero.
+fn last_used(bytes: &[u8]) -> Option<usize> {
+    const ZEROS: [u8; 4096] = [0; 4096];
+    let block = bytes.chunks(ZEROS.len()).rposition(|block| *block != ZEROS[..block.len()])? * ZEROS.len();
+    let end = bytes.len().min(block + ZEROS.len());
+    bytes[block..end].iter().rposition(|byte| *byte != 0).map(|at| block + at)
+}
+
+/// The last changes in these records.
+fn last_of(bytes: &[u8], count: usize) -> Vec<Change> {
+    let mut last = VecDeque::new();
+    // The server may be writing the last record. Those before it are whole.
+    for record in Records::new(bytes, 0).filter_map(|(_, body)| TxnRecord::decode(body).ok()) {
+        put(&record.header, &record.txn, &mut last);
+        last.drain(..last.len().saturating_sub(count));
+    }
+    last.into()
+}
+
+/// Adds the changes of a txn. `zkctl status` leaves some that only check something.
+fn put(header: &TxnHeader, txn: &Txn<'_>, out: &mut VecDeque<Change>) {
+    let mut add = |what: &str, path: &str| {
+        out.push_back(Change {
+            time: header.time,
+            zxid: hex(header.zxid.wire()),
+            session: hex(header.session.0),
+            what: what.to_owned(),
+            path: path.to_owned(),
+        });
+    };
+    match txn {
+        Txn::Create(create) => add("created", create.path),
+        Txn::Delete { path } => add("deleted", path),
+        Txn::SetData { path, .. } => add("changed", path),
+        Txn::SetAcl { path, .. } => add("acl", path),
+        Txn::CloseSession { paths: Some(paths) } => paths.iter().for_each(|path| add("ended", path)),
+        Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| put(header, &txn, out)),
+        Txn::Check { .. }
+        | Txn::CreateSession { .. }
+        | Txn::CloseSession { paths: None }
+        | Txn::Error { .. } => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Cursor;
+
+    #[test]
+    fn the_last_changes_of_a_log_are_told() {
+        let log = include_bytes!("../../../tests/golden/log.100000001");
+        let file = Cursor::new([log.as_slice(), &vec![0; 2 * TAIL as usize]].concat());
+        assert!(tail(&mut file.clone()).unwrap().1);
+        let last = |count| last(&["log.100000001".into()], count, |_| Ok(file.clone())).unwrap();
+        let all = last(1000);
+        assert!(all.len() > 3);
+        assert_eq!(last(3), all[all.len() - 3..]);
+        assert!(all.iter().all(|change| change.path.starts_with('/') && change.zxid.starts_with("0x1")));
+        assert!(["created", "changed", "deleted"].iter().all(|what| all.iter().any(|c| c.what == *what)));
+    }
+}

@@ -1,0 +1,168 @@
+//! The state of an ensemble: `zkctl status -o json` and the page have it in this form.
+
+use serde::Serialize;
+
+/// Exit code of `zkctl status` when a quorum serves but some server has a problem.
+pub const EXIT_DEGRADED: u8 = 10;
+/// Exit code of `zkctl status` when no quorum serves.
+pub const EXIT_NO_QUORUM: u8 = 11;
+
+/// What one node is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeState {
+    /// It serves.
+    Serving,
+    /// It runs, but has no leader. It may serve reads.
+    NoQuorum,
+    /// It runs, but does not answer.
+    Silent,
+    /// It does not run.
+    Stopped,
+    /// Nothing is there.
+    NotDeployed,
+    /// Something else listens on its client port.
+    Foreign,
+    /// Its host cannot be reached.
+    Unreachable,
+    /// Another server was asked, which cannot tell.
+    #[default]
+    Unknown,
+}
+
+/// One node's line.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Row {
+    /// Its name.
+    pub node: String,
+    /// Its id.
+    pub id: i64,
+    /// How ssh reaches it.
+    pub host: String,
+    /// What the inventory says it is.
+    pub role: String,
+    /// What it says it is.
+    pub mode: Option<String>,
+    /// What it is.
+    pub state: NodeState,
+    /// Whether a write was acknowledged through it; absent when it was not asked.
+    pub writes: Option<bool>,
+    /// How long that took.
+    pub write_ms: Option<u64>,
+    /// Its last zxid.
+    pub zxid: Option<String>,
+    /// Client connections.
+    pub clients: Option<u64>,
+    /// Requests that are not answered yet.
+    pub outstanding: Option<u64>,
+    /// Packets received since the server's start or `srst`.
+    pub received: Option<u64>,
+    /// Least, average and greatest latency, ms.
+    pub latency_ms: Option<[f64; 3]>,
+    /// Its version.
+    pub version: Option<String>,
+    /// How long it has run.
+    pub uptime_ms: Option<u64>,
+    /// Its client port.
+    pub client_port: u16,
+    /// Its quorum port.
+    pub quorum_port: u16,
+    /// Its election port.
+    pub election_port: u16,
+    /// What is worth a second look.
+    pub remark: Option<String>,
+}
+
+/// How the ensemble is as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Health {
+    /// Every node serves in its role.
+    Healthy,
+    /// One server serves, and cannot see how the others are. Only the page of an admin port says so.
+    Unknown,
+    /// Writes are acknowledged, but something is wrong.
+    Degraded,
+    /// No writes are acknowledged.
+    NoQuorum,
+}
+
+/// Whether connections of one kind use TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TlsState {
+    Off,
+    Accepted,
+    /// Servers connect with it, and accept others without.
+    Used,
+    Required,
+    /// The servers differ: a change is not complete.
+    Changing,
+}
+
+/// Where the ensemble uses TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct TlsStates {
+    /// Between servers.
+    pub servers: TlsState,
+    /// From clients.
+    pub clients: TlsState,
+}
+
+/// The state of an ensemble.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Status {
+    /// The version of this form.
+    pub schema: u32,
+    /// Its name.
+    pub cluster: String,
+    /// As a whole.
+    pub health: Health,
+    /// That in words.
+    pub summary: String,
+    /// Absent if no running server uses TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsStates>,
+    /// Its nodes.
+    pub nodes: Vec<Row>,
+}
+
+impl NodeState {
+    /// The word for people.
+    pub fn word(self) -> &'static str {
+        match self {
+            NodeState::Serving => "serving",
+            NodeState::NoQuorum => "no quorum",
+            NodeState::Silent => "no answer",
+            NodeState::Stopped => "stopped",
+            NodeState::NotDeployed => "not deployed",
+            NodeState::Foreign => "foreign",
+            NodeState::Unreachable => "unreachable",
+            NodeState::Unknown => "unknown",
+        }
+    }
+}
+
+impl TlsState {
+    /// For people.
+    pub fn word(self) -> &'static str {
+        match self {
+            TlsState::Off => "off",
+            TlsState::Accepted => "accepted",
+            TlsState::Used => "used, not required",
+            TlsState::Required => "required",
+            TlsState::Changing => "not the same on all nodes; `zkctl deploy` completes the change",
+        }
+    }
+}
+
+impl Status {
+    /// The exit code of `status`.
+    pub fn exit(&self) -> u8 {
+        match self.health {
+            Health::Healthy | Health::Unknown => 0,
+            Health::Degraded => EXIT_DEGRADED,
+            Health::NoQuorum => EXIT_NO_QUORUM,
+        }
+    }
+}

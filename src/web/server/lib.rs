@@ -1,0 +1,134 @@
+//! `zkctl ui`: a page about an ensemble, for a browser on this machine.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `guard` | who may ask: the address that works once, the cookie, `Host` and `Origin` |
+//! | `ensemble` | the state of all servers, their last hour, and the last changes |
+//! | `tree` | znodes: reading them, and changing them if that is allowed |
+//! | `sessions` | sessions with their watches and ephemerals |
+//!
+//! The page itself is `zkctl_web_assets`, which the servers' admin ports have, too.
+//!
+//! Deliberately absent: any way to change the servers themselves. The verbs do that, which show a plan first.
+
+mod ensemble;
+mod guard;
+mod sessions;
+mod tree;
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router, middleware};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use ensemble::Observer;
+use guard::Guard;
+use sessions::Told;
+use tree::Tree;
+use zkctl_client::Tls;
+use zkctl_ops::event::{Event, Reporter};
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::inventory::Ensemble;
+use zkctl_ops::verbs::{Context, client_tls};
+use zkctl_web_assets::FILES;
+
+/// What the answers are made from.
+struct Site {
+    ensemble: Ensemble,
+    observer: Observer,
+    tree: Tree,
+    sessions: Told,
+    /// Whether the page may change znodes.
+    allow_changes: bool,
+}
+
+type Shared = State<Arc<Site>>;
+
+/// Why a request is not answered, for people.
+struct Refusal(StatusCode, String);
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        (self.0, Json(json!({ "error": self.1 }))).into_response()
+    }
+}
+
+type Reply = Result<Json<Value>, Refusal>;
+
+/// The page has no terminal to report to: it shows the state itself.
+struct Silent;
+
+impl Reporter for Silent {
+    fn report(&self, _: &Event<'_>) {}
+}
+
+/// Serves the page on this machine until the operator ends it. `port` 0 takes a free one. `tls` is how to connect to servers, if the
+/// operator has named files for it. `opened` gets the address that lets a browser in.
+pub async fn serve(
+    context: &Context,
+    port: u16,
+    allow_changes: bool,
+    tls: Option<Tls>,
+    opened: impl FnOnce(&str),
+) -> Result<(), Failure> {
+    let (file, inventory) = context.load()?;
+    // Without a certificate there is still much to see.
+    let tls =
+        tls.map_or_else(|| client_tls(&inventory.ensemble), |tls| Ok(Some(tls))).unwrap_or_else(|failure| {
+            context.reporter.report(&Event::Warning(format!("znodes cannot be read: {failure}")));
+            None
+        });
+    let context = Context { reporter: Arc::new(Silent), argument: Some(file), ..context.clone() };
+    let failed = |e: io::Error| Failure::new(exit::FAILED, format!("port {port} cannot be opened: {e}"));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
+    let port = listener.local_addr().map_err(failed)?.port();
+    let guard = Arc::new(Guard::new(port).map_err(failed)?);
+    let site = Site {
+        tree: Tree::new(inventory.ensemble.client_ports(), tls),
+        sessions: Told::default(),
+        observer: Observer::new(context),
+        ensemble: inventory.ensemble,
+        allow_changes,
+    };
+    opened(&guard.address());
+    let router =
+        routes().with_state(Arc::new(site)).layer(middleware::from_fn_with_state(guard, guard::check));
+    axum::serve(listener, router).await.map_err(failed)
+}
+
+fn routes() -> Router<Arc<Site>> {
+    let files = FILES.iter().fold(Router::new(), |router, file| {
+        router.route(file.path, get(move || async move { ([(CONTENT_TYPE, file.kind)], file.text) }))
+    });
+    files
+        .route("/api/about", get(about))
+        .route("/api/ensemble", get(ensemble::ensemble))
+        .route("/api/history", get(ensemble::history))
+        .route("/api/changes", get(ensemble::changes))
+        .route("/api/sessions", get(sessions::sessions))
+        .route("/api/children", get(tree::children))
+        .route("/api/find", get(tree::find))
+        .route("/api/znode", get(tree::znode))
+        .route("/api/login", post(tree::log_in))
+        .route("/api/logout", post(tree::log_out))
+        .route("/api/create", post(tree::create))
+        .route("/api/set", post(tree::set))
+        .route("/api/delete", post(tree::delete))
+}
+
+async fn about(State(site): Shared) -> Json<Value> {
+    Json(json!({
+        "cluster": site.ensemble.name,
+        "changes": site.allow_changes,
+        "user": site.tree.user().await,
+        "can_log_in": true,
+    }))
+}

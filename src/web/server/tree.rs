@@ -1,0 +1,330 @@
+//! Znodes, read and changed by an ordinary client with the permissions of whoever has logged in.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::Deserialize;
+use serde_json::json;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{Refusal, Reply, Shared, Site};
+use zkctl_client::{
+    AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, ServerList, Stat, Tls,
+};
+use zkctl_proto::wire::acl::perms;
+use zkctl_web_assets::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
+
+/// A long list of names is read again after this multiple of the time that it took, so that nobody else waits for it.
+const REST: u32 = 50;
+/// Requests in flight during a search.
+const AT_ONCE: usize = 64;
+/// How long a page waits for a server.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// The client behind the page.
+pub(super) struct Tree {
+    servers: Vec<(String, u16)>,
+    tls: Option<Tls>,
+    identity: Mutex<Identity>,
+    names: Mutex<Option<Names>>,
+}
+
+/// Who reads and writes. Passwords are kept by the client alone, which needs them when it connects again.
+#[derive(Default)]
+struct Identity {
+    /// `None` for anyone.
+    user: Option<String>,
+    /// Opened when it is first needed.
+    client: Option<Client>,
+}
+
+impl Tree {
+    pub(super) fn new(servers: Vec<(String, u16)>, tls: Option<Tls>) -> Tree {
+        Tree { servers, tls, identity: Mutex::default(), names: Mutex::default() }
+    }
+
+    /// How to connect, where clients must use TLS.
+    pub(super) fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    pub(super) async fn user(&self) -> Option<String> {
+        self.identity.lock().await.user.clone()
+    }
+
+    fn connect(&self) -> Client {
+        let list = ServerList { servers: self.servers.clone(), chroot: String::new() };
+        Client::open(list, Options { open: PATIENCE, tls: self.tls.clone(), ..Options::default() }).0
+    }
+
+    async fn client(&self) -> Client {
+        let mut identity = self.identity.lock().await;
+        // A client that was given up, for example because the servers refuse its login, does not come back.
+        if identity.client.as_ref().is_some_and(|client| client.link() == Link::Closed) {
+            *identity = Identity::default();
+        }
+        identity.client.get_or_insert_with(|| self.connect()).clone()
+    }
+
+    /// Those of the paths whose names whoever is logged in may see: their parents may be read.
+    pub(super) async fn known(&self, mut paths: BTreeSet<String>) -> BTreeSet<String> {
+        if paths.is_empty() {
+            return paths;
+        }
+        let parent = |path: &str| path.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
+        let mut parents: BTreeSet<String> = paths.iter().map(|path| parent(path)).collect();
+        let (client, mut open) = (self.client().await, BTreeSet::new());
+        while !parents.is_empty() {
+            let mut asked = JoinSet::new();
+            for parent in (0..AT_ONCE).map_while(|_| parents.pop_first()) {
+                let client = client.clone();
+                asked.spawn(async move {
+                    let path = if parent.is_empty() { "/" } else { &parent };
+                    // Whoever may read a znode may read its ACL.
+                    client.acl(path).await.ok().map(|_| parent)
+                });
+            }
+            open.extend(asked.join_all().await.into_iter().flatten());
+        }
+        paths.retain(|path| open.contains(&parent(path)));
+        paths
+    }
+
+    async fn become_user(&self, identity: Identity) {
+        let before = std::mem::replace(&mut *self.identity.lock().await, identity);
+        *self.names.lock().await = None;
+        if let Some(client) = before.client {
+            tokio::spawn(client.close());
+        }
+    }
+}
+
+/// Says for people why a request failed.
+fn explain(error: &ClientError, path: &str) -> Refusal {
+    let (status, what) = match error {
+        ClientError::Server(ErrorCode::NONODE) => (StatusCode::NOT_FOUND, format!("{path} does not exist")),
+        ClientError::Server(ErrorCode::NOAUTH) => (
+            StatusCode::FORBIDDEN,
+            format!("The ACL does not permit this for {path}. Log in as a user whom it names."),
+        ),
+        ClientError::Server(ErrorCode::BADVERSION) => {
+            (StatusCode::CONFLICT, format!("Somebody else has changed {path} meanwhile. Nothing was done."))
+        }
+        ClientError::Server(ErrorCode::NODEEXISTS) => {
+            (StatusCode::CONFLICT, format!("{path} exists already"))
+        }
+        ClientError::Server(ErrorCode::NOTEMPTY) => (
+            StatusCode::CONFLICT,
+            format!("{path} has children. `zkctl shell deleteall {path}` deletes it with all below it."),
+        ),
+        ClientError::Server(ErrorCode::NOCHILDRENFOREPHEMERALS) => {
+            (StatusCode::CONFLICT, "Ephemeral znodes cannot have children".into())
+        }
+        ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {
+            (StatusCode::FORBIDDEN, "These servers answer only those who have logged in".into())
+        }
+        ClientError::Path(why) => (StatusCode::BAD_REQUEST, why.clone()),
+        ClientError::ConnectionLoss => (
+            StatusCode::BAD_GATEWAY,
+            "The connection was lost before the answer came. A change may have been made or not.".into(),
+        ),
+        ClientError::TimedOut { last, .. } => {
+            (StatusCode::BAD_GATEWAY, format!("No server can be reached: {last}"))
+        }
+        other => (StatusCode::BAD_GATEWAY, other.to_string()),
+    };
+    Refusal(status, what)
+}
+
+/// The names of the children of one znode, in order. The page asks for them again and again while somebody looks at it: part by
+/// part, and with each letter of a search.
+struct Names {
+    path: String,
+    /// That of the znode when they were read.
+    stat: Stat,
+    /// Until then they are not read again, although there are others now.
+    rest: Instant,
+    all: Arc<Vec<String>>,
+}
+
+impl Names {
+    /// Whether they will do for a znode with this stat.
+    fn are_of(&self, path: &str, now: &Stat) -> bool {
+        let is_same = self.stat.pzxid == now.pzxid || Instant::now() < self.rest;
+        self.path == path && self.stat.czxid == now.czxid && self.stat.aversion == now.aversion && is_same
+    }
+}
+
+impl Tree {
+    async fn names(&self, client: &Client, path: &str) -> Result<Arc<Vec<String>>, ClientError> {
+        let now = client.exists(path).await?.ok_or(ClientError::Server(ErrorCode::NONODE))?;
+        let mut known = self.names.lock().await;
+        if let Some(names) = known.as_ref().filter(|names| names.are_of(path, &now)) {
+            return Ok(Arc::clone(&names.all));
+        }
+        let begun = Instant::now();
+        let (mut all, stat) = client.children_watched(path, false).await?;
+        all.sort_unstable();
+        let (all, rest) = (Arc::new(all), Instant::now() + begun.elapsed() * REST);
+        *known = Some(Names { path: path.to_owned(), stat, rest, all: Arc::clone(&all) });
+        Ok(all)
+    }
+}
+
+pub(super) async fn children(State(site): Shared, Query(wanted): Query<ChildrenWanted>) -> Reply {
+    let client = site.tree.client().await;
+    let names = site.tree.names(&client, &wanted.path).await.map_err(|e| explain(&e, &wanted.path))?;
+    let chosen = wanted.choose(&names);
+    let parent = wanted.path.trim_end_matches('/');
+    let mut tasks = JoinSet::new();
+    for (place, name) in chosen.names.iter().enumerate() {
+        let (client, path) = (client.clone(), format!("{parent}/{name}"));
+        tasks.spawn(async move { (place, client.exists(&path).await) });
+    }
+    let mut found = tasks.join_all().await;
+    found.sort_unstable_by_key(|(place, _)| *place);
+    let stats = found.into_iter().map(|(_, found)| match found {
+        Ok(stat) => stat.map(Some),
+        // The ACL may hide all but the name.
+        Err(_) => Some(None),
+    });
+    Ok(Json(chosen.answer(stats)))
+}
+
+pub(super) async fn find(State(site): Shared, Query(wanted): Query<FindWanted>) -> Reply {
+    let client = site.tree.client().await;
+    let until = Instant::now() + Duration::from_millis(wanted.ms());
+    let mut search = Search::new(wanted);
+    while Instant::now() < until {
+        let mut tasks = JoinSet::new();
+        for parent in search.next(AT_ONCE) {
+            let client = client.clone();
+            tasks.spawn(async move {
+                let path = if parent.is_empty() { "/" } else { &parent };
+                let names = client.children(path).await;
+                (parent, names)
+            });
+        }
+        if tasks.is_empty() {
+            break;
+        }
+        for (parent, names) in tasks.join_all().await {
+            // Some may not be read, and others are gone.
+            search.add(&parent, names.iter().flatten().map(String::as_str));
+        }
+    }
+    Ok(Json(search.answer()))
+}
+
+pub(super) async fn znode(State(site): Shared, Query(ZnodeWanted { path }): Query<ZnodeWanted>) -> Reply {
+    let client = site.tree.client().await;
+    let (found, data, acl) =
+        tokio::join!(client.exists(&path), client.get_data(&path, false), client.acl(&path));
+    let found = found.and_then(|stat| stat.ok_or(ClientError::Server(ErrorCode::NONODE)));
+    let mut found = found.map_err(|e| explain(&e, &path))?;
+    let hidden = data.as_ref().err().map(|e| explain(e, &path).1);
+    let data = data.ok().and_then(|(data, read)| {
+        // The version is that of the data that is shown.
+        found = read;
+        data.map(|bytes| BASE64.encode(bytes))
+    });
+    let entry = |item: &AclItem| json!({ "scheme": item.scheme, "id": item.id, "permissions": item.perms });
+    let acl = acl.ok().map(|(acl, _)| acl.iter().map(entry).collect::<Vec<_>>());
+    Ok(Json(json!({ "path": path, "stat": znode::stat(&found), "data": data, "hidden": hidden, "acl": acl })))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Login {
+    user: String,
+    password: String,
+}
+
+/// Takes on a digest identity. Servers do not check it: it is right if an ACL names it.
+pub(super) async fn log_in(State(site): Shared, Json(Login { user, password }): Json<Login>) -> Reply {
+    if user.is_empty() || user.contains(':') {
+        return Err(Refusal(StatusCode::BAD_REQUEST, "A user needs a name without a colon".into()));
+    }
+    let client = site.tree.connect();
+    let identity = format!("{user}:{password}");
+    client.add_auth("digest", identity.as_bytes()).await.map_err(|e| explain(&e, "/"))?;
+    site.tree.become_user(Identity { user: Some(user), client: Some(client) }).await;
+    Ok(Json(json!({})))
+}
+
+pub(super) async fn log_out(State(site): Shared) -> Reply {
+    site.tree.become_user(Identity::default()).await;
+    Ok(Json(json!({})))
+}
+
+/// The client for a change. A login is no permission to change things: anybody can log in, with any password.
+async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
+    if !site.allow_changes {
+        let why = "This page only reads. `zkctl ui --allow-changes` lets it change znodes.";
+        return Err(Refusal(StatusCode::FORBIDDEN, why.into()));
+    }
+    // Whoever changes something looks whether it is there.
+    *site.tree.names.lock().await = None;
+    Ok(site.tree.client().await)
+}
+
+#[derive(Deserialize)]
+pub(super) struct Creation {
+    path: String,
+    data: String,
+    /// Whether the server appends a number to the name.
+    sequential: bool,
+    /// Whether only who is logged in may use it.
+    #[serde(default)]
+    own: bool,
+}
+
+pub(super) async fn create(State(site): Shared, Json(new): Json<Creation>) -> Reply {
+    let client = writer(&site).await?;
+    let mode = if new.sequential { CreateMode::PersistentSequential } else { CreateMode::Persistent };
+    let own = [AclItem { scheme: "auth".into(), id: String::new(), perms: perms::ALL }];
+    let acl = new.own.then_some(&own[..]);
+    let znode = NewZnode { path: &new.path, data: Some(new.data.as_bytes()), acl, mode, ttl_ms: 0 };
+    let made = client.create_znode(znode).await;
+    let path = made.map_err(|e| match e {
+        ClientError::Server(ErrorCode::NONODE) => {
+            Refusal(StatusCode::NOT_FOUND, format!("The parent of {} does not exist", new.path))
+        }
+        _ => explain(&e, &new.path),
+    })?;
+    Ok(Json(json!({ "path": path })))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Edit {
+    path: String,
+    data: String,
+    /// The version that was shown when the edit began.
+    version: i32,
+}
+
+pub(super) async fn set(State(site): Shared, Json(edit): Json<Edit>) -> Reply {
+    let client = writer(&site).await?;
+    let done = client.set(&edit.path, edit.data.as_bytes(), edit.version).await;
+    done.map(|new| Json(znode::stat(&new))).map_err(|e| explain(&e, &edit.path))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Deletion {
+    path: String,
+    /// The version that was shown.
+    version: i32,
+}
+
+pub(super) async fn delete(State(site): Shared, Json(wanted): Json<Deletion>) -> Reply {
+    let client = writer(&site).await?;
+    let done = client.delete(&wanted.path, wanted.version).await;
+    done.map(|()| Json(json!({}))).map_err(|e| explain(&e, &wanted.path))
+}
