@@ -44,7 +44,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
         );
         refused(format!("{}: its SHA-512 is not known", file.display()), fix)
     })?;
-    let found = digits(&Sha512::digest(&bytes));
+    let found = hex::encode(Sha512::digest(&bytes));
     if found != expected {
         let what = format!("{}: its SHA-512 is {found} instead of {expected}", file.display());
         return Err(refused(what, "it is damaged or another file; download it again"));
@@ -62,7 +62,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
             "name its -bin.tar.gz",
         ),
     })?;
-    let sha256 = digits(&Sha256::digest(&bytes));
+    let sha256 = hex::encode(Sha256::digest(&bytes));
     Ok(Program {
         release: format!("{APACHE_RELEASE}{version}-{}", &sha256[..12]),
         file,
@@ -72,10 +72,6 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
         glibc: None,
         is_own: false,
     })
-}
-
-fn digits(hash: &[u8]) -> String {
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Where a download is kept.
@@ -89,7 +85,7 @@ fn cached(url: &str) -> PathBuf {
 /// Whether a file was downloaded before, and is the one that is meant.
 fn is_known(file: &Path, apache: &Apache) -> bool {
     let expected = apache.sha512.clone().or_else(|| sum_beside(file));
-    fs::read(file).is_ok_and(|bytes| Some(digits(&Sha512::digest(bytes))) == expected)
+    fs::read(file).is_ok_and(|bytes| Some(hex::encode(Sha512::digest(bytes))) == expected)
 }
 
 fn beside(file: &Path) -> PathBuf {
@@ -166,7 +162,7 @@ fn version(archive: &[u8]) -> Result<String, NoServer> {
 pub(super) fn example(directory: &Path, version: &str) -> PathBuf {
     let file = directory.join(format!("apache-zookeeper-{version}-bin.tar.gz"));
     let bytes = tests::archive("x", &["bin/zkServer.sh", &format!("lib/zookeeper-{version}.jar")]);
-    fs::write(beside(&file), digits(&Sha512::digest(&bytes))).unwrap();
+    fs::write(beside(&file), hex::encode(Sha512::digest(&bytes))).unwrap();
     fs::write(&file, bytes).unwrap();
     file
 }
@@ -218,7 +214,7 @@ mod tests {
         let read = |apache: &Apache| read(apache, |_| panic!("nothing is downloaded"));
         assert!(read(&apache).unwrap_err().what.ends_with("its SHA-512 is not known"));
 
-        let sum = digits(&Sha512::digest(&bytes));
+        let sum = hex::encode(Sha512::digest(&bytes));
         let groups: Vec<String> =
             sum.as_bytes().chunks(8).map(|c| String::from_utf8_lossy(c).to_uppercase()).collect();
         let name = "apache-zookeeper-3.9.6-bin.tar.gz";
@@ -231,7 +227,8 @@ mod tests {
 
         let source = archive("apache-zookeeper-3.7.0", &["pom.xml", "bin/zkServer.sh"]);
         fs::write(&file, &source).unwrap();
-        let refused = read(&Apache { sha512: Some(digits(&Sha512::digest(&source))), ..apache }).unwrap_err();
+        let refused =
+            read(&Apache { sha512: Some(hex::encode(Sha512::digest(&source))), ..apache }).unwrap_err();
         assert!(
             refused.what.contains("is the source archive")
                 && refused.fix == "name apache-zookeeper-3.7.0-bin.tar.gz"

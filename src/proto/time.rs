@@ -2,6 +2,8 @@
 
 use std::ops::{Add, Sub};
 
+use jiff::Timestamp;
+
 /// Monotonic time, in milliseconds since the process or the simulation began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Millis(pub u64);
@@ -43,45 +45,25 @@ impl Now {
     }
 }
 
-/// Year, month and day, from the number of days since 1970.
-fn date(days: u64) -> (u64, u64, u64) {
-    let z = days + 719_468;
-    let era = z / 146_097;
-    let doe = z % 146_097;
-    let yoe = (doe - doe / 1460 + doe / 36_524 - doe / 146_096) / 365;
-    let doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    let mp = (5 * doy + 2) / 153;
-    let day = doy - (153 * mp + 2) / 5 + 1;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    (yoe + era * 400 + u64::from(month <= 2), month, day)
-}
-
-/// Hours, minutes and seconds of the day in UTC, from the seconds since 1970.
-fn clock(seconds: u64) -> (u64, u64, u64) {
-    let rest = seconds % 86_400;
-    (rest / 3600, rest % 3600 / 60, rest % 60)
+/// Formats seconds since 1970 in UTC. Times after the year 9999 are shown as its end.
+fn utc(seconds: u64, pattern: &str) -> String {
+    let time = i64::try_from(seconds).ok().and_then(|seconds| Timestamp::from_second(seconds).ok());
+    time.unwrap_or(Timestamp::MAX).strftime(pattern).to_string()
 }
 
 /// Formats seconds since 1970 by RFC 3339, in UTC: `2026-12-17T10:00:00Z`.
 pub fn rfc3339(seconds: u64) -> String {
-    let ((year, month, day), (h, m, s)) = (date(seconds / 86_400), clock(seconds));
-    format!("{year:04}-{month:02}-{day:02}T{h:02}:{m:02}:{s:02}Z")
+    utc(seconds, "%Y-%m-%dT%H:%M:%SZ")
 }
 
 /// Formats seconds since 1970 like the build date of an Apache server: `12/17/2026 10:00 UTC`.
 pub fn build_date(seconds: u64) -> String {
-    let ((year, month, day), (h, m, _)) = (date(seconds / 86_400), clock(seconds));
-    format!("{month:02}/{day:02}/{year:04} {h:02}:{m:02} UTC")
+    utc(seconds, "%m/%d/%Y %H:%M UTC")
 }
 
 /// Formats seconds since 1970 like a `Date` in Java: `Thu Dec 17 10:00:00 UTC 2026`.
 pub fn java_date(seconds: u64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let ((year, month, day), (h, m, s)) = (date(seconds / 86_400), clock(seconds));
-    let (weekday, month) = (DAYS[(seconds / 86_400 % 7) as usize], MONTHS[(month - 1) as usize]);
-    format!("{weekday} {month} {day:02} {h:02}:{m:02}:{s:02} UTC {year}")
+    utc(seconds, "%a %b %d %H:%M:%S UTC %Y")
 }
 
 #[cfg(test)]
@@ -95,6 +77,7 @@ mod tests {
         assert_eq!(rfc3339(1_795_366_861), "2026-11-22T17:01:01Z");
         assert_eq!(build_date(1_795_366_861), "11/22/2026 17:01 UTC");
         assert_eq!(java_date(1_795_366_861), "Sun Nov 22 17:01:01 UTC 2026");
+        assert!(rfc3339(u64::MAX).starts_with("9999-12-"));
         assert_eq!(java_date(0), "Thu Jan 01 00:00:00 UTC 1970");
     }
 }

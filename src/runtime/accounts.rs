@@ -2,8 +2,7 @@
 
 use super::logging;
 use super::startup::{ServeFailure, exit_code, read_text};
-use std::fs::{self, File};
-use std::io::Read;
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
@@ -19,8 +18,8 @@ fn refuse(problem: &Problem) -> ServeFailure {
 /// Bytes that nobody can foresee.
 fn secret() -> Result<[u8; 32]> {
     let mut secret = [0; 32];
-    let read = File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut secret));
-    read.map_err(|e| ServeFailure::new(exit_code::ERROR, format!("/dev/urandom: {e}")))?;
+    getrandom::fill(&mut secret)
+        .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("the kernel gives no random bytes: {e}")))?;
     Ok(secret)
 }
 

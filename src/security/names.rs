@@ -95,7 +95,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         _ => {
             let tag = if value.tag() == Tag::Sequence { 0x30 } else { value.tag().0 as u8 };
             let bytes = [&der_head(tag, value.data.len())[..], value.data].concat();
-            format!("{oid}=#{}", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+            format!("{oid}=#{}", hex::encode(bytes))
         }
     }
 }

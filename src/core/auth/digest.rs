@@ -70,7 +70,7 @@ mod tests {
                 "01d4d23ed2580b56c4a35674506e73d555e4c360045117848c5d115748daa7a54a703bdaf193c43bf5b1acecbcf3c6a57e2272339726e412a1ac8e17fd815c4e",
             ),
         ] {
-            let hash: String = hash(algorithm, "super:test").iter().map(|b| format!("{b:02x}")).collect();
+            let hash = hex::encode(hash(algorithm, "super:test"));
             assert_eq!(hash, expected, "{algorithm:?}");
         }
     }

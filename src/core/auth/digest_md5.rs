@@ -11,7 +11,6 @@ use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
 use sha2::Sha256;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 /// Longest answer of a client, in bytes. RFC 2831 sets it.
 const ANSWER_MAX: usize = 4096;
@@ -167,13 +166,6 @@ struct Proof<'a> {
     service: Service,
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 /// Latin-1 where that has all characters, else UTF-8.
 fn encoded(text: &str) -> Vec<u8> {
     let latin: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(u32::from(c)).ok()).collect();
@@ -198,9 +190,9 @@ impl Proof<'_> {
             first.update(format!(":{authzid}"));
         }
         let second = Md5::digest(format!("{method}:{}", self.service.uri()));
-        let [first, second] = [first.finalize(), second].map(|hash| hex(&hash));
+        let [first, second] = [first.finalize(), second].map(|hash| hex::encode(hash));
         let (nonce, cnonce) = (self.nonce, self.cnonce);
-        hex(&Md5::digest(format!("{first}:{nonce}:{NONCE_COUNT}:{cnonce}:auth:{second}")))
+        hex::encode(Md5::digest(format!("{first}:{nonce}:{NONCE_COUNT}:{cnonce}:auth:{second}")))
     }
 }
 

@@ -144,7 +144,7 @@ mod tests {
         let session = SessionId(0x0100_0000_0000_0001);
         let passwords = Passwords::default();
         let password = passwords.of(session);
-        assert_eq!(password.map(|b| format!("{b:02x}")).concat(), GOLDEN);
+        assert_eq!(hex::encode(password), GOLDEN);
         assert!(passwords.is_valid(session, &password));
         assert!(!passwords.is_valid(SessionId(session.0 + 1), &password));
         assert!(!passwords.is_valid(SessionId(0), &passwords.of(SessionId(0))));

@@ -79,7 +79,7 @@ impl State {
 
 /// SHA-256 as hexadecimal digits.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|b| format!("{b:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// The settings of a zoo.cfg that only a restart changes, one in a line: neither members and client ports, which reconfigs change,

@@ -44,7 +44,7 @@ fn is_kept(name: &str) -> bool {
 }
 
 /// Copies all of `from`; returns how much that was, and its checksum.
-fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<FileSum> {
+pub(super) fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<FileSum> {
     let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 1 << 18]);
     loop {
         let n = match from.read(&mut buffer) {
@@ -57,7 +57,7 @@ fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<FileSum> {
         to.write_all(&buffer[..n])?;
         bytes += n as u64;
     }
-    Ok(FileSum { bytes, sha256: hash.finalize().iter().map(|b| format!("{b:02x}")).collect() })
+    Ok(FileSum { bytes, sha256: hex::encode(hash.finalize()) })
 }
 
 /// Writes the database in `dir/version-2` as an archive whose directory is called `name`. Fills in the manifest's files.

@@ -8,8 +8,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use sha2::{Digest as _, Sha256};
-
 use crate::inventory::Node;
 use crate::transport::{Command, Input};
 use zkctl_proto::format::files::{RESTORING, SnapshotName, parse};
@@ -132,9 +130,7 @@ pub fn admit(node: &Node) -> Command {
 
 /// A file's SHA-256.
 pub fn sha256(path: &Path) -> std::io::Result<String> {
-    let mut hash = Sha256::new();
-    std::io::copy(&mut std::fs::File::open(path)?, &mut hash)?;
-    Ok(hash.finalize().iter().map(|b| format!("{b:02x}")).collect())
+    Ok(super::archive::copy(&mut std::fs::File::open(path)?, &mut std::io::sink())?.sha256)
 }
 
 #[cfg(test)]

@@ -94,13 +94,9 @@ impl ClusterFile {
 
 /// Random digits for a new cluster.
 pub fn new_id() -> String {
-    let bytes = std::fs::File::open("/dev/urandom").and_then(|mut file| {
-        let mut bytes = [0; 8];
-        std::io::Read::read_exact(&mut file, &mut bytes).map(|()| bytes)
-    });
-    let bytes = bytes.unwrap_or_else(|_| {
+    let id = getrandom::u64().unwrap_or_else(|_| {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        (now.as_nanos() as u64 ^ u64::from(std::process::id()).rotate_left(40)).to_be_bytes()
+        now.as_nanos() as u64 ^ u64::from(std::process::id()).rotate_left(40)
     });
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    format!("{id:016x}")
 }

@@ -99,7 +99,7 @@ impl Program {
         if !is_zkctl {
             return Err(fail(io::Error::other("this is no zkctl")));
         }
-        let sha256: String = hash.finalize().iter().map(|b| format!("{b:02x}")).collect();
+        let sha256: String = hex::encode(hash.finalize());
         let version = match program {
             Some(path) => version_of(path),
             None => None,

@@ -4,7 +4,7 @@
 //! begins: else a client could come to a server that refuses the password of another one.
 
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -180,8 +180,8 @@ pub(super) fn edited(
 /// A new secret: 64 hexadecimal digits.
 pub fn random_digits() -> std::io::Result<String> {
     let mut bytes = [0; 32];
-    fs::File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    getrandom::fill(&mut bytes)?;
+    Ok(hex::encode(bytes))
 }
 
 fn unwritten(file: &Path, error: &std::io::Error) -> Failure {
