@@ -1,6 +1,6 @@
-//! The audit log: who changed an ensemble, with which command, what it was to do, and what came of it. An entry is written when
-//! a command begins to change something, and again when it ends: into `.zkctl/audit.log` beside the inventories, and on every
-//! host that can be reached. It is for people; no command decides anything by it.
+//! The audit log: who changed an ensemble, with which command and plan, and with what result. An entry is written when
+//! a command starts making changes and again when it finishes, to the project's `.zkctl/audit.log` and to every
+//! reachable host. No command bases a decision on it.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -13,9 +13,9 @@ use super::facts::new_id;
 use super::inventory::state_dir;
 use super::plan::{Need, NodePlan, Plan};
 
-/// The name of the log, in the directory that zkctl has for itself.
+/// File name of the log in the project's state directory.
 const FILE: &str = "audit.log";
-/// Of longer changes, only this many lines are written.
+/// Maximum number of diff lines in an entry. Further lines are omitted.
 const LINES_MAX: usize = 40;
 
 /// One command that changed an ensemble, or tried to.
@@ -23,26 +23,26 @@ const LINES_MAX: usize = 40;
 #[serde(default)]
 pub struct Entry {
     pub id: String,
-    /// Times are in UTC, as RFC 3339.
+    /// Start time. All times are RFC 3339, in UTC.
     pub begun: String,
     pub cluster: String,
     /// User and machine, or the CI job.
     pub who: String,
-    /// As it was typed.
+    /// The command line as typed.
     pub command: String,
     pub steps: Vec<String>,
-    /// Lines of files that the command was to remove and to add.
+    /// The planned changes to files, as diff lines.
     pub changes: Vec<String>,
-    /// Missing while the command runs, and for ever if it was killed.
+    /// End time. Absent while the command runs, and permanently if it was killed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
-    /// Why it failed, if it did.
+    /// The error message, if the command failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
 impl Entry {
-    /// A command that begins to carry out a plan.
+    /// The entry for a command that is about to execute `plan`.
     pub fn new(cluster: &str, who: &str, command: &str, plan: &Plan) -> Entry {
         Entry {
             id: new_id(),
@@ -55,12 +55,11 @@ impl Entry {
         }
     }
 
-    /// The entry as a line of the log.
     pub fn to_line(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// Adds the entry to the log beside the inventories. Not everybody may read it: a command can have a secret in it.
+    /// Appends the entry to the project's log. The log is not world-readable: a command line may contain a secret.
     pub fn write_here(&self, directory: &Path) -> io::Result<()> {
         let dir = state_dir(directory);
         fs::create_dir_all(&dir)?;
@@ -69,10 +68,10 @@ impl Entry {
     }
 }
 
-/// The lines that files lose and get, each once. Of a new file they are not told.
+/// The distinct removed and added lines of all changed files. New files are skipped.
 fn changes(nodes: &[NodePlan]) -> Vec<String> {
     let files = nodes.iter().filter(|node| node.need != Need::Nothing).flat_map(|node| &node.files);
-    // The first two lines are the file's names.
+    // The first two lines are the diff header.
     let lines = files.filter(|file| !file.new).flat_map(|file| file.diff.lines().skip(2));
     let mut out: Vec<String> = Vec::new();
     for line in lines.filter(|line| line.starts_with(['+', '-'])) {
@@ -83,12 +82,12 @@ fn changes(nodes: &[NodePlan]) -> Vec<String> {
     out
 }
 
-/// The log beside the inventories. Empty if there is none.
+/// The text of the project's log; empty if there is none.
 pub fn read_here(directory: &Path) -> String {
     fs::read_to_string(state_dir(directory).join(FILE)).unwrap_or_default()
 }
 
-/// The entries of one cluster in several logs, oldest first.
+/// Merges one cluster's entries from several logs, oldest first. A finished entry replaces its unfinished copy.
 pub fn merged<'a>(logs: impl IntoIterator<Item = &'a str>, cluster: &str) -> Vec<Entry> {
     let mut out: Vec<Entry> = Vec::new();
     let lines = logs.into_iter().flat_map(str::lines);
@@ -99,7 +98,7 @@ pub fn merged<'a>(logs: impl IntoIterator<Item = &'a str>, cluster: &str) -> Vec
             _ => {}
         }
     }
-    // Those of one second stay as each log has them.
+    // The sort is stable, so entries from the same second keep their log order.
     out.sort_by(|a, b| a.begun.cmp(&b.begun));
     out
 }
@@ -120,7 +119,7 @@ mod tests {
         let (first, done) = (entry("a", "2", None), entry("a", "2", Some("3")));
         let (cut, other) = (entry("b", "1", None), Entry { cluster: "test".into(), ..entry("c", "0", None) });
         let zk1 = format!("{}\n{}\nhalf a li", first.to_line(), done.to_line());
-        // The connection to zk2 was lost before the end.
+        // The connection to zk2 was lost before the command finished.
         let zk2 = format!("{}\n{}\n{}\n", cut.to_line(), first.to_line(), other.to_line());
         assert_eq!(merged([zk1.as_str(), &zk2], "prod"), [cut, done]);
     }

@@ -1,6 +1,6 @@
-//! The cluster's own certificate authority, and the certificates that it gives to servers and clients.
+//! The cluster's certificate authority (CA), which issues server and client certificates.
 //!
-//! Deliberately absent: where its key is kept, and which server needs a certificate (`verbs::certificates`).
+//! The callers store the CA's key and decide which servers need a certificate.
 
 use std::time::Duration;
 
@@ -14,28 +14,28 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zkctl_security::{check_identity, check_names, validity};
 
 const DAY: u64 = 24 * 60 * 60;
-/// How long certificates of servers and clients are valid.
+/// Validity period of server and client certificates.
 const VALID_DAYS: u64 = 365;
 const AUTHORITY_VALID_DAYS: u64 = 20 * 365;
 
-/// Whom a certificate is for.
+/// The subject of a certificate.
 #[derive(Clone, Copy, Debug)]
 pub enum Holder<'a> {
-    /// A node, which is reached by these names and addresses.
+    /// A node's name, and the host names and addresses that its certificate must cover.
     Server(&'a str, &'a [String]),
     Client(&'a str),
 }
 
-/// The authority with its key.
+/// A CA with its private key.
 pub struct Authority {
     cluster: String,
     issuer: Issuer<'static, KeyPair>,
-    /// Its own certificate, as PEM.
+    /// The CA certificate, as PEM.
     certificate: String,
 }
 
 impl Authority {
-    /// A new one, and the text that keeps it: its key and its certificate.
+    /// Creates a CA. Also returns its key and certificate as PEM, for the caller to store.
     pub fn create(cluster: &str, now: u64) -> Result<(Authority, String), Error> {
         let key = KeyPair::generate()?;
         let mut params = params(Some(cluster), &format!("{cluster} authority"), Vec::new())?;
@@ -48,7 +48,7 @@ impl Authority {
         Ok((Authority { cluster: cluster.to_owned(), issuer, certificate }, text))
     }
 
-    /// Reads the text that keeps an authority.
+    /// Loads a CA from the PEM text that `create` returned.
     pub fn read(cluster: &str, text: &str) -> Result<Authority, String> {
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
         let key = key.map_err(|_| "there is no private key in it, written as PEM")?;
@@ -64,7 +64,7 @@ impl Authority {
         &self.certificate
     }
 
-    /// A new key with its certificate, as PEM.
+    /// Issues a new private key and certificate, as PEM.
     pub fn issue(&self, holder: Holder<'_>, now: u64) -> Result<String, Error> {
         let (cluster, name, hosts, usages) = match holder {
             Holder::Server(name, hosts) => (
@@ -73,10 +73,10 @@ impl Authority {
                 hosts.to_vec(),
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
             ),
-            // Without a host of its own, a certificate is valid for the host that its subject names. A client called `zk1` could pass
-            // for that server.
+            // Without a subject alternative name, a certificate is valid for the host in its subject, so a client named
+            // `zk1` could impersonate that server.
             Holder::Client(name) => {
-                // No shell takes an ACL for a subject with a comma, so it has one part only.
+                // The subject has only a CN: ZooKeeper shells cannot parse an ACL whose subject contains a comma.
                 (
                     None,
                     name,
@@ -108,12 +108,12 @@ fn params(cluster: Option<&str>, name: &str, hosts: Vec<String>) -> Result<Certi
 
 fn valid_for(params: &mut CertificateParams, now: u64, days: u64) {
     let at = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
-    // Long ago: the operator's clock may be ahead of the servers', to which such a certificate would not be valid yet.
+    // Backdated, so that it is already valid on servers whose clocks are behind the operator's.
     params.not_before = date_time_ymd(2020, 1, 1);
     params.not_after = at(now + days * DAY);
 }
 
-/// The certificates in a PEM file, without the key that may be there, too.
+/// The certificates in a PEM file, without any private key.
 pub fn certificates_in(text: &str) -> String {
     let mut inside = false;
     let lines = text.lines().filter(|line| {
@@ -125,13 +125,13 @@ pub fn certificates_in(text: &str) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Seconds until the first certificate of a PEM file ends; negative after that.
+/// Seconds until the first certificate in a PEM file expires; negative once it has expired.
 pub fn seconds_left(pem: &str, now: u64) -> Option<i64> {
     let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     Some(validity(&certificate)?.end as i64 - now as i64)
 }
 
-/// Why a server needs another certificate than the first one of this PEM file. `None` if it needs none yet.
+/// Why the first certificate in this PEM file must be renewed; `None` if it is still good.
 pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
     let Ok(certificate) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
         return Some("it has no certificate yet".into());

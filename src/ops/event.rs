@@ -1,103 +1,88 @@
-//! What operations tell and what they ask; `cli` shows the one and answers the other.
+//! Progress events and confirmation prompts of operations. `cli` displays the events and answers the prompts.
 
 use super::plan::Plan;
 
-/// Something that happened.
+/// A progress event.
 #[derive(Clone, Debug)]
 pub enum Event<'a> {
-    /// Which inventory is acted on, and why that one.
+    /// The inventory that was selected, and why.
     Inventory {
-        /// Its path.
         file: String,
-        /// Why.
         why: &'static str,
     },
-    /// What will be done.
+    /// The plan that is about to be executed.
     Plan(&'a Plan),
     /// A step of the plan begins.
     Step {
         /// Counted from 1.
         number: usize,
-        /// Of how many.
+        /// Total number of steps.
         of: usize,
-        /// What it is.
         text: String,
     },
-    /// Work on a node goes on.
+    /// Work on a node is in progress.
     Working {
-        /// The node.
         node: String,
-        /// With what.
         text: String,
     },
     /// Work on a node is done.
     Done {
-        /// The node.
         node: String,
-        /// What came of it.
         text: String,
     },
-    /// Work on a node failed; the failure itself follows as the verb's result.
+    /// Work on a node failed. The command returns the `Failure` with the details.
     Failed {
-        /// The node.
         node: String,
-        /// At what.
         text: String,
     },
-    /// Something worth knowing.
     Note(String),
-    /// Something worth a second look.
     Warning(String),
 }
 
-/// Shows events.
+/// Displays events.
 pub trait Reporter: Send + Sync {
-    /// Shows one.
     fn report(&self, event: &Event<'_>);
 }
 
-/// What is to be agreed to.
+/// A confirmation prompt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
     pub text: String,
-    /// What has to be typed to agree; a plain yes when absent.
+    /// The text that the operator must type to confirm; `None` for a yes/no prompt.
     pub typed: Option<String>,
-    /// Whether `--yes` is not enough.
+    /// Whether `--yes` is insufficient to confirm.
     pub certain: bool,
 }
 
 impl Question {
-    /// A question that is answered with yes or no.
+    /// A yes/no prompt.
     pub fn plain(text: impl Into<String>) -> Question {
         Question { text: text.into(), typed: None, certain: false }
     }
 
-    /// A question to which only this name is a yes.
+    /// A prompt that is confirmed by typing `name`.
     pub fn typed(text: impl Into<String>, name: &str) -> Question {
         Question { text: text.into(), typed: Some(name.to_owned()), certain: false }
     }
 
-    /// As `typed`, for what cannot be undone: `--yes` does not answer it.
+    /// Like `typed`, for irreversible actions: `--yes` does not confirm it.
     pub fn certain(text: impl Into<String>, name: &str) -> Question {
         Question { certain: true, ..Question::typed(text, name) }
     }
 }
 
-/// The answer.
+/// The answer to a confirmation prompt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Approval {
-    /// Go on.
     Yes,
-    /// Do not.
     No,
-    /// Nobody can be asked: there is no terminal.
+    /// There is no terminal to prompt on.
     CannotAsk,
-    /// Ctrl-C instead of an answer.
+    /// The operator pressed Ctrl-C.
     Interrupted,
 }
 
-/// Answers questions.
+/// Answers confirmation prompts.
 pub trait Approver: Send + Sync {
-    /// Asks one.
     fn approve(&self, question: &Question) -> Approval;
 }

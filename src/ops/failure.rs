@@ -1,40 +1,38 @@
-//! Why a verb did not do what it was asked, told for people: what failed, where, what the host said,
-//! what state things are in, how to go on.
+//! The error of a failed command: what failed, where, the host's output, the resulting state, and what to do next.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use super::plan::Refusal;
 
-/// Exit codes of the operating verbs.
+/// Exit codes of the operator commands.
 pub mod exit {
-    /// An operation failed.
     pub const FAILED: u8 = 1;
     /// Wrong usage, or no inventory.
     pub const USAGE: u8 = 2;
-    /// The inventory or a rendered file is wrong.
+    /// The inventory or a rendered file is invalid.
     pub const INVALID: u8 = 3;
-    /// Some hosts could not be reached or failed, others did not.
+    /// Some hosts failed or were unreachable, but not all.
     pub const PARTIAL: u8 = 4;
-    /// Refused, since the ensemble would lose its quorum.
+    /// Refused because the ensemble would lose its quorum.
     pub const QUORUM: u8 = 5;
-    /// Somebody else is operating the ensemble.
+    /// Another operator holds the ensemble's lock.
     pub const LOCKED: u8 = 6;
-    /// There are changes to be made (`--dry-run --exit-code`).
+    /// Changes are pending (`--dry-run --exit-code`).
     pub const PENDING: u8 = 7;
-    /// A host cannot work as it is.
+    /// A preflight check of a host failed.
     pub const PREFLIGHT: u8 = 8;
     /// Declined, or `--yes` is needed.
     pub const DECLINED: u8 = 9;
-    /// `status`: serving, but something is wrong.
+    /// `status`: the ensemble serves, but is degraded.
     pub const DEGRADED: u8 = zkctl_web_assets::ensemble::EXIT_DEGRADED;
     /// `status`: no writes are acknowledged.
     pub const NO_QUORUM: u8 = zkctl_web_assets::ensemble::EXIT_NO_QUORUM;
-    /// The operator interrupted.
+    /// Interrupted by the operator.
     pub const INTERRUPTED: u8 = 130;
 }
 
-/// A failed verb.
+/// The error of a failed command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure(Box<Details>);
 
@@ -51,52 +49,47 @@ impl DerefMut for Failure {
     }
 }
 
-/// What a failure tells.
+/// The contents of a `Failure`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
-    /// The exit code.
     pub exit: u8,
-    /// What failed.
     pub what: String,
     /// The node and its host.
     pub at: Option<(String, String)>,
-    /// The step.
+    /// The plan step that failed.
     pub step: Option<String>,
-    /// What the command there answered.
+    /// Output of the remote command.
     pub answer: Option<String>,
     /// The last lines of that server's log.
     pub log: Vec<String>,
-    /// The state things are in.
+    /// The state in which the ensemble was left.
     pub state: Option<String>,
-    /// How to go on.
+    /// What the operator should do next.
     pub next: Option<String>,
 }
 
 impl Failure {
-    /// A failure with its exit code.
     pub fn new(exit: u8, what: impl Into<String>) -> Failure {
         Failure(Box::new(Details { exit, what: what.into(), ..Details::default() }))
     }
 
-    /// With the state things are in.
     pub fn state(mut self, state: impl Into<String>) -> Failure {
         self.state = Some(state.into());
         self
     }
 
-    /// With a way to go on.
     pub fn next(mut self, next: impl Into<String>) -> Failure {
         self.next = Some(next.into());
         self
     }
 
-    /// With more to say about the way to go on.
+    /// Appends text to `next`.
     pub fn also(mut self, more: &str) -> Failure {
         self.next.get_or_insert_default().push_str(more);
         self
     }
 
-    /// From what a plan refuses; the gravest code first.
+    /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
     pub(super) fn refused(refusals: &[Refusal]) -> Option<Failure> {
         let exit = refusals.first()?.exit;
         let lines: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();

@@ -1,5 +1,4 @@
-//! Changes to a zoo.cfg that somebody else wrote. A line is changed only if it is to mean something else; all others stay, comments
-//! too.
+//! Edits a zoo.cfg that zkctl did not write. Only lines whose meaning changes are touched; comments are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +6,7 @@ use super::agent::configuration;
 use super::inventory::secrets::is_secret;
 use zkctl_proto::config::{Properties, names_members};
 
-/// What the original takes where a line is missing, for the settings that every inventory has.
+/// Apache ZooKeeper's defaults for the settings that every inventory has.
 const DEFAULTS: [(&str, &str); 4] = [
     ("tickTime", "3000"),
     ("autopurge.snapRetainCount", "3"),
@@ -15,22 +14,22 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("4lw.commands.whitelist", "srvr"),
 ];
 
-/// The file `old`, changed so that it means what `wanted` does.
+/// Returns `old` with the fewest edits that make it equivalent to `wanted`.
 pub(super) fn edited(old: &str, wanted: &str) -> String {
     let (Ok(has), Ok(wants)) = (Properties::parse("", old), Properties::parse("", wanted)) else {
         return wanted.to_owned();
     };
     let same_places = has_same_places(old, wanted);
-    // The members are in that file then, which its server writes; and where clients connect, unless zoo.cfg says it.
+    // The server maintains the members in its dynamic file, and also the client address unless zoo.cfg sets it.
     let is_dynamic = has.get("dynamicConfigFile").is_some();
     let has_port = has.get("clientPort").is_some();
     let is_elsewhere = |key: &str| is_dynamic && !(has_port && key.starts_with("clientPort"));
     let stays = |key: &str| {
         key == "dynamicConfigFile"
             || (names_places(key) && (same_places || is_elsewhere(key)))
-            // A later start of zkctl's server may need it, and Apache's does not read it.
+            // A zkctl server started later may need this key, and Apache ZooKeeper ignores it.
             || (key.starts_with("zkctl.joined.") && wants.get(key).is_none())
-            // A password need not be in the inventory.
+            // Passwords may be left out of the inventory.
             || (is_secret(key) && !key.starts_with("zkctl.") && wants.get(key).is_none())
             || meaning(&has, key) == meaning(&wants, key)
     };
@@ -61,18 +60,18 @@ pub(super) fn edited(old: &str, wanted: &str) -> String {
     out
 }
 
-/// Whether a line of a properties file has more lines behind it.
+/// Whether a line of a properties file ends with a continuation backslash.
 fn continues(line: &str) -> bool {
     let line = line.trim_end_matches(['\r', '\n']);
     line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1
 }
 
-/// Whether a key says who the members are, or where a server listens.
+/// Whether a key defines the members or a server's listening address.
 fn names_places(key: &str) -> bool {
     names_members(key) || matches!(key, "clientPort" | "clientPortAddress" | "peerType" | "standaloneEnabled")
 }
 
-/// Whether both files have the same members, and clients connect at the same place.
+/// Whether both files have the same members and the same client address.
 fn has_same_places(old: &str, wanted: &str) -> bool {
     let (Some(old), Some(wanted)) = (configuration(Some(old)), configuration(Some(wanted))) else {
         return false;
@@ -82,7 +81,7 @@ fn has_same_places(old: &str, wanted: &str) -> bool {
     (alone || old.members.is_same_but_for_clients(&wanted.members)) && old.client == wanted.client
 }
 
-/// What a file says for a key, however it is written.
+/// The normalized value of a key, with defaults applied.
 fn meaning(properties: &Properties, key: &str) -> Option<String> {
     let value = |key: &str| properties.get(key).map(|entry| entry.value.as_str());
     let default = || DEFAULTS.iter().find(|(known, _)| *known == key).map(|(_, value)| *value);
@@ -116,7 +115,7 @@ mod tests {
         assert_eq!(edited(&with_port, SAME), with_port.replace("2180", "2181"));
         let with_secret = format!("ssl.keyStore.password=x\n{OLD}");
         assert_eq!(edited(&with_secret, SAME), with_secret);
-        // It is of no use to Apache's servers, and is not given to them.
+        // A zkctl secret is removed: Apache servers have no use for it.
         assert_eq!(edited(&format!("zkctl.session.key=x\n{OLD}"), SAME), OLD);
     }
 
@@ -126,7 +125,7 @@ mod tests {
             SAME.replace("purgeInterval=0", "purgeInterval=1").replace("tickTime=2000", "tickTime=1000");
         let expected = OLD.replace("tickTime = 2000", "tickTime=1000") + "\nautopurge.purgeInterval=1\n";
         assert_eq!(edited(OLD, &wanted), expected);
-        // A value over two lines, and one that nobody wants any more.
+        // A value that spans two lines, and a key that is no longer wanted.
         let old = OLD.replace("initLimit:10", "initLimit=\\\n  10\nsnapCount=7");
         assert_eq!(
             edited(&old, &SAME.replace("initLimit=10", "initLimit=20")),

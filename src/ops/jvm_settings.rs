@@ -1,16 +1,16 @@
-//! Settings that Apache's server has from its JVM's command line. zkctl's server has none: it reads zoo.cfg.
+//! Settings that an Apache server gets as JVM system properties. A zkctl server that replaces it needs them in zoo.cfg.
 
 use std::collections::BTreeMap;
 
 use super::inventory::secrets;
 use zkctl_proto::config::{Draft, MyId, Properties, ServerConfig};
 
-/// The file with the users that log in by SASL.
+/// The property that names the JAAS file, which lists the SASL users.
 const SASL: &str = "java.security.auth.login.config";
 
-/// The settings among the words of a command line, without `zookeeper.` before their names.
+/// Extracts the settings from a JVM command line, without the `zookeeper.` prefix.
 pub(super) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<(String, String)> {
-    // Where it logs and can be observed, and what zkctl does not have at all.
+    // Skip logging and monitoring properties, and those that zkctl has no equivalent for.
     let is_setting = |key: &str| {
         !["log.", "root.", "jmx.", "admin.", "datadir."].iter().any(|start| key.starts_with(start))
     };
@@ -22,7 +22,7 @@ pub(super) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<(Strin
     settings.collect()
 }
 
-/// What clients would miss if zkctl's server took over with this zoo.cfg and these settings of the inventory: each with what to do.
+/// The JVM settings that would be lost if zkctl took over with this zoo.cfg and inventory `config`, as (problem, fix).
 pub(super) fn missed(
     settings: &[(String, String)],
     zoo_cfg: &str,
@@ -58,12 +58,12 @@ pub(super) fn missed(
     out
 }
 
-/// What a setting does in zkctl's server.
+/// The effect of a setting on a zkctl server.
 enum Effect {
-    /// It is the default, or tunes what zkctl does not have.
+    /// The value is the default, or tunes something that zkctl does not have.
     None,
     Setting,
-    /// It asks for something that zkctl cannot do. Holds what zkctl says to it.
+    /// It requires a feature that zkctl lacks. Holds the config parser's message.
     Feature(String),
 }
 
@@ -114,7 +114,7 @@ mod tests {
         let all = of("", &[]);
         assert_eq!(all.len(), 2, "{all:#?}");
         assert!(all[0].contains("authProvider.1="), "{all:#?}");
-        // The default, and what zkctl has no use for, are not missed.
+        // Default values and settings without effect in zkctl are not reported.
         let due = format!("have them: jute.maxbuffer: 4194304, skipACL: yes, {SASL}: /etc/jaas.conf");
         assert!(all[1].ends_with(&due), "{all:#?}");
         let less = of("skipACL=no\n", &[("jute.maxbuffer", "4194304"), ("authProvider.1", "x"), (SASL, "x")]);

@@ -1,4 +1,4 @@
-//! What Prometheus and Grafana need to watch an ensemble: where its servers are, alert rules, and a dashboard.
+//! Prometheus scrape configuration, alert rules and a Grafana dashboard for an ensemble.
 
 use super::inventory::Ensemble;
 
@@ -8,7 +8,7 @@ const FILES: [(&str, &str); 3] = [
     ("grafana-dashboard.json", include_str!("../../templates/grafana-dashboard.json")),
 ];
 
-/// The files by name. `None` if no server has a port for its metrics.
+/// The name and content of each file. `None` if no server has a metrics port.
 pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> {
     let target = |address: &str, port| match address.contains(':') {
         true => format!("\"[{address}]:{port}\""),
@@ -47,7 +47,6 @@ mod tests {
         assert!(files[0].1.contains(r#"targets: ["h:7000", "[fd00::1]:7000"]"#), "{}", files[0].1);
     }
 
-    /// Every metric in the alert rules and on the dashboard is one that servers have.
     #[test]
     fn alerts_and_dashboard_use_metrics_that_exist() {
         let tables = include_str!("../../docs/compatibility-tables.md");

@@ -1,6 +1,6 @@
-//! Files on the hosts that settings name, such as key stores: whether they are there, and whether the node's server may read them.
+//! Checks that files named in settings, such as key stores, exist on the hosts and are readable by the server.
 //!
-//! Without them a server does not start, or is alone. So `check` and `deploy` ask before anything changes.
+//! Without them a server cannot start or join its peers, so `check` and `deploy` verify them before any change.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use super::facts::NodeView;
 use super::inventory::{Ensemble, Node};
 use super::transport::{Command, Fleet, by_host};
 
-/// For each file two values: the user that has to read it, or nothing if that is the one who asks, and its path. Says the number of each
-/// file that is not there or may not be read.
+/// Takes two arguments per file: the user that must read it (empty for the current user), and its path. Prints the
+/// index of each missing or unreadable file.
 const SCRIPT: &str = r#"
 number=0
 is_root=$([ "$(id -u)" = 0 ] && command -v setpriv)
@@ -34,7 +34,7 @@ fn names_file(key: &str) -> bool {
     ends.iter().any(|end| key.ends_with(end)) || whole.contains(&key)
 }
 
-/// The files that a node's settings name, each with its key. Those that `deploy` brings are not among them.
+/// The (key, path) of each file that a node's settings name, except those that `deploy` installs.
 fn named(node: &Node) -> Vec<(&str, &str)> {
     let brought = [node.paths.certificate(), node.paths.authority()];
     let settings = node.config.iter().filter(|(key, path)| names_file(key) && path.starts_with('/'));
@@ -44,8 +44,7 @@ fn named(node: &Node) -> Vec<(&str, &str)> {
         .collect()
 }
 
-/// Looks for the files that settings name, and notes in each node's facts what is wrong with them. What a host does not answer stays
-/// open.
+/// Checks the files and records problems in each node's facts. Nothing is recorded for a host that does not respond.
 pub(super) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, views: &mut [NodeView]) {
     let mut tasks = JoinSet::new();
     for (_, here) in by_host(ensemble, &ensemble.nodes) {
@@ -73,7 +72,7 @@ pub(super) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, views: &m
     }
 }
 
-/// Node, what is wrong and what to do, from what the script has said.
+/// Parses the script's output into (node, problem, fix).
 fn problems(nodes: &[Node], said: &[u8]) -> Vec<(String, String, String)> {
     let files: Vec<(&Node, &str, &str)> = nodes
         .iter()
@@ -105,7 +104,7 @@ mod tests {
     use super::*;
     use crate::inventory::parse;
 
-    /// As root, with a user who may not read a file: both are told, each with its node.
+    /// Needs root, to check access as another user.
     #[test]
     fn files_that_are_missing_or_not_readable_are_told() {
         let place = std::env::temp_dir().join(format!("zkctl-named-{}", std::process::id()));

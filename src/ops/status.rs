@@ -1,4 +1,4 @@
-//! The state of an ensemble, from the facts of its nodes: pure.
+//! Derives an ensemble's status from the facts of its nodes. No I/O.
 
 use super::agent::protocol::{Answer, NodeFacts};
 use super::agent::{Mode, Srvr, configuration};
@@ -12,7 +12,7 @@ pub use zkctl_web_assets::ensemble::{Health, NodeState, Row, Status, TlsState, T
 
 const DAY_S: i64 = 24 * 60 * 60;
 
-/// Judges the facts.
+/// Computes the ensemble's health, its summary line and a row for each node.
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
     let live = live_members(views);
     let mut nodes: Vec<Row> = views.iter().map(|view| row(ensemble, view, live.as_ref())).collect();
@@ -36,7 +36,7 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
     }
     let writes = nodes.iter().any(|r| r.writes == Some(true));
     let unasked = nodes.iter().all(|r| r.writes.is_none()) && leader.is_some();
-    // Where others were asked and a leader was not, it leaves clients to them.
+    // A node without a write probe, such as a leader that takes no clients, is judged by its state.
     let serves = |r: &Row| r.writes.unwrap_or(r.state == NodeState::Serving);
     let whole = nodes.iter().all(|r| serves(r) && r.remark.is_none());
     let health = match (writes, whole) {
@@ -45,7 +45,7 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
         (false, _) if unasked => Health::Degraded,
         (false, _) => Health::NoQuorum,
     };
-    // What counts are the members that the servers have, also where clients have changed them.
+    // Prefer the servers' own member list to the inventory's: a client may have changed it with `reconfig`.
     let list = live.unwrap_or_else(|| ensemble.members());
     let voters = list.voters().count();
     let serves = |sid: Sid| nodes.iter().any(|row| row.id == sid.0 && row.state == NodeState::Serving);
@@ -76,7 +76,7 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
     Status { schema: 1, cluster: ensemble.name.clone(), health, summary, tls: tls_states(views), nodes }
 }
 
-/// Where the running servers use TLS, by their zoo.cfg.
+/// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
 fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     let running = views.iter().filter(|view| view.is_running()).filter_map(|view| view.facts.as_ref().ok());
     let files: Vec<&str> = running.filter_map(|facts| facts.zoo_cfg.as_deref()).collect();
@@ -101,10 +101,10 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     (servers != TlsState::Off || clients != TlsState::Off).then_some(TlsStates { servers, clients })
 }
 
-/// How many servers follow the leader besides those that are known, if there are any.
+/// The number of the leader's learners beyond the known servers; `None` if there are none.
 fn strangers(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
     let learners = leader.facts.as_ref().ok()?.learners;
-    // The leader may not have noticed yet that a host has gone.
+    // Unreachable servers count as known learners: the leader may not have dropped them yet.
     let may_follow = |view: &&NodeView| {
         view.node.sid != leader.node.sid && (view.is_running() || view.service() != Service::No)
     };
@@ -112,7 +112,7 @@ fn strangers(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
     learners.checked_sub(known).filter(|count| *count > 0)
 }
 
-/// A node of which nothing is known yet.
+/// A row with only the inventory's values.
 fn empty_row(node: &Node) -> Row {
     Row {
         node: node.name.clone(),
@@ -127,7 +127,7 @@ fn empty_row(node: &Node) -> Row {
     }
 }
 
-/// Takes over what its host and the server say of how it serves.
+/// Fills in the node's state, uptime, write probe and `srvr` figures.
 fn serves_as(row: &mut Row, facts: &NodeFacts) {
     row.state = state(facts);
     row.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
@@ -157,7 +157,7 @@ fn serves_as(row: &mut Row, facts: &NodeFacts) {
     }
 }
 
-/// Says what is wrong with a node apart from how it serves.
+/// Adds remarks on problems other than the serving state.
 fn add_remarks(
     row: &mut Row,
     ensemble: &Ensemble,
@@ -169,7 +169,7 @@ fn add_remarks(
         add_remark(row, &text);
         return;
     }
-    // Apache's servers log some txns twice, and count that, too.
+    // Apache servers log some txns twice, which they also count as digest mismatches.
     if facts.digest_mismatches > 0 && !view.runs_apache() {
         add_remark(row, "its znodes are not the leader's; docs/operations.md says how it takes them anew");
     }
@@ -207,12 +207,12 @@ fn add_remarks(
 fn served_by(row: &mut Row, srvr: &Srvr) {
     row.mode = Some(srvr.mode.text().into());
     row.zxid = Some(srvr.zxid.clone());
-    // The connection on which `srvr` was asked is one of them.
+    // Exclude the connection that sent `srvr`.
     row.clients = Some(srvr.connections.saturating_sub(1));
     row.outstanding = Some(srvr.outstanding);
     row.received = Some(srvr.received);
     row.latency_ms = Some(srvr.latency);
-    // The rest of an Apache version is a commit.
+    // Apache's version string ends with a commit hash.
     let apache = || format!("Apache {}", srvr.version.split('-').next().unwrap_or_default());
     row.version = Some(if srvr.version.contains("zkctl") { srvr.version.clone() } else { apache() });
 }
@@ -225,7 +225,7 @@ fn add_remark(row: &mut Row, text: &str) {
     remark.push_str(text);
 }
 
-/// Why no write is acknowledged, and what to do where that is plain.
+/// The summary when no write is acknowledged, with a fix where one is evident.
 fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> String {
     let voters = list.voters().count();
     let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
@@ -259,7 +259,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> St
     format!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unseen}{start}")
 }
 
-/// Names the leader if it hangs: the others wait for it until `syncLimit` is over.
+/// Names the leader if it hangs: the followers wait for it until `syncLimit` expires.
 fn hanging(nodes: &[Row]) -> String {
     let leads = |row: &Row| row.mode.as_deref() == Some(Mode::Leader.text());
     let silent = |row: &&Row| matches!(row.state, NodeState::Silent | NodeState::Unreachable);
@@ -290,7 +290,7 @@ fn row(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Row {
     row
 }
 
-/// Where a running server is not what the inventory says. `zkctl deploy` makes it so.
+/// Remarks on where a server differs from the inventory. `zkctl deploy` corrects these.
 fn deviations(
     ensemble: &Ensemble,
     view: &NodeView,
@@ -324,7 +324,7 @@ fn deviations(
     out
 }
 
-/// What a server is that the inventory does not name.
+/// The remark for a server that is not in the inventory.
 fn outside(view: &NodeView, live: Option<&MemberList>) -> &'static str {
     let own = view.members();
     let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
@@ -351,7 +351,7 @@ fn state(facts: &NodeFacts) -> NodeState {
     }
 }
 
-/// A length of time in two units at most.
+/// Formats a duration with at most two units, such as `1h01m`.
 pub fn duration(ms: u64) -> String {
     let s = ms / 1000;
     match s {
@@ -407,7 +407,7 @@ mod tests {
         );
     }
 
-    /// The followers wait for it until `syncLimit` is over, and nothing told that.
+    /// The followers keep following a hung leader until `syncLimit` expires.
     #[test]
     fn a_leader_that_hangs_is_named() {
         let ensemble = ensemble(THREE);
@@ -460,7 +460,7 @@ mod tests {
             serving(d, Mode::Observer, members, 2181),
         ];
         assert!(status(&ensemble, &views).summary.contains("2 of 2 voters serve, a leads"));
-        // The inventory follows. The server itself has not learned that it left.
+        // The node is removed from the inventory too. Its server still has the old list.
         views[2] = serving(d, Mode::Observer, &ensemble.members().to_dynamic_text(), 2181);
         views[2].in_inventory = false;
         let remark = status(&ensemble, &views).nodes[2].remark.clone().unwrap();
@@ -487,7 +487,7 @@ mod tests {
         assert!(status.summary.contains("0 of 3 voters serve"), "{}", status.summary);
     }
 
-    /// Two servers of one group are no quorum, and two of two groups are one.
+    /// With groups and weights, two of three voters need not be a quorum.
     #[test]
     fn weights_decide_what_a_quorum_is() {
         let text = THREE
@@ -502,7 +502,6 @@ mod tests {
         assert!(summary.contains("2 of 3 voters serve, which are no quorum by their groups"), "{summary}");
     }
 
-    /// Each of these ensembles was once called healthy.
     #[test]
     fn two_leaders_unequal_member_lists_and_other_ports_are_named() {
         let ensemble = ensemble(THREE);

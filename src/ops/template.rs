@@ -1,8 +1,8 @@
-//! How templates are read: those of hosts' files, and that of a new inventory.
+//! Template settings shared by the hosts' files and new inventories.
 
 use minijinja::{Environment, Error, UndefinedBehavior, syntax::SyntaxConfig};
 
-/// An environment without templates. An undefined variable is an error, and lines that hold only a block leave nothing.
+/// An empty environment. Undefined variables are errors, and lines with only a block tag produce no output.
 pub(super) fn environment() -> Result<Environment<'static>, Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);

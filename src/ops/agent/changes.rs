@@ -1,4 +1,4 @@
-//! The last changes of znodes, read from the txn log of a node.
+//! Reads the most recent znode changes from a node's txn log.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,5 +1,5 @@
-//! The client port of a node's server, as the node's own host reaches it. Where the server takes only TLS, the host uses the
-//! server's certificate.
+//! Connects to a node's client port from its own host. On a TLS-only port, the server's certificate is used as the
+//! client certificate.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -12,16 +12,16 @@ use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, fou
 use zkctl_proto::config::TlsSettings;
 use zkctl_proto::wire::errcode::ErrorCode;
 
-/// Where clients connect, and how.
+/// Address and TLS settings of a server's client port.
 pub(super) struct ClientPort {
     pub(super) host: String,
     pub(super) port: u16,
-    /// `None` if connections need not be encrypted; an error if the server's certificate cannot be read.
+    /// `None` if the port accepts plaintext; an error if the server's certificate cannot be read.
     tls: Option<Result<Tls, String>>,
 }
 
 impl ClientPort {
-    /// Where the running server, else the deployed file, else the inventory says clients connect.
+    /// Takes the address from the running server, else from the deployed zoo.cfg, else from the inventory.
     pub(super) fn of(node: &NodeSpec, state: Option<&State>, zoo_cfg: Option<&str>) -> ClientPort {
         let local = |bind: Option<String>| bind.unwrap_or_else(|| "127.0.0.1".into());
         let running = state.and_then(|state| Some((state.bind.clone(), state.client_port?, state.only_tls)));
@@ -34,14 +34,14 @@ impl ClientPort {
         let (bind, port, only_tls) =
             running.or_else(deployed).unwrap_or_else(|| (node.bind.clone(), node.ports[0], false));
         let tls = only_tls.then(|| {
-            // Without the file there is nothing to show.
+            // The key store is named in zoo.cfg, so read that file if the caller did not.
             let text = zoo_cfg.map(str::to_owned).or_else(|| fs::read_to_string(node.zoo_cfg()).ok());
             as_server(apache::configuration(text.as_deref()).map(|config| config.tls.clients))
         });
         ClientPort { host: local(bind), port, tls }
     }
 
-    /// That of a node's server as it runs now.
+    /// Like `of`, reading the server's state and zoo.cfg from disk.
     pub(super) fn now(node: &NodeSpec) -> ClientPort {
         let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
         ClientPort::of(node, state::running(node).as_ref(), zoo_cfg.as_deref())
@@ -55,18 +55,17 @@ impl ClientPort {
         self.tls.as_ref().map(|tls| tls.as_ref().map_err(Clone::clone)).transpose()
     }
 
-    /// What it says to a four-letter word.
+    /// Sends a four-letter word and returns the response.
     pub(super) async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
         let tls = self.tls().map_err(|why| WordError::Other(std::io::Error::other(why)))?;
         four_letter_word(&self.host, self.port, tls, word, within).await
     }
 
-    /// What it says to `srvr`.
+    /// Sends `srvr` and parses the response.
     pub(super) async fn ask(&self, within: Duration) -> Answer {
         answer(self.word("srvr", within).await)
     }
 
-    /// Options for a client of this server.
     pub(super) fn options(&self) -> Result<Options, String> {
         Ok(Options { tls: self.tls()?.cloned(), ..Options::default() })
     }
@@ -75,7 +74,8 @@ impl ClientPort {
         ServerList { servers: vec![(self.host.clone(), self.port)], chroot: String::new() }
     }
 
-    /// Opens a session and has a write decided; how long that took, in ms. A local session is no write.
+    /// Opens a session and commits an empty write, since opening a local session needs no quorum. Returns the time, in
+    /// ms.
     pub(super) async fn open_session(&self, within: Duration) -> Result<u64, String> {
         let begun = Instant::now();
         let options =
@@ -90,7 +90,7 @@ impl ClientPort {
         let write = tokio::time::timeout(within, client.write_nothing()).await;
         match write {
             Ok(Ok(()) | Err(ClientError::Server(ErrorCode::NOAUTH))) => {}
-            // `enforce.auth.enabled`: the session that was opened has to prove enough.
+            // With `enforce.auth.enabled` the write is rejected, so the open session is the only evidence available.
             Ok(Err(ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH))) => {}
             Ok(Err(why)) => return Err(format!("a write failed: {why}")),
             Err(_) => return Err(format!("no write was acknowledged within {} ms", within.as_millis())),
@@ -101,14 +101,14 @@ impl ClientPort {
     }
 }
 
-/// TLS with the server's own certificate. It need not name the address at which its own host reaches it.
+/// Client TLS with the server's own certificate. Hostname verification is off: it need not cover the local address.
 fn as_server(settings: Option<TlsSettings>) -> Result<Tls, String> {
     let settings = settings.ok_or("its zoo.cfg cannot be read")?;
     let settings = TlsSettings { checks_names: false, ..settings };
     Tls::load(&settings, &|path| fs::read(path).map_err(|e| format!("cannot read {path}: {e}")))
 }
 
-/// What a server without TLS says to `srvr`.
+/// Sends `srvr` to a plaintext client port and parses the response.
 pub async fn ask(host: &str, port: u16, within: Duration) -> Answer {
     answer(four_letter_word(host, port, None, "srvr", within).await)
 }

@@ -1,4 +1,4 @@
-//! The verbs behind `bin/zkServer.sh`, with the original's words and exit codes.
+//! The commands behind `bin/zkServer.sh`, with Apache ZooKeeper's messages and exit codes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,20 +10,16 @@ use super::protocol::{Answer, NodeSpec};
 use super::state;
 use zkctl_proto::config::{Draft, MyId};
 
-/// What the script asks for.
+/// A subcommand of `zkServer.sh`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DropIn {
-    /// `zkServer.sh start`.
     Start,
-    /// `zkServer.sh stop`.
     Stop,
-    /// `zkServer.sh status`.
     Status,
-    /// `zkServer.sh print-cmd`.
     PrintCmd,
 }
 
-/// Does it; answers the text for stdout and the exit code.
+/// Runs the subcommand. Returns the text for stdout and the exit code.
 pub async fn drop_in(verb: DropIn, config: &Path, log_dir: Option<&Path>) -> (String, u8) {
     let text = match fs::read_to_string(config) {
         Ok(text) => text,
@@ -48,7 +44,7 @@ pub async fn drop_in(verb: DropIn, config: &Path, log_dir: Option<&Path>) -> (St
     }
 }
 
-/// An error as shell tools word it.
+/// The error text that grep would print.
 fn reason(error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::PermissionDenied => "Permission denied",
@@ -56,7 +52,7 @@ fn reason(error: &std::io::Error) -> &'static str {
     }
 }
 
-/// Where clients reach the server of this zoo.cfg, as HOST:PORT.
+/// The client address of the server with this zoo.cfg, as HOST:PORT.
 pub fn client_address_of(config: &Path) -> Option<String> {
     let text = fs::read_to_string(config).ok()?;
     let node = node_of(config, &text, None);
@@ -88,8 +84,7 @@ async fn status(node: &NodeSpec, zoo_cfg: &str) -> (String, u8) {
     }
 }
 
-/// The node that a zoo.cfg belongs to: the directory above `conf`.
-/// What a deploy left beside zoo.cfg says how its server is kept.
+/// The node whose directory contains `conf/zoo.cfg`. Its service settings come from the node file, if deploy wrote one.
 fn node_of(config: &Path, text: &str, log_dir: Option<&Path>) -> NodeSpec {
     let absolute = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
     let dir: PathBuf = absolute.parent().and_then(Path::parent).unwrap_or(Path::new("/")).to_owned();
@@ -120,7 +115,7 @@ fn node_of(config: &Path, text: &str, log_dir: Option<&Path>) -> NodeSpec {
     node
 }
 
-/// What `apply` wrote, if it was for this very directory.
+/// The node file that `apply` wrote, unless it describes another directory.
 fn deployed(node: &NodeSpec) -> Option<NodeSpec> {
     let spec = NodeSpec::from_node_file(&fs::read_to_string(node.node_file()).ok()?)?;
     (fs::canonicalize(&spec.dir).ok()? == Path::new(&node.dir)).then_some(spec)

@@ -1,32 +1,32 @@
-//! The Java on a host. Commands over ssh run without a login shell, so `JAVA_HOME` and `PATH` may lack what an operator sees there.
+//! Finds Java on a host. Commands over ssh run without a login shell, so `JAVA_HOME` and `PATH` may be incomplete.
 
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 
-/// A Java on a host.
+/// A Java installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Java {
     /// The directory that holds `bin/java`.
     pub home: String,
-    /// Its main version, such as 17.
+    /// Major version, such as 17.
     pub version: u32,
 }
 
 impl Java {
-    /// The oldest version with which Apache's servers start.
+    /// The oldest Java version that Apache ZooKeeper supports.
     pub const OLDEST: u32 = 8;
 
-    /// Reads what `find_java` prints.
+    /// Parses the output of `find_java`.
     pub fn parse(text: &str) -> Option<Java> {
         let (version, home) = text.trim().split_once(' ')?;
         Some(Java { home: home.to_owned(), version: version.parse().unwrap_or(0) })
     }
 }
 
-/// Shell functions. `find_java GIVEN BASE` prints version and directory of the Java for the nodes below `BASE`: that in `GIVEN`, if it
-/// is not empty; else the one that nodes there use already; else the first that is new enough. A Java that is too old is printed if
-/// there is no other.
+/// Shell functions. `find_java GIVEN BASE` prints the version and home of the Java for the nodes below `BASE`: `GIVEN`
+/// if it is not empty, else the one those nodes already use, else the first that is new enough. If none is new enough,
+/// it prints an older one.
 pub const FIND_JAVA: &str = r#"
 # Whether $1 holds a Java that is new enough.
 has_java() {
@@ -56,7 +56,7 @@ find_java() {
 }
 "#;
 
-/// The Java for the nodes below `base`: the one in `given`, unless that is empty.
+/// Runs `find_java` (see `FIND_JAVA`) on this host.
 pub(super) fn find(given: &str, base: &str) -> Option<Java> {
     let script = format!("{FIND_JAVA}\nfind_java \"$1\" \"$2\"");
     let output = Command::new("sh").args(["-c", &script, "zkctl", given, base]).output().ok()?;
@@ -70,7 +70,7 @@ mod tests {
 
     use super::*;
 
-    /// A directory that looks like a Java of this version.
+    /// Creates a fake Java installation that reports this version.
     fn java(home: &str, version: &str) {
         fs::create_dir_all(format!("{home}/bin")).unwrap();
         let program = format!("{home}/bin/java");

@@ -1,4 +1,4 @@
-//! Orders to a node's running server, through the local socket beside its state file.
+//! Sends admin commands to a node's running server through the control socket next to its state file.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -14,21 +14,21 @@ use super::state;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order, Outcome, SOCKET};
 
-/// How long a server may take to carry an order out that waits for others.
+/// Timeout of admin commands that wait for other servers.
 const ANSWER: Duration = Duration::from_secs(60);
 
-/// How long a server may take to carry this order out.
+/// How long to wait for the reply to this admin command before it fails.
 pub(crate) fn time_for(order: &Order) -> Duration {
     match order {
-        // A large one goes to a slow disk.
+        // A large snapshot may be written to a slow disk.
         Order::Snapshot => Duration::from_secs(3600),
-        // The server does it at once.
+        // These involve no other server.
         Order::Expect(_) | Order::LogLevel(_) | Order::List(_) | Order::History(_) => Duration::from_secs(5),
         Order::Lead(_) | Order::Members(_) | Order::Joined(_) => ANSWER,
     }
 }
 
-/// Gives an order, written as in `wire::order`, and waits until it is carried out.
+/// Sends an admin command in the format of `wire::order`, and waits for its result.
 pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String> {
     let within = Order::parse(order).map_or(ANSWER, |order| time_for(&order));
     let state = node.state_file();
@@ -59,7 +59,7 @@ async fn tell(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
     Ok(order::outcome(&line))
 }
 
-/// Gives the ensemble a member list, and waits until the state file of this server names it: who asks for facts next sees it.
+/// Sets the member list, and waits until this server's state file has the new version, so that the next probe sees it.
 pub(super) async fn reconfigure(node: &NodeSpec, members: String) -> Result<String, String> {
     let said = give(node, &Order::Members(members).to_string()).await?;
     let version = order::members_version(&said);

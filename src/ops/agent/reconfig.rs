@@ -1,4 +1,4 @@
-//! Changes the members of an ensemble that an Apache server leads. It takes no orders, so this is done as a client does it: by
+//! Changes the members of an ensemble led by an Apache server. Having no control socket, it needs a client's
 //! `reconfig`.
 
 use std::time::{Duration, Instant};
@@ -9,12 +9,12 @@ use zkctl_client::{Client, ClientError, ErrorCode, Options, ReconfigRequest};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order;
 
-/// How long the ensemble may take to decide, elections included.
+/// Longest wait for a session, and for the new member list after a lost connection. Includes time for elections.
 const ANSWER: Duration = Duration::from_secs(30);
 /// The znode that holds the member list. Its ACL says who may change the members.
 const CONFIG: &str = "/zookeeper/config";
 
-/// Gives the ensemble a member list, and returns the list's version in words. Without a list, only sees whether `auth` may do that.
+/// Sets the member list and returns a message with its version. Without `members`, only checks that `auth` may do so.
 pub(super) async fn as_client(
     node: &NodeSpec,
     auth: Option<&str>,
@@ -33,7 +33,7 @@ pub(super) async fn as_client(
     done
 }
 
-/// Tries a write that is refused in any case: because of the ACL, or else because of the version.
+/// Checks permission with a write that always fails: on the ACL if `auth` lacks permission, else on the version.
 async fn may_reconfigure(client: &Client) -> Result<(), String> {
     match client.set(CONFIG, b"", i32::MAX).await {
         Err(error @ ClientError::Server(ErrorCode::NOAUTH)) => Err(explained(&error)),
@@ -51,7 +51,7 @@ async fn reconfigure(client: &Client, members: &str) -> Result<u64, String> {
         Err(ClientError::ConnectionLoss | ClientError::Expired | ClientError::TimedOut { .. }) => {}
         Err(error) => return Err(explained(&error)),
     }
-    // A server that changes its part ends its connections before it answers.
+    // A server whose role changes closes its connections before it replies, so poll for the result.
     let begun = Instant::now();
     while begun.elapsed() < ANSWER {
         if let Ok((list, _)) = client.get(CONFIG).await {
@@ -74,7 +74,7 @@ fn read(list: &[u8]) -> Result<MemberList, String> {
     MemberList::from_dynamic_text(CONFIG, text).map_err(|problems| first(problems).unwrap_or_default())
 }
 
-/// What the server said, and what that means here.
+/// Adds the likely cause to a `reconfig` error.
 fn explained(error: &ClientError) -> String {
     let meaning = match error {
         ClientError::Server(ErrorCode::NOAUTH) => {

@@ -1,4 +1,4 @@
-//! The answer to `srvr` as facts of a host carry it. Reading it is `wire::words`' business.
+//! The `srvr` response as it is serialized in a host's facts. `wire::words` parses it.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use zkctl_proto::wire::words::ServerReport;
 pub struct Srvr {
     /// Version without the build date.
     pub version: String,
-    /// Least, average and greatest latency, ms.
+    /// Minimum, average and maximum latency, in ms.
     pub latency: [f64; 3],
     /// Packets received.
     pub received: u64,
@@ -22,16 +22,14 @@ pub struct Srvr {
     pub outstanding: u64,
     /// The last zxid, as `0x...`.
     pub zxid: String,
-    /// What it is.
     #[serde(with = "mode_text")]
     pub mode: Mode,
-    /// Znodes.
     pub znodes: u64,
 }
 
 #[cfg(test)]
 impl Srvr {
-    /// What an idle server in this mode says.
+    /// The response of an idle server in this mode.
     pub(crate) fn example(mode: Mode) -> Srvr {
         Srvr {
             version: "v".into(),
@@ -65,7 +63,7 @@ impl From<ServerReport> for Srvr {
     }
 }
 
-/// A mode in JSON is the original's word for it.
+/// Serializes a `Mode` as Apache ZooKeeper spells it.
 mod mode_text {
     use super::Mode;
     use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
@@ -88,7 +86,7 @@ mod tests {
         ServerReport::parse(text).ok().map(Srvr::from)
     }
 
-    /// As 3.9.3 prints it.
+    /// Output of Apache ZooKeeper 3.9.3.
     const ANSWER: &str = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on 2024-10-17 23:21 UTC\n\
         Latency min/avg/max: 0/1.5/12\nReceived: 10\nSent: 9\nConnections: 1\nOutstanding: 0\nZxid: 0x100000002\n\
         Mode: follower\nNode count: 5\n";

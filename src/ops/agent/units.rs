@@ -1,5 +1,4 @@
-//! A node's systemd unit: written, enabled, started and stopped; the one that the node had before is removed. Also: what
-//! systemd says about it.
+//! Installs, queries, starts, stops and removes a node's systemd unit.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -11,7 +10,7 @@ use super::probe::{file_of_unit, unit_file};
 use super::protocol::{FileSpec, NodeSpec};
 use super::state::{self, Unit};
 
-/// systemctl, of the user or of the system.
+/// Runs systemctl, with `--user` if `of_user` is set.
 fn call(of_user: bool, arguments: &[&str]) -> std::io::Result<Output> {
     let of_user = of_user.then_some("--user");
     Command::new("systemctl").args(of_user).args(arguments).output()
@@ -29,48 +28,47 @@ fn systemctl(of_user: bool, arguments: &[&str]) -> Done<()> {
     Err(format!("{shown} failed ({}): {}{hint}", output.status, said.trim()))
 }
 
-/// The one word that `systemctl is-active` or `is-enabled` answers.
+/// The state printed by `systemctl is-active` or `is-enabled`.
 fn word(unit: &Unit, question: &str) -> Option<String> {
     let output = call(unit.of_user, &[question, &unit.name]).ok()?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned()).filter(|word| !word.is_empty())
 }
 
-/// The unit that a node is to have.
+/// The unit that the node's spec asks for.
 pub(super) fn of_node(node: &NodeSpec) -> Unit {
     Unit { name: node.unit.clone(), of_user: node.user_unit }
 }
 
-/// Whether systemd starts the node's unit at boot; `None` if it does not say.
+/// Whether systemd starts the node's unit at boot; `None` if unknown.
 pub(super) fn is_enabled(node: &NodeSpec) -> Option<bool> {
     if node.unit.is_empty() {
         return None;
     }
     let word = word(&of_node(node), "is-enabled")?;
-    // Units of distributions can be started at boot in other ways, such as by a script in /etc/init.d.
+    // A distribution's unit can start at boot without being "enabled", for example through /etc/init.d.
     Some(if node.is_foreign() { word != "disabled" && word != "masked" } else { word == "enabled" })
 }
 
-/// Whether systemd runs the unit, or starts it again and again because the server ends each time.
+/// Whether the unit is running or starting, which includes a crash loop.
 pub(super) fn is_active(unit: &Unit) -> bool {
     word(unit, "is-active").is_some_and(|word| word == "active" || word == "activating")
 }
 
-/// Starts a unit.
 pub(super) fn start(unit: &Unit) -> Done<()> {
     let start = || systemctl(unit.of_user, &["start", &unit.name]);
     start().or_else(|_| {
-        // After too many failures in a row systemd refuses, until it is told to forget them.
+        // After too many failures in a row, systemd refuses to start the unit until it is reset.
         let _ = systemctl(unit.of_user, &["reset-failed", &unit.name]);
         start()
     })
 }
 
-/// Stops a unit, and what systemd still meant to start of it.
+/// Stops a unit and cancels any pending restart.
 pub(super) fn stop(unit: &Unit) -> Done<()> {
     systemctl(unit.of_user, &["stop", &unit.name])
 }
 
-/// What systemd and the server itself have written about a unit into the journal since then.
+/// The last `lines` journal lines of a unit after `since`, from systemd and from the server.
 pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<String> {
     let since = since.duration_since(UNIX_EPOCH).unwrap_or_default();
     let since = format!("--since=@{}.{:06}", since.as_secs(), since.subsec_micros());
@@ -82,16 +80,16 @@ pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<Strin
     text.lines().map(str::to_owned).collect()
 }
 
-/// Makes the node's unit so; the unit that it had under another name or scope goes.
+/// Installs the node's unit, or removes it if `content` is `None`. Also removes its units of another name or scope.
 pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<String>) -> Done<()> {
     let mut before = units_before(node);
     match content {
         Some(content) => install(node, content, changed)?,
-        // The files that say which one it had may be gone.
+        // The node file and state file that record the previous unit may be missing.
         None if !before.contains(&of_node(node)) => before.push(of_node(node)),
         None => {}
     }
-    // Last: whatever fails above leaves the old one to start the server at boot.
+    // Old units are removed last, so that one still starts the server at boot if the installation fails.
     for old in before {
         let same = content.is_some() && old.name == node.unit && old.of_user == node.user_unit;
         if !same && retire(node, &old)? {
@@ -101,7 +99,7 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
     Ok(())
 }
 
-/// Lets the unit of Apache's server start at boot, or not. What runs in it goes on.
+/// Enables or disables the Apache server's unit. A running server is not affected.
 pub(super) fn enable_apache(node: &NodeSpec, at_boot: bool, changed: &mut Vec<String>) -> Done<()> {
     let Some(unit) = apache::unit(node) else { return Ok(()) };
     let is = word(&unit, "is-enabled");
@@ -133,7 +131,7 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
     if written {
         systemctl(node.user_unit, &["daemon-reload"])?;
     }
-    // An earlier run may have ended between the two.
+    // An earlier run may have been interrupted between writing and enabling the unit.
     if written || is_enabled(node) != Some(true) {
         systemctl(node.user_unit, &["enable", &node.unit])?;
         changed.push(format!("wrote and enabled {}", unit.path));
@@ -141,12 +139,12 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
     Ok(())
 }
 
-/// The units that this node was deployed with and runs in.
+/// The unit that the node was last deployed with, and the one that its server runs in.
 fn units_before(node: &NodeSpec) -> Vec<Unit> {
     let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
     let deployed =
         deployed.filter(|d| d.systemd == Some(true)).map(|d| Unit { name: d.unit, of_user: d.user_unit });
-    // Earlier releases left only what the server believed itself.
+    // Earlier releases recorded the unit only in the server's state file.
     let running = state::running(node).and_then(|s| {
         let of_user = s.user_unit.unwrap_or(node.user_unit);
         s.unit.map(|name| Unit { name, of_user })
@@ -156,10 +154,10 @@ fn units_before(node: &NodeSpec) -> Vec<Unit> {
     out
 }
 
-/// Disables a unit and removes its file, if that starts this node's server; what runs in it goes on.
+/// Disables and removes a unit if it starts this node's server, and returns whether it did. The server keeps running.
 fn retire(node: &NodeSpec, old: &Unit) -> Done<bool> {
     let path = file_of_unit(&old.name, old.of_user);
-    // zkctl or zkServer.sh.
+    // Matches both zkctl and zkServer.sh.
     let program = format!("{}/bin/zk", node.dir).replace('%', "%%");
     let ours = old.name.starts_with("zkctl-")
         && fs::read_to_string(&path).is_ok_and(|text| {
@@ -174,8 +172,8 @@ fn retire(node: &NodeSpec, old: &Unit) -> Done<bool> {
     Ok(true)
 }
 
-/// Without lingering, systemd ends a user's servers with that user's last session, which is ours. Whether it
-/// had to be enabled.
+/// Enables lingering, and returns whether it was off. Without it, systemd stops a user's servers when the user's last
+/// session closes, which may be this ssh session.
 fn linger() -> Done<bool> {
     let me = rustix::process::geteuid().as_raw().to_string();
     let shown = Command::new("loginctl").args(["show-user", &me, "--property=Linger"]).output();

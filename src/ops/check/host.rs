@@ -5,21 +5,21 @@ use crate::facts::NodeView;
 use crate::inventory::{Manager, Node, Scope};
 use crate::plan::converge::{bytes_for_deploy, needs_root};
 
-/// Clocks that differ by more make logs of several servers hard to read together, ms.
+/// Clock skew above this, in ms, gets a warning: it makes the servers' logs hard to correlate.
 const CLOCK_MS: i64 = 1000;
-/// Each acknowledged write waits for one synced write on a majority of the servers, ms.
+/// Median fsync latency above this, in ms, gets a warning: every write waits for an fsync on a majority of servers.
 const SYNC_MS: f64 = 10.0;
-/// Txn logs and snapshots of a busy server may need this until they are purged, which is done every hour.
+/// Less free space gets a warning: a busy server's txn logs and snapshots may need this much between hourly purges.
 const ROOM_BYTES: u64 = 1 << 30;
-/// A deploy makes fewer files, and a server adds some each hour.
+/// Fewer free inodes are an error. This covers a deploy and the few files that a server adds each hour.
 const ROOM_FILES: u64 = 1000;
-/// Each client connection is an open file.
+/// A lower open-file limit gets a warning: each client connection needs a file descriptor.
 const OPEN_FILES: u64 = 10_000;
-/// File systems that forget everything at a reboot, as `stat -f` calls them.
+/// In-memory file systems, as `stat -f` names them.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
-/// File systems on other machines.
+/// Network file systems.
 const REMOTE: [&str; 7] = ["nfs", "cifs", "smb", "smb2", "v9fs", "ceph", "lustre"];
-/// The questions of `disks` and `ways`.
+/// Number of scripts that a host must finish: `disks` and `ways`.
 const QUESTIONS: usize = 2;
 
 pub(super) fn judge(out: &mut Findings<'_>, here: &CheckedHost, report: &HostReport, views: &[NodeView]) {
@@ -60,7 +60,7 @@ fn programs(out: &mut Findings<'_>, nodes: &[String], report: &HostReport) {
 fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[NodeView]) {
     let name = std::slice::from_ref(&node.name);
     let view = views.iter().find(|view| view.node.name == node.name);
-    // Where a deploy would be refused for it, that has been said.
+    // Less space than a deploy needs is already reported as an obstacle.
     let enough = view.map_or(0, |view| bytes_for_deploy(out.goal, view));
     for place in report.places.iter().filter(|place| place.node == node.name) {
         let path = &place.path;
@@ -69,7 +69,7 @@ fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[Node
             out.add(Severity::Error, name, what, "move it away, or change `paths` in the inventory");
             continue;
         }
-        // Commands that run as root find it writable.
+        // If the deploy needs root anyway, that is the finding to report: root can write here.
         if !place.writable && view.is_none_or(|view| needs_root(view).is_none()) {
             let what = format!("nothing can be written to {path}, where the node's files go");
             let fix = "let the user that ssh logs in as write there, set ssh.become: sudo, or change `paths`";
@@ -141,7 +141,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
         let user = node.ssh.user.as_deref().unwrap_or("USER");
         let fix = format!("run `loginctl enable-linger {user}` there as root");
         let what = "systemd ends the server when its user logs out: the user does not linger";
-        // Otherwise `deploy` sees to it.
+        // With polkit or as root, `deploy` enables lingering itself.
         if report.no_polkit && view.host.uid != 0 {
             let what = format!("{what}, and may not change that");
             out.add(Severity::Error, name, what, fix);

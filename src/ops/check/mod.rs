@@ -1,4 +1,4 @@
-//! What would make a deploy fail or a server slow: facts in, findings out. Nothing is asked here.
+//! Preflight checks: finds what would make a deploy fail or a server slow, from facts already gathered. No I/O.
 //!
 //! | file | owns |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | `network` | findings between hosts: names, ports |
 //! | here | findings, and putting them together |
 //!
-//! What a deploy is refused for is judged by `plan::converge`, once for both.
+//! The reasons to refuse a deploy come from `plan::converge`, so that `check` and `deploy` agree.
 
 mod host;
 mod network;
@@ -24,34 +24,34 @@ use super::failure::{Failure, exit};
 use super::inventory::{Become, Node};
 use super::plan::converge::{Goal, obstacles};
 
-/// How much a finding matters; the gravest first.
+/// Severity of a finding, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
     /// A deploy would fail, or the ensemble would not form.
     Error,
-    /// Nothing is known of the host.
+    /// The host could not be checked.
     Unreachable,
     /// The ensemble would be slow or fragile, or something could not be checked.
     Warning,
 }
 
-/// Something that is wrong, and the way out.
+/// A problem and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub severity: Severity,
-    /// The nodes whose hosts have it.
+    /// The affected nodes.
     pub nodes: Vec<String>,
     /// The hosts of these nodes.
     pub hosts: Vec<String>,
-    /// The nodes from whose hosts it was seen, if it was from others.
+    /// For network problems, the nodes from whose hosts the problem was observed.
     pub from: Vec<String>,
     pub what: String,
     pub fix: String,
 }
 
 impl Finding {
-    /// Why nothing can be deployed, whatever the hosts are like.
+    /// An error that prevents any deploy and concerns no particular host.
     pub fn of_ensemble(why: &Failure) -> Finding {
         let (nodes, hosts, from) = (Vec::new(), Vec::new(), Vec::new());
         let (what, fix) = (why.what.clone(), why.next.clone().unwrap_or_default());
@@ -59,21 +59,21 @@ impl Finding {
     }
 }
 
-/// Why a host did not answer.
+/// Why a host could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// ssh does not get there.
+    /// The ssh connection failed.
     Unreachable(String),
-    /// ssh gets there, and later answers did not come in time.
+    /// ssh connected, but a command timed out.
     Slow(String),
-    /// ssh gets there, and commands fail.
+    /// ssh connected, but commands fail.
     NoCommands(String),
 }
 
-/// A host and its answers.
+/// A host's nodes and the results of its checks.
 #[derive(Clone, Debug)]
 pub struct CheckedHost {
-    /// At least one.
+    /// Never empty.
     pub nodes: Vec<Node>,
     pub report: Result<HostReport, Trouble>,
 }
@@ -88,7 +88,7 @@ impl CheckedHost {
     }
 }
 
-/// Collects findings. What several hosts have in common is one finding.
+/// Collects findings, and merges identical ones from several hosts.
 struct Findings<'a> {
     goal: &'a Goal,
     all: Vec<Finding>,
@@ -125,7 +125,7 @@ impl Findings<'_> {
     }
 }
 
-/// Everything that is wrong, the gravest first.
+/// All findings, most severe first.
 pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<Finding> {
     let mut out = Findings { goal, all: Vec::new() };
     for obstacle in obstacles(goal, views) {
@@ -150,7 +150,7 @@ pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<F
     out.all
 }
 
-/// Whether servers run, and all say that they do not serve.
+/// Whether some servers run and all of those report that they are not serving.
 pub fn lacks_quorum(views: &[NodeView]) -> bool {
     let mut running = views.iter().filter(|view| view.is_running()).peekable();
     running.peek().is_some() && running.all(|view| view.service() == Service::No)
@@ -187,7 +187,7 @@ fn silent(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Trouble) {
     }
 }
 
-/// The exit code that belongs to findings.
+/// The exit code for the most severe finding.
 pub fn exit_code(findings: &[Finding]) -> u8 {
     match findings.iter().map(|finding| finding.severity).min() {
         Some(Severity::Error) => exit::PREFLIGHT,

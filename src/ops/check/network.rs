@@ -1,4 +1,4 @@
-//! Findings between hosts: what the nodes' addresses mean on each of them, and which ports cannot be reached.
+//! Findings between hosts: name resolution and blocked ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use super::{CheckedHost, Findings, HostReport, Reach, Severity};
 use crate::facts::NodeView;
 use crate::inventory::Node;
 
-/// The address of every node must mean that node's host on every host.
+/// Checks that each node's address resolves to that node's host on every host.
 pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
     let ensemble = &out.goal.ensemble;
     for here in hosts {
@@ -25,8 +25,8 @@ pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
     }
 }
 
-/// What is wrong with the addresses that a node's name has on a host. `own`: it is the node's host; `alone`: there is no
-/// other.
+/// The problem and fix if a node's address resolves wrongly (to `found`) on some host. `own`: that host is the node's
+/// own; `alone`: it is the only host.
 fn wrong_name(
     node: &Node,
     found: &[IpAddr],
@@ -36,7 +36,7 @@ fn wrong_name(
 ) -> Option<(String, String)> {
     let (name, address) = (&node.name, &node.address);
     let is_number = address.parse::<IpAddr>().is_ok();
-    // A number means the same everywhere: it is judged once.
+    // An IP address needs no resolution, so it is checked only on its own host.
     if is_number && !own {
         return None;
     }
@@ -50,12 +50,12 @@ fn wrong_name(
         );
         return Some((format!("`{address}`, the address of {name}, is not known there"), fix));
     };
-    // Behind address translation, hosts do not have the address that others use.
+    // Behind NAT, a host does not own the address that the others use for it.
     let any = node.listens_on_all();
     let reaches = |ip: &IpAddr| {
         if ip.is_loopback() { alone } else { any || addresses.is_empty() || addresses.contains(ip) }
     };
-    // A server listens at the first address, and dials all of them.
+    // A server listens on the first address, but its peers try all of them.
     if if own { reaches(first) } else { found.iter().any(reaches) } {
         return None;
     }
@@ -78,7 +78,7 @@ fn wrong_name(
     Some((what, fix))
 }
 
-/// Whether other hosts may reach an address.
+/// Whether an address is neither loopback nor link-local.
 fn is_reachable(ip: &IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
@@ -90,14 +90,14 @@ fn such_as(addresses: &[String]) -> String {
     if addresses.is_empty() { String::new() } else { format!(" (it has {})", addresses.join(", ")) }
 }
 
-/// Every host must reach the quorum and election ports of the others' nodes.
+/// Checks that every host can reach the quorum and election ports of the other hosts' nodes.
 pub(super) fn ports(out: &mut Findings<'_>, hosts: &[CheckedHost], views: &[NodeView]) {
     for home in hosts {
-        // A host that is down explains by itself why nothing comes from there.
+        // A host that could not be checked already has a finding.
         let Ok(there) = &home.report else { continue };
         for node in &home.nodes {
             let runs = views.iter().any(|view| view.node.name == node.name && view.is_running());
-            // Ports and reason, with the nodes from whose hosts it is so.
+            // Maps blocked ports and the reason to the nodes whose hosts observed it.
             let mut blocked: BTreeMap<(BTreeSet<u16>, String), Vec<String>> = BTreeMap::new();
             for source in hosts.iter().filter(|host| !host.has(node)) {
                 let Ok(report) = &source.report else { continue };
@@ -112,14 +112,14 @@ pub(super) fn ports(out: &mut Findings<'_>, hosts: &[CheckedHost], views: &[Node
     }
 }
 
-/// Ports of a node that a host does not reach, by reason. `there`: the node's host, if its server runs.
+/// The node's ports that a host cannot reach, by reason. `there` is the report of the node's host, if its server runs.
 fn unreachable(
     node: &Node,
     report: &HostReport,
     there: Option<&HostReport>,
 ) -> BTreeMap<String, BTreeSet<u16>> {
     let mut out: BTreeMap<String, BTreeSet<u16>> = BTreeMap::new();
-    // What the name means there has been judged.
+    // `names` already reports an address that does not resolve.
     if report.names.get(&node.name).is_some_and(Vec::is_empty) {
         return out;
     }

@@ -1,4 +1,4 @@
-//! What a host is asked, as plain sh for hosts without an agent, and what its answers mean.
+//! The scripts that `check` runs on hosts, and the parsers of their output. They are plain sh and need no agent.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -8,13 +8,13 @@ use crate::inventory::{Ensemble, Node};
 use crate::transport::Command;
 use zkctl_proto::config::Role;
 
-/// How long a host may take for one of the questions. A disk that hangs ends here.
+/// Timeout of each script, so that a hung disk cannot block the check.
 const ASK: Duration = Duration::from_secs(20);
-/// Synced writes in a round of `DISKS`.
+/// Number of synced writes in each round of `DISKS`.
 const WRITES: f64 = 8.0;
 
-/// For each node four values: name, its own directory, data, txlog. Writes a file of 32 KB to each disk that holds txn logs,
-/// and removes it again, also if it is interrupted. A file that a power cut left is removed by a later run.
+/// Takes four arguments per node: name, node directory, data directory, txlog directory. Times writes to a 32 KB file
+/// on each txn log disk and removes the file, even if interrupted. A later run removes one left by a power failure.
 const DISKS: &str = r#"
 export LC_ALL=C
 # The operator may be gone before the end; the file is removed all the same.
@@ -72,7 +72,7 @@ done
 echo end
 "#;
 
-/// For each node four values: name, address, and two ports to be dialled, each of which may be empty.
+/// Takes four arguments per node: name, address, and two ports to connect to. An empty port is skipped.
 const WAYS: &str = r#"
 export LC_ALL=C
 # Below sshd, bash would read .bashrc first, which may take longer than the connection.
@@ -98,42 +98,42 @@ wait
 echo end
 "#;
 
-/// Something that listens on a host.
+/// A listening TCP socket on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub port: u16,
-    /// The process, where it can be seen.
+    /// The owning process, if visible.
     pub by: Option<String>,
 }
 
-/// The nearest existing parent of one of a node's directories.
+/// One of a node's directories, or its nearest existing ancestor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     pub node: String,
     pub path: String,
     pub is_dir: bool,
     pub writable: bool,
-    /// The file system, as `stat -f` calls it.
+    /// The file system type, as `stat -f` names it.
     pub kind: String,
     pub free_bytes: Option<u64>,
-    /// How many files can still be created, where that is limited.
+    /// Free inodes, if the file system limits them.
     pub free_files: Option<u64>,
     pub device: String,
-    /// Whether txn logs go there.
+    /// Whether this is the txn log directory.
     pub txlog: bool,
 }
 
-/// What came of a connection to a port.
+/// Result of a TCP connection attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reach {
     Open,
-    /// The way is open, and nothing listens.
+    /// The host is reachable, but rejected the connection.
     Refused,
     Silent,
     Failed(String),
 }
 
-/// A connection to a port of another host's node.
+/// A connection attempt to a port of a node on another host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dial {
     pub node: String,
@@ -141,37 +141,37 @@ pub struct Dial {
     pub reach: Reach,
 }
 
-/// What one host answered.
+/// The parsed output of one host's scripts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HostReport {
-    /// How far the host's clock is ahead of this machine's, ms. What the answer's way may explain is not counted.
+    /// How far the host's clock is ahead of this machine's, in ms, beyond what the round trip can explain.
     pub clock_ms: i64,
     pub addresses: Vec<IpAddr>,
-    /// Programs that are not there.
+    /// Required tools that are not installed.
     pub missing: Vec<String>,
-    /// The most files that a process started there may open; absent without a limit.
+    /// The hard limit on open files; `None` if unlimited.
     pub max_files: Option<u64>,
-    /// Whether systemd keeps the user's services when the user logs out.
+    /// Whether lingering is enabled: systemd keeps the user's services running after logout.
     pub lingers: bool,
-    /// Whether nothing there lets an ordinary user change that.
+    /// Whether polkit is missing, so that only root can enable lingering.
     pub no_polkit: bool,
     pub listeners: Vec<Listener>,
     pub places: Vec<Place>,
-    /// By device: what a synced write took in each round, ms.
+    /// The latency of a synced write in each round, in ms, by device.
     pub sync_ms: BTreeMap<String, Vec<f64>>,
-    /// What each node's address means there, IPv4 first, as servers sort it.
+    /// The resolved addresses of each node, IPv4 first as the servers order them.
     pub names: BTreeMap<String, Vec<IpAddr>>,
     pub dials: Vec<Dial>,
-    /// How many of the questions were answered to the end.
+    /// Number of scripts that ran to completion.
     pub finished: usize,
 }
 
-/// Asks for the time.
+/// The command that prints the host's time, in ns.
 pub fn clock() -> Command {
     Command::new(["date", "+%s%N"]).timeout(ASK)
 }
 
-/// Asks about the host itself and its disks.
+/// The command that inspects the host and the disks of its nodes.
 pub fn disks(here: &[Node]) -> Command {
     let values = here.iter().flat_map(|node| {
         let paths = &node.paths;
@@ -180,12 +180,13 @@ pub fn disks(here: &[Node]) -> Command {
     Command::script(DISKS, values).timeout(ASK)
 }
 
-/// Asks what the nodes' addresses mean on a host, and whether it reaches the other hosts' nodes.
+/// The command that resolves all nodes' addresses and connects to the peer ports of nodes on other hosts.
 pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
     let votes = |node: &Node| node.role == Role::Participant;
     let values = ensemble.nodes.iter().flat_map(|node| {
         let other = here.iter().all(|own| own.name != node.name);
-        // Every server dials voters. Observers are dialled by voters only, for elections, and never lead.
+        // Every server connects to voters. Observers never lead, so only their election port is used, and only by
+        // voters.
         let quorum = other && votes(node);
         let election = other && (votes(node) || here.iter().any(votes));
         let port = |wanted: bool, port: u16| if wanted { port.to_string() } else { String::new() };
@@ -199,7 +200,7 @@ pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
     Command::script(WAYS, values).timeout(ASK)
 }
 
-/// Asks whether a host reaches any port of a node's server.
+/// The command that connects to a node's client, quorum and election ports.
 pub fn dial(node: &Node) -> Command {
     let [name, address] = [&node.name, &node.address].map(Clone::clone);
     let [client, quorum, election] =
@@ -211,7 +212,7 @@ pub fn dial(node: &Node) -> Command {
     .timeout(ASK)
 }
 
-/// Adds what a host said to `disks`, `ways` or `dial`.
+/// Parses the output of `disks`, `ways` or `dial` into `report`.
 pub fn read(report: &mut HostReport, text: &str) {
     let mut sockets: Vec<(u16, &str)> = Vec::new();
     let mut holders: BTreeMap<&str, String> = BTreeMap::new();
@@ -278,7 +279,7 @@ fn place(value: &str) -> Option<Place> {
     })
 }
 
-/// How long one write took, from the line that dd ends with: `32768 bytes (33 kB, 32 KiB) copied, 0.0021 s, 16 MB/s`.
+/// Time per write, from dd's last line: `32768 bytes (33 kB, 32 KiB) copied, 0.0021 s, 16 MB/s`.
 fn sync_ms(line: &str) -> Option<f64> {
     let seconds = line.split(", ").find_map(|part| part.strip_suffix(" s"))?;
     let seconds = seconds.rsplit(' ').next()?;
@@ -292,7 +293,7 @@ fn dialled(value: &str) -> Option<Dial> {
     let reach = match code {
         "0" => Reach::Open,
         "124" => Reach::Silent,
-        // Neither bash nor python3.
+        // Neither bash nor python3 is installed.
         "127" => return None,
         _ if said.contains("refused") => Reach::Refused,
         _ if said.contains("timed out") => Reach::Silent,

@@ -1,4 +1,4 @@
-//! Answers of hosts on one side, findings on the other.
+//! Tests the findings that result from given script output.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::plan::converge::AllowedChanges;
 use crate::render::Renderer;
 use crate::transport::Program;
 
-/// Three hosts that call each other by name.
+/// Three hosts that address each other by name.
 const NAMES: &str = "\
 cluster: prod
 nodes:
@@ -20,7 +20,7 @@ nodes:
   - { name: zk3, id: 3, host: 10.0.0.3, address: three }
 ";
 
-/// What a healthy host says. `$` stands for its number.
+/// Output of a healthy host. `$` stands for its number.
 const DISKS_SAID: &str = "\
 files 1048576
 address 127.0.0.1
@@ -54,7 +54,7 @@ struct World {
 }
 
 impl World {
-    /// Hosts that are as they should be, but for these changes of what host 2 says.
+    /// Healthy hosts, except that `changes` (old, new) are applied to the output of host 2.
     fn new(inventory: &str, changes: &[(&str, &str)]) -> World {
         let (ensemble, _) = parse("inv", inventory, Path::new("/")).unwrap();
         let report = |number: usize| {
@@ -98,7 +98,7 @@ impl World {
     }
 }
 
-/// Each row is one thing that host 2 says otherwise, and the one finding that must come of it.
+/// Each row: text in the output of host 2, its replacement, and the start of the expected finding (empty for none).
 const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
     ("files 1048576", "files unlimited", ""),
     (
@@ -233,7 +233,7 @@ fn limits_and_lingering_count_where_systemd_does_not_see_to_them() {
     let of_user = format!("service: {{ scope: user }}\n{NAMES}");
     let mut world = World::new(&of_user, &[("files 1048576", "lingers")]);
     assert_eq!(world.shown(), Vec::<String>::new());
-    // Deploy enables lingering. Where it was disabled since, the servers end with the user's last session.
+    // Deploy enables lingering, so it is only reported on a deployed node where it has been disabled since.
     world.views[0].facts.as_mut().unwrap().zoo_cfg = Some(String::new());
     world.views[1].facts.as_mut().unwrap().zoo_cfg = Some(String::new());
     let found = world.shown();

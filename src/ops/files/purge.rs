@@ -1,7 +1,7 @@
 //! `zkctl purge`: deletes old snapshots, and the logs that none of the kept snapshots needs. The rule is the same as
 //! for a server's own purging. A server may run on the same directories meanwhile.
 //!
-//! Deliberately absent: deleting files by age, which could delete logs that a snapshot needs.
+//! Files are never deleted by age: that could delete logs that a snapshot needs.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -81,7 +81,7 @@ fn collect(
     Ok(())
 }
 
-/// Whether a snapshot was written to its end.
+/// Whether a snapshot was written completely.
 fn is_whole(name: SnapshotName, path: &Path) -> Result<bool, PurgeError> {
     let mut file = at(path, fs::File::open(path))?;
     let length = at(path, file.metadata())?.len();

@@ -1,6 +1,7 @@
-//! `zkctl snapshot`: what a snapshot file holds. Reads those of Apache ZooKeeper too.
+//! `zkctl snapshot`: inspects and compares snapshot files, including those of Apache ZooKeeper.
 //!
-//! The whole file is read into memory. Deliberately absent: compression (`format::compressed`), and the server's tree.
+//! The whole file is held in memory, without building the server's tree. The caller decompresses it
+//! (`format::compressed`).
 
 use std::collections::BTreeMap;
 use zkctl_proto::format::snapshot::{
@@ -10,7 +11,7 @@ use zkctl_proto::jute::Reader;
 use zkctl_proto::limits;
 use zkctl_proto::wire::acl::AclList;
 
-/// What a snapshot holds. The znodes are in the order of their paths; that of the root is empty.
+/// The contents of a snapshot. Znodes are sorted by path; the root's path is empty.
 #[derive(Debug)]
 pub struct Snapshot<'a> {
     /// Session ids with their timeouts in milliseconds.
@@ -42,19 +43,19 @@ pub fn read(bytes: &[u8]) -> Result<Snapshot<'_>, SnapshotError> {
     Ok(Snapshot { sessions, acls, znodes, tail: verifier.tail(&bytes[end..])? })
 }
 
-/// The znodes at and below a path, and the size of their data and paths.
+/// Number of znodes in a subtree, and the total size of their data and paths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     pub znodes: u64,
     pub bytes: u64,
 }
 
-/// The name of a path in a snapshot: that of the root is empty.
+/// A path as snapshots store it: the root is the empty string.
 fn stored(path: &str) -> &str {
     path.trim_end_matches('/')
 }
 
-/// Whether `path` is `top` or below it, and how far.
+/// How many levels `path` is below `top`; `None` if it is outside that subtree.
 fn depth_below(top: &str, path: &str) -> Option<usize> {
     let rest = path.strip_prefix(top)?;
     (rest.is_empty() || rest.starts_with('/')).then(|| rest.matches('/').count())
@@ -67,7 +68,7 @@ impl<'a> Snapshot<'a> {
         self.znodes.values().filter(move |znode| depth_below(&top, znode.path).is_some())
     }
 
-    /// The size of what is at and below each znode, down to `depth` levels below `top`. Empty if there is no such znode.
+    /// The subtree size of each znode down to `depth` levels below `top`. Empty if `top` does not exist.
     pub fn sizes(&self, top: &str, depth: usize) -> BTreeMap<&'a str, Size> {
         let top = stored(top);
         let mut sizes: BTreeMap<&str, Size> = BTreeMap::new();
@@ -94,7 +95,7 @@ impl<'a> Snapshot<'a> {
 pub enum Difference {
     OnlyInFirst,
     OnlyInSecond,
-    /// The data differs, the ACL, or only the stat.
+    /// If neither flag is set, only the stat differs.
     Changed {
         data: bool,
         acl: bool,
@@ -109,7 +110,7 @@ pub fn differences<'a>(first: &Snapshot<'a>, second: &Snapshot<'a>) -> Vec<(&'a 
         (Some(_), None) => Some((*path, Difference::OnlyInFirst)),
         (None, Some(_)) => Some((*path, Difference::OnlyInSecond)),
         (Some(a), Some(b)) => {
-            // The ids of ACLs differ from server to server.
+            // ACL ids differ between servers, so compare the ACLs themselves.
             let acl = first.acls.get(&a.acl_id) != second.acls.get(&b.acl_id);
             let data = a.data.unwrap_or_default() != b.data.unwrap_or_default();
             (acl || data || a.stat != b.stat).then_some((*path, Difference::Changed { data, acl }))

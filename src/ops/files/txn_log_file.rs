@@ -1,6 +1,6 @@
-//! `zkctl txnlog`: what a log file holds, whether it is whole, and how to go on with what is left of a damaged one.
+//! `zkctl txnlog`: reads and verifies a txn log file, and truncates a corrupt one.
 //!
-//! Deliberately absent: repairing a server that can get its data from others. It does that by itself.
+//! A server that can resynchronize from other servers needs no repair: it recovers by itself.
 
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, File, Metadata};
@@ -28,7 +28,7 @@ pub fn read<'a>(bytes: &'a [u8], mut each: impl FnMut(TxnRecord<'a>)) -> Result<
     }))
 }
 
-/// What is wrong where the records end; `None` if nothing is.
+/// Describes the corruption at which the records end; `None` if the log ends cleanly.
 pub fn damage(end: &End) -> Option<String> {
     let what = match end.kind {
         EndKind::Clean => return None,
@@ -43,7 +43,7 @@ pub fn damage(end: &End) -> Option<String> {
     Some(format!("damaged at byte {}: {what}", end.offset))
 }
 
-/// Why a log file was not repaired. Nothing was changed then.
+/// Why a log file was not repaired.
 #[derive(Debug, ThisError)]
 pub enum RepairError {
     #[error("{}: {error}", path.display())]
@@ -62,14 +62,14 @@ pub enum RepairError {
     NoDataDir,
 }
 
-/// What a repair has done.
+/// The result of a repair.
 #[derive(Debug)]
 pub struct Repaired {
     /// The last txn that is left in the file, if there is one.
     pub last: Option<Zxid>,
     /// Where the original file is now.
     pub original: PathBuf,
-    /// The mark that keeps a server from voting with this database.
+    /// The marker file that keeps a server from voting with this database.
     pub mark: PathBuf,
 }
 
@@ -82,8 +82,9 @@ fn names(dir: &Path) -> Result<Vec<String>, RepairError> {
     Ok(entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect())
 }
 
-/// Cuts a damaged log after its last whole record. The original stays under another name. The database is marked as
-/// incomplete first: no server votes or serves with it until an operator has accepted the loss, or a leader has sent its own.
+/// Truncates a corrupt log after its last valid record, and keeps the original under another name. The database is
+/// first marked as incomplete: no server votes or serves with it until an operator accepts the loss or a leader
+/// replaces it.
 pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairError> {
     let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let bytes = at(log, fs::read(log))?;
@@ -114,7 +115,7 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
     let original = parent.join(format!("zkctl.damaged.{name}"));
     at(log, fs::rename(log, &original))?;
     at(&new, fs::rename(&new, log))?;
-    // It says how far the log was.
+    // This file records how far the log was synced, which no longer holds.
     let durable = parent.join("zkctl.durable");
     match fs::remove_file(&durable) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return at(&durable, Err(e)),
@@ -124,7 +125,7 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
     Ok(Repaired { last, original, mark })
 }
 
-/// The lock of a zkctl server on its directory.
+/// Takes the lock that a running zkctl server holds on its directory. `None` if the lock file cannot be opened.
 fn lock(dir: &Path) -> Result<Option<File>, RepairError> {
     let path = dir.join("zkctl.lock");
     let Ok(file) = File::open(&path) else { return Ok(None) };
@@ -134,8 +135,8 @@ fn lock(dir: &Path) -> Result<Option<File>, RepairError> {
     }
 }
 
-/// Writes a file that is on disk, with its name, when this returns. It has the owner and the permissions of another one: the
-/// server that goes on with it may run as another user than the operator.
+/// Writes a file and syncs it and its directory. Owner and permissions are copied from `like`, because the server may
+/// run as a different user than the operator.
 fn write(path: &Path, bytes: &[u8], like: &Metadata) -> Result<(), RepairError> {
     let written = File::create(path).and_then(|mut file| {
         fchown(&file, Some(like.uid()), Some(like.gid()))?;
@@ -148,7 +149,7 @@ fn write(path: &Path, bytes: &[u8], like: &Metadata) -> Result<(), RepairError> 
     at(dir, File::open(dir).and_then(|dir| dir.sync_all()))
 }
 
-/// The time and number of a txn, as people read them.
+/// Formats a txn's time, zxid, session and cxid.
 pub fn describe_header(header: &TxnHeader) -> String {
     let time = zkctl_proto::time::rfc3339(u64::try_from(header.time / 1000).unwrap_or(0));
     format!("{time} {} session {:#x} cxid {}", header.zxid, header.session.0, header.cxid)

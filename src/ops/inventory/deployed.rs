@@ -1,4 +1,4 @@
-//! Which nodes a cluster was deployed to from this project. Without its data, another deploy would begin an empty ensemble.
+//! Records the nodes that a cluster was deployed to, so that a later deploy cannot start an empty ensemble by mistake.
 
 use std::fs;
 use std::io;
@@ -11,13 +11,13 @@ fn file(directory: &Path, cluster: &str) -> PathBuf {
     state_dir(directory).join(format!("nodes-of-{cluster}"))
 }
 
-/// Remembers the nodes of a cluster, one in a line: id, name and host.
+/// Records the nodes of a cluster, one per line: id, name and host.
 pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
     let line = |node: &super::Node| format!("{} {} on {}\n", node.sid, node.name, node.host);
     fs::write(file(directory, &ensemble.name), ensemble.nodes.iter().map(line).collect::<String>())
 }
 
-/// Why a new ensemble of this inventory would stand beside an earlier one, or in its place.
+/// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
 pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
     let file = file(directory, &ensemble.name);
     let text = fs::read_to_string(&file).ok()?;
@@ -45,7 +45,7 @@ pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
     Some(format!("cluster `{}` was deployed to {}, and {why}", ensemble.name, nodes.join(", ")))
 }
 
-/// The cluster was destroyed.
+/// Deletes the record after the cluster was destroyed.
 pub fn forget_nodes(directory: &Path, cluster: &str) {
     let _ = fs::remove_file(file(directory, cluster));
 }

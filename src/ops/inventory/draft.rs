@@ -8,37 +8,37 @@ use super::InventoryError;
 use super::parse::{HOST_FORM, NAME_FORM, is_host, is_name, parse};
 use crate::template::environment;
 
-/// What is asked for a new inventory.
+/// The parameters of a new inventory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Draft {
     /// The ensemble's name.
     pub cluster: String,
     /// The hosts, as ssh reaches them. Empty: three servers on this machine.
     pub hosts: Vec<String>,
-    /// Login name; `None` leaves it to the ssh configuration.
+    /// The ssh user; `None` leaves it to the ssh configuration.
     pub user: Option<String>,
-    /// Commands run as `sudo -n`.
+    /// Whether commands run under `sudo -n`.
     pub sudo: bool,
     /// The directory on the hosts that holds the nodes' directories.
     pub base: Option<String>,
 }
 
-/// Why `cluster` cannot be an ensemble's name.
+/// Validates an ensemble name.
 pub fn refuse_name(cluster: &str) -> Result<(), String> {
     is_name(cluster).then_some(()).ok_or_else(|| format!("`{cluster}` is no good name: write {NAME_FORM}"))
 }
 
-/// Why `host` cannot be a host.
+/// Validates a host name or address.
 pub fn refuse_host(host: &str) -> Result<(), String> {
     is_host(host).then_some(()).ok_or_else(|| format!("`{host}` is no host: write {HOST_FORM}"))
 }
 
-/// Why `user` cannot be a login name.
+/// Validates an ssh user name.
 pub fn refuse_user(user: &str) -> Result<(), String> {
     is_host(user).then_some(()).ok_or_else(|| format!("`{user}` is no login name"))
 }
 
-/// Why `path` cannot be a directory on the hosts.
+/// Validates a directory path on the hosts.
 pub fn refuse_path(path: &str) -> Result<(), String> {
     let is_path = path.starts_with('/') && !path.contains(['{', '}']) && !path.contains(char::is_control);
     is_path.then_some(()).ok_or_else(|| format!("`{path}` is no path on a host: it begins with /"))
@@ -91,7 +91,7 @@ fn local_ports(i: usize) -> String {
     format!(", client_port: {first}, quorum_port: {}, election_port: {}", first + 1, first + 2)
 }
 
-/// A text as YAML reads it back: in quotes where it would otherwise be a number or more than a word.
+/// Formats `text` as a YAML string, quoted unless it is a plain word, path or IPv4 address.
 pub(crate) fn quoted(text: &str) -> String {
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let is_plain =

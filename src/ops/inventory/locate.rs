@@ -1,4 +1,4 @@
-//! Which inventory a verb acts on, and remembering the one that was deployed last.
+//! Selects the inventory for a command, and remembers the one that was deployed last.
 //!
 //! An argument wins, then `ZKCTL_INVENTORY`, then `.zkctl/current`, then the only file in `inventories/`. The last two
 //! are looked for in this directory, then in the directories above it.
@@ -10,21 +10,21 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// Why this inventory.
+/// How the inventory was selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// It was named.
+    /// It was given on the command line.
     Argument,
     /// `ZKCTL_INVENTORY` names it.
     Environment,
-    /// It was deployed from here last.
+    /// It was the last one deployed from this project.
     Current,
-    /// There is no other in `inventories/`.
+    /// It is the only file in `inventories/`.
     Only,
 }
 
 impl Why {
-    /// The reason as a remark.
+    /// The reason, as shown to the operator.
     pub fn remark(self) -> &'static str {
         match self {
             Why::Argument => "as given",
@@ -35,14 +35,14 @@ impl Why {
     }
 }
 
-/// No inventory, or too many.
+/// No inventory was found, or several.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("{0}")]
 pub struct NotLocated(pub String);
 
-/// The project's directory: the nearest one, from `directory` upwards, with `.zkctl/current` or inventories. `directory`
-/// itself if there is none. Directories above that belong to other users are left out: an inventory says where to go
-/// with this user's keys.
+/// The project directory: the nearest one from `directory` upwards with `.zkctl/current` or inventories, else
+/// `directory` itself. The search stops at a parent owned by another user, whose inventory would decide where this
+/// user's ssh keys are used.
 pub(super) fn project(directory: &Path) -> &Path {
     let mine = |dir: &Path| {
         let owner = fs::metadata(dir).map(|meta| meta.uid()).ok();
@@ -52,12 +52,12 @@ pub(super) fn project(directory: &Path) -> &Path {
     directory.ancestors().take_while(|dir| mine(dir)).find(is_project).unwrap_or(directory)
 }
 
-/// Where zkctl keeps what it notes about the project of a directory.
+/// The directory for zkctl's state in the project that contains `directory`.
 pub fn state_dir(directory: &Path) -> PathBuf {
     project(directory).join(".zkctl")
 }
 
-/// Where the last successful deploy is remembered.
+/// The file that names the last successfully deployed inventory.
 pub fn current_file(directory: &Path) -> PathBuf {
     directory.join(".zkctl/current")
 }
@@ -111,7 +111,7 @@ fn candidates(directory: &Path) -> Vec<PathBuf> {
     out
 }
 
-/// Remembers an inventory as the one in use in this project; its absolute path is written.
+/// Records the inventory's absolute path as the project's current inventory.
 pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     let absolute = fs::canonicalize(inventory)?;
     let file = current_file(project(directory));

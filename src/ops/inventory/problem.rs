@@ -1,20 +1,18 @@
-//! A problem in an inventory, shown with its line and a caret under what it is about.
+//! An inventory error or warning, shown with its source line and carets under the offending text.
 
 use std::fmt;
 use std::ops::Range;
 
 use super::spans::line_and_column;
 
-/// One problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InventoryProblem {
     /// The file as the user named it.
     pub file: String,
     /// Line and column, counted from 1, where they are known.
     pub place: Option<(usize, usize)>,
-    /// What is wrong.
     pub message: String,
-    /// What to do about it.
+    /// A suggested fix.
     pub help: Option<String>,
     snippet: Option<Snippet>,
 }

@@ -1,7 +1,6 @@
-//! Secrets in `config:` and `reconfig_auth`. A value can name where the secret is: `env:NAME`, `file:PATH` or `cmd:COMMAND`.
+//! Secrets in `config:` and `reconfig_auth`. A value can be a reference: `env:NAME`, `file:PATH` or `cmd:COMMAND`.
 //!
-//! Only verbs that render files look them up. Values of keys that are known to hold secrets are never shown, whichever way
-//! they are written.
+//! Only commands that render files resolve references. Values of known secret keys are never shown, even literal ones.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,12 +9,12 @@ use std::process::Command;
 use super::ensemble::Ensemble;
 pub use zkctl_proto::config::is_secret;
 
-/// Whether a value only names where the secret is.
+/// Whether a value is a reference to a secret.
 pub(super) fn is_elsewhere(value: &str) -> bool {
     ["env:", "file:", "cmd:"].iter().any(|start| value.starts_with(start))
 }
 
-/// Puts the secrets in the place of their names. Returns the keys that hold them.
+/// Replaces references with their secrets. Returns the config keys that hold secrets.
 pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     let mut keys = BTreeSet::new();
     let base = ensemble.file.parent().map(Path::to_owned).unwrap_or_default();
@@ -39,7 +38,7 @@ pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     Ok(keys)
 }
 
-/// The secret that a value names the place of, which is one line. `None` if it names none. Paths count from `base`.
+/// Like `text_at`, but the secret must be a single, non-empty line.
 fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
     let Some(found) = text_at(value, base)? else { return Ok(None) };
     let found = found.trim_end_matches(['\r', '\n']);
@@ -49,7 +48,7 @@ fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
     Ok(Some(found.to_owned()))
 }
 
-/// The text that a value names the place of. `None` if it names none. Paths count from `base`.
+/// Resolves a reference; `None` if `value` is not one. Paths are relative to `base`.
 pub fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
     match value.split_once(':') {
         Some(("env", name)) => {
@@ -65,7 +64,7 @@ pub fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
     .map(Some)
 }
 
-/// What the operator's own command prints. What it says on standard error is shown by itself.
+/// Runs a `cmd:` reference and returns its stdout. Its stderr goes to the terminal.
 fn output_of(command: &str) -> Result<String, String> {
     let output = Command::new("sh").args(["-c", command]).stderr(std::process::Stdio::inherit()).output();
     let output = output.map_err(|e| format!("`{command}`: {e}"))?;
@@ -75,7 +74,7 @@ fn output_of(command: &str) -> Result<String, String> {
     String::from_utf8(output.stdout).map_err(|_| format!("`{command}` printed something that is not text"))
 }
 
-/// A text with the values of these keys hidden.
+/// Hides the values of `keys` and of all known secret keys in a properties text.
 pub fn mask(text: &str, keys: &BTreeSet<String>) -> String {
     let line = |line: &str| match line.split_once('=') {
         Some((key, _)) if keys.contains(key.trim()) || is_secret(key) => format!("{key}=(hidden)\n"),

@@ -1,17 +1,16 @@
-//! Where each value stands in a YAML text, which serde_yaml does not keep.
+//! Source positions of the values in a YAML text, which serde_yaml does not keep.
 
 use std::ops::Range;
 
 use saphyr_parser::{Event, Parser};
 
-/// A value with its place in the text.
+/// A YAML value with its byte range in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Tree {
     pub(super) kind: Kind,
     pub(super) span: Range<usize>,
 }
 
-/// What a value is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Scalar,
@@ -19,7 +18,7 @@ pub(super) enum Kind {
     Seq { items: Vec<Tree>, flow: bool },
 }
 
-/// One `key: value`.
+/// A mapping entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pair {
     pub(super) key: String,
@@ -27,7 +26,7 @@ pub(super) struct Pair {
     pub(super) value: Tree,
 }
 
-/// A step from a value to one inside it.
+/// One component of the path to a nested value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Key(String),
@@ -43,7 +42,7 @@ pub(super) struct Duplicate {
 }
 
 impl Tree {
-    /// The value a path leads to; `None` where the text has nothing there.
+    /// The value at `path`, if any.
     pub(super) fn at(&self, path: &[Step]) -> Option<&Tree> {
         match (path.split_first(), &self.kind) {
             (None, _) => Some(self),
@@ -55,7 +54,7 @@ impl Tree {
         }
     }
 
-    /// The key that a path ends in.
+    /// The mapping entry at `path`, if the path ends in a key.
     pub(super) fn key_at(&self, path: &[Step]) -> Option<&Pair> {
         let (Step::Key(key), parent) = path.split_last()? else { return None };
         match &self.at(parent)?.kind {
@@ -64,7 +63,7 @@ impl Tree {
         }
     }
 
-    /// Every key that occurs twice.
+    /// All duplicate keys, at any depth.
     pub(super) fn duplicates(&self) -> Vec<Duplicate> {
         let mut out = Vec::new();
         match &self.kind {
@@ -94,7 +93,7 @@ pub(super) fn line_and_column(text: &str, at: usize) -> (usize, usize) {
     (before.matches('\n').count() + 1, before[start..].chars().count() + 1)
 }
 
-/// Deeper nesting than any inventory has; a bound for hostile input.
+/// Maximum nesting depth, far more than any inventory needs. `parse` returns `None` beyond it.
 const DEPTH_MAX: usize = 64;
 
 /// A mapping or sequence whose end has not been read yet.
@@ -102,13 +101,13 @@ struct Open {
     start: usize,
     flow: bool,
     is_map: bool,
-    /// Keys and values by turns, or items.
+    /// Alternating keys and values of a mapping, or the items of a sequence.
     children: Vec<(String, Tree)>,
 }
 
-/// Reads a text; `None` if it is empty, is no YAML, or holds more than one document.
+/// Parses a text; `None` if it is empty, is not valid YAML, or has several documents.
 pub(super) fn parse(text: &str) -> Option<Tree> {
-    // The parser counts characters.
+    // The parser's positions count characters, not bytes.
     let bytes: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
     let mut open: Vec<Open> = Vec::new();
     let mut root = None;
@@ -140,12 +139,12 @@ pub(super) fn parse(text: &str) -> Option<Tree> {
 }
 
 impl Open {
-    /// `end` is where the parser noticed the end: for a block, at whatever follows it.
+    /// `end` is where the parser detected the end, which for a block collection is at the following token.
     fn close(self, text: &str, end: usize) -> Tree {
         let last = self.children.last().map_or(self.start, |(_, tree)| tree.span.end);
         let span = match self.children.first() {
             _ if self.flow => self.start..end,
-            // It reports a list that is not indented at its first item, not at the dash.
+            // The parser starts an unindented list at its first item, not at the dash.
             Some((_, first)) if !self.is_map => {
                 text[..first.span.start].rfind('-').unwrap_or(self.start)..last
             }

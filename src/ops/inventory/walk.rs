@@ -1,4 +1,4 @@
-//! Walking a YAML value with its path at hand, so that each problem gets a position.
+//! Traverses a YAML value while tracking its path, so that each problem gets a source position.
 
 use std::cell::RefCell;
 
@@ -8,7 +8,7 @@ use super::problem::InventoryProblem;
 use super::spans::{Step, Tree};
 use zkctl_proto::config::nearest;
 
-/// The text being read and what was found so far.
+/// The inventory being read, and the problems found so far.
 pub(super) struct Document<'a> {
     pub(super) file: &'a str,
     pub(super) text: &'a str,
@@ -17,7 +17,7 @@ pub(super) struct Document<'a> {
     pub(super) warnings: RefCell<Vec<InventoryProblem>>,
 }
 
-/// A value and the way to it.
+/// A YAML value and its path from the document root.
 #[derive(Clone)]
 pub(super) struct At<'a> {
     pub(super) document: &'a Document<'a>,
@@ -36,17 +36,17 @@ impl<'a> At<'a> {
         InventoryProblem::new(document.file, document.text, span, message, help)
     }
 
-    /// Something is wrong with this value.
+    /// Reports an error at this value.
     pub(super) fn problem(&self, message: impl Into<String>, help: Option<String>) {
         self.document.problems.borrow_mut().push(self.make(false, message.into(), help));
     }
 
-    /// Something is wrong with this value's key.
+    /// Reports an error at this value's key.
     pub(super) fn key_problem(&self, message: impl Into<String>, help: Option<String>) {
         self.document.problems.borrow_mut().push(self.make(true, message.into(), help));
     }
 
-    /// Something is worth a second look.
+    /// Reports a warning at this value.
     pub(super) fn warning(&self, message: impl Into<String>, help: Option<String>) {
         self.document.warnings.borrow_mut().push(self.make(false, message.into(), help));
     }
@@ -59,7 +59,7 @@ impl<'a> At<'a> {
         Some(At { document: self.document, value, path })
     }
 
-    /// Whether it is a mapping with none but these keys; each other key is a problem.
+    /// Whether this is a mapping. Reports each key that is not in `known`.
     pub(super) fn expect_keys(&self, known: &[&str]) -> bool {
         let Value::Mapping(mapping) = self.value else {
             self.problem("a mapping is expected here", Some(format!("with the keys {}", known.join(", "))));
@@ -97,7 +97,6 @@ impl<'a> At<'a> {
             .collect()
     }
 
-    /// The items of a sequence.
     pub(super) fn items(&self) -> Vec<At<'a>> {
         let Value::Sequence(items) = self.value else {
             self.problem("a list is expected here", None);
@@ -120,12 +119,12 @@ impl<'a> At<'a> {
         text
     }
 
-    /// The text under a key, if there is any.
+    /// The scalar under a key as text, if present.
     pub(super) fn text_of(&self, key: &str) -> Option<String> {
         self.get(key)?.text()
     }
 
-    /// A whole number in a range.
+    /// An integer within `range`; anything else is reported as an invalid `what`.
     pub(super) fn number(&self, range: std::ops::RangeInclusive<i64>, what: &str) -> Option<i64> {
         match self.value.as_i64().filter(|n| range.contains(n)) {
             Some(n) => Some(n),
@@ -138,12 +137,11 @@ impl<'a> At<'a> {
         }
     }
 
-    /// A port.
     pub(super) fn port(&self) -> Option<u16> {
         self.number(1..=65535, "port").and_then(|n| u16::try_from(n).ok())
     }
 
-    /// One of a few words.
+    /// The value that `words` pairs with this scalar. An unknown word is reported with a suggestion.
     pub(super) fn word<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
         let found = self.text()?;
         if let Some((_, value)) = words.iter().find(|(word, _)| *word == found) {
@@ -159,7 +157,7 @@ impl<'a> At<'a> {
     }
 }
 
-/// A scalar as the text that goes to zoo.cfg.
+/// A scalar formatted as it is written to zoo.cfg.
 pub(super) fn plain(value: &Value) -> Option<String> {
     match value {
         Value::String(s) => Some(s.clone()),

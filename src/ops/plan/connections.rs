@@ -1,5 +1,5 @@
-//! TLS and logins between servers are introduced, and given up, while the ensemble serves. Each server goes one step at a time, so
-//! that any two servers can always connect.
+//! Enables or disables TLS and SASL authentication between servers without downtime. Rolling restarts take the servers
+//! through stages, so that any two of them can always connect.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use zkctl_proto::config::{Entry, Properties};
 use zkctl_proto::ids::Sid;
 use zkctl_security::check_chain;
 
-/// How far a server has gone with TLS, or with logins. Two servers understand each other if they are at most one step apart.
+/// A server's stage in the rollout of TLS or authentication. Two servers can connect if at most one stage apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Adoption {
     Off,
-    /// It accepts connections with and without, and connects without.
+    /// Accepts protected and unprotected connections, and opens unprotected ones.
     Accepted,
-    /// It accepts both, and connects with.
+    /// Accepts both, and opens protected ones.
     Used,
     Required,
 }
@@ -36,13 +36,13 @@ impl Adoption {
     }
 }
 
-/// TLS, or logins.
+/// A way to protect connections between servers: TLS or SASL authentication.
 #[derive(Debug)]
 pub struct Protection {
     name: &'static str,
-    /// The lines of zoo.cfg that say how far a server has gone, and whether each is `true` at each step.
+    /// The zoo.cfg keys that select the stage, each with its value at the four stages.
     switches: &'static [(&'static str, [bool; 4])],
-    /// How the other lines begin that it needs.
+    /// Prefixes of the other keys that it needs.
     needs: &'static [&'static str],
 }
 
@@ -64,7 +64,7 @@ const LOGINS: Protection = Protection {
 
 pub const PROTECTIONS: [Protection; 2] = [TLS, LOGINS];
 
-/// How far a server has gone with each of `PROTECTIONS`.
+/// A server's stage for each of `PROTECTIONS`.
 pub type Adopted = [Adoption; PROTECTIONS.len()];
 
 impl Protection {
@@ -83,8 +83,8 @@ impl Protection {
         self.of(|key| value(&lines, key))
     }
 
-    /// Gives a node the lines for a step. Those that the inventory does not have any more are taken from `found`, the zoo.cfg that is
-    /// there.
+    /// Sets a node's config for a stage. Needed keys that the inventory no longer has come from the deployed zoo.cfg,
+    /// `found`.
     fn set(&self, node: &mut Node, step: Adoption, found: Option<&str>) {
         for (key, is_on) in self.switches {
             node.config.remove(*key);
@@ -106,7 +106,7 @@ impl Protection {
         }
     }
 
-    /// How servers connect when all have come to a step.
+    /// Describes how servers connect once all have reached a stage.
     fn outcome(&self, step: Adoption) -> String {
         let name = self.name;
         match step {
@@ -126,12 +126,12 @@ fn value<'a>(lines: &'a [Entry], key: &str) -> Option<&'a str> {
     lines.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.as_str())
 }
 
-/// Where a server is.
+/// The current stages of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Place {
-    /// What its zoo.cfg says.
+    /// The stages in its zoo.cfg.
     adopted: Adopted,
-    /// Whether it runs with that zoo.cfg. If not, it may also be one step away.
+    /// False if it was started with a different zoo.cfg, and so may be one stage away.
     is_certain: bool,
 }
 
@@ -145,22 +145,22 @@ impl Place {
         Some(Place { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
     }
 
-    /// The steps at which others understand it, wherever it is.
+    /// The lowest and highest stage at which a peer can certainly connect with this server.
     fn understood(self, protection: usize) -> (Adoption, Adoption) {
         let step = self.adopted[protection];
         if self.is_certain { (step.lower(), step.higher()) } else { (step, step) }
     }
 }
 
-/// How far the servers are on their way from one step to another.
+/// The state of a rollout across all servers.
 pub(super) struct Progress {
-    /// Where servers with a zoo.cfg are now.
+    /// The current stages of the servers that have a zoo.cfg.
     places: BTreeMap<Sid, Place>,
-    /// Where the nodes of the inventory are to be in the end.
+    /// The final stages of the inventory's nodes.
     targets: BTreeMap<Sid, Adopted>,
-    /// Whether all may go there at once, since no server runs.
+    /// Whether no server runs, so that all can go directly to their final stages.
     at_once: bool,
-    /// Whether a server cannot be asked where it is. The others wait for it.
+    /// Whether some server's stages could not be read. The others then keep theirs.
     is_unknown: bool,
 }
 
@@ -178,7 +178,7 @@ impl Progress {
         }
     }
 
-    /// How a server is to connect after its next restart.
+    /// The stages that a server gets at its next restart.
     fn next_of(&self, sid: Sid, targets: Adopted) -> Adopted {
         std::array::from_fn(|protection| self.next_step(sid, protection, targets[protection]))
     }
@@ -203,7 +203,7 @@ impl Progress {
         self.targets.iter().map(|(sid, targets)| (*sid, self.next_of(*sid, *targets))).collect()
     }
 
-    /// Notes that a server was restarted.
+    /// Records that a server was restarted.
     pub(super) fn restarted(&mut self, sid: Sid) {
         if let Some(targets) = self.targets.get(&sid) {
             let adopted = self.next_of(sid, *targets);
@@ -211,21 +211,21 @@ impl Progress {
         }
     }
 
-    /// The servers that can go on. One without a zoo.cfg begins where it is to be.
+    /// The servers whose next restart changes a stage. A server without a zoo.cfg starts at the right stages.
     pub(super) fn behind(&self) -> Vec<Sid> {
         let next = self.next().into_iter();
         let is_there = |sid: &Sid, adopted| self.places.get(sid).is_none_or(|place| place.adopted == adopted);
         next.filter(|(sid, adopted)| !is_there(sid, *adopted)).map(|(sid, _)| sid).collect()
     }
 
-    /// The places in `PROTECTIONS` of what the next restart of some server does not complete.
+    /// Indexes into `PROTECTIONS` of the rollouts that some server's next restart does not complete.
     fn unfinished(&self) -> Vec<usize> {
         let next = self.next();
         let is_short = |at: &usize| self.targets.iter().any(|(sid, targets)| next[sid][*at] != targets[*at]);
         (0..PROTECTIONS.len()).filter(is_short).collect()
     }
 
-    /// What servers have to wait with until all can be asked.
+    /// Describes the rollouts that are postponed until all servers can be reached.
     pub(super) fn later(&self) -> Vec<String> {
         let waits = if self.is_unknown { self.unfinished() } else { Vec::new() };
         let text =
@@ -233,7 +233,7 @@ impl Progress {
         waits.into_iter().map(text).collect()
     }
 
-    /// What the operator should know of a plan that restarts servers several times, before the first of them is restarted.
+    /// Notes for the operator if the plan restarts servers more than once.
     pub(super) fn notes(&self, plan: &Plan) -> Vec<String> {
         let restarts = |name: &str| {
             let steps =
@@ -259,7 +259,7 @@ impl Progress {
     }
 }
 
-/// Gives a node the lines for a step of each protection.
+/// Sets a node's config for the given stage of each protection.
 pub(super) fn set(node: &mut Node, adopted: Adopted, found: Option<&str>) {
     for (protection, step) in PROTECTIONS.iter().zip(adopted) {
         if protection.of_node(node) != step {
@@ -271,8 +271,8 @@ pub(super) fn set(node: &mut Node, adopted: Adopted, found: Option<&str>) {
 const KEY_STORE: &str = "ssl.quorum.keyStore.location";
 const TRUST_STORE: &str = "ssl.quorum.trustStore.location";
 
-/// Servers that are to exchange both their certificates and the authority that they trust. The first one that is restarted could not
-/// connect with the others.
+/// Refuses to replace both a server's certificate and its trusted CA in one restart: the first server to be restarted
+/// could not connect with the others.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let exchanges: Vec<(&NodeView, bool)> =
         views.iter().filter_map(|view| Some((view, exchange(view)?))).collect();
@@ -296,8 +296,8 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     exchanges.into_iter().map(obstacle).collect()
 }
 
-/// Whether a server that uses TLS with the others is to use other files for it, both of its own and of the authority. Then: whether all
-/// of these are named in `config`.
+/// `Some` if a server that uses TLS with its peers would get both a new key store and a new trust store. The value is
+/// true if all these files are the operator's own (`config`), not managed by `tls`.
 fn exchange(view: &NodeView) -> Option<bool> {
     let zoo_cfg = view.facts.as_ref().ok()?.zoo_cfg.as_deref()?;
     let is_used = TLS.of_file(zoo_cfg) >= Adoption::Used && TLS.of_node(&view.node) > Adoption::Off;
@@ -310,13 +310,13 @@ fn exchange(view: &NodeView) -> Option<bool> {
     };
     let change = |key: &str| {
         let (old, new) = (value(&found, key)?, view.node.config.get(key)?.as_str());
-        // Whether the files that `tls` brings can be exchanged is judged where they are made.
+        // Replacing one file managed by `tls` with another is checked where certificates are issued.
         (old != new && !(of_tls(old) && of_tls(new))).then(|| !of_tls(old) && !of_tls(new))
     };
     Some(change(KEY_STORE)? && change(TRUST_STORE)?)
 }
 
-/// Whether a server and those with new certificates accept each other, as far as that can be seen.
+/// Whether this server and peers with the new certificates would trust each other. False if that is unknown.
 fn trusts_new(goal: &Goal, views: &[NodeView], view: &NodeView) -> bool {
     let Some((own, trusted)) = view.facts.as_ref().ok().and_then(|facts| facts.peer_identity.as_ref()) else {
         return false;

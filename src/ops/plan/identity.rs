@@ -1,5 +1,5 @@
-//! What must not change by mistake: which cluster a directory belongs to, a node's id, address and data directories, and
-//! members whose hosts cannot be reached.
+//! Guards against accidental changes: to the cluster that owns a directory, to a node's id, address or data
+//! directories, and to members whose hosts are unreachable.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +14,7 @@ use zkctl_proto::config::{Member, ServerConfig};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
-/// Everything of that kind that the goal would change and the operator has not allowed.
+/// All such changes that the goal would make and the operator has not allowed.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let mut out = Vec::new();
     let mut refuse = |obstacle: Obstacle| out.push(obstacle);
@@ -54,7 +54,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     out
 }
 
-/// Servers that have left an ensemble must not begin another one with what they know: clients would find old data.
+/// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
 fn left_long_ago(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
@@ -72,8 +72,8 @@ fn left_long_ago(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     views.iter().filter(has_left).map(obstacle).collect()
 }
 
-/// Servers of earlier releases take groups and weights from zoo.cfg when they restart. One after the other would count votes in its
-/// own way.
+/// Refuses to change groups or weights by a rolling restart. Servers of earlier releases read them from zoo.cfg at
+/// startup, so restarted servers would count votes differently from the rest.
 fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Obstacle> {
     let wanted = goal.ensemble.members().groups;
     let mut running = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
@@ -88,7 +88,7 @@ fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Obstacle> {
     })
 }
 
-/// Verbs that take servers as they are do nothing to those of another cluster.
+/// Refuses nodes that belong to another cluster, for commands that act on servers without deploying them.
 pub(super) fn refuse_other_clusters<'a>(
     name: &str,
     views: impl IntoIterator<Item = &'a NodeView>,
@@ -101,7 +101,7 @@ pub(super) fn refuse_other_clusters<'a>(
     super::refusals(views.into_iter().filter_map(obstacle), exit::PREFLIGHT)
 }
 
-/// A directory that belongs to another cluster, or to an ensemble of other members.
+/// Refuses a directory that belongs to another cluster, or to an ensemble with different members.
 fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obstacle> {
     let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
@@ -120,7 +120,7 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
             Obstacle::new(node, what, way_out)
         });
     }
-    // Deployed before clusters had ids: it is taken over if it is this ensemble.
+    // A directory deployed before clusters had ids is adopted if its members match this ensemble.
     let config = configuration(facts.zoo_cfg.as_deref())?;
     let unknown = config.members.members.iter().find(|member| {
         let known =
@@ -147,7 +147,7 @@ fn paths(goal: &Goal, node: &Node, config: &ServerConfig, refuse: &mut impl FnMu
     for (what, old, new) in
         [("data", &config.data_dir, &node.paths.data), ("txn log", &config.data_log_dir, &node.paths.txlog)]
     {
-        // `Path` takes no notice of a slash at the end.
+        // `Path` comparison ignores a trailing slash.
         if Path::new(old) != Path::new(new) && !allowed(goal, node) {
             let what = format!(
                 "its {what} directory would change from {old} to {new}, and what is in {old} would stay behind"
@@ -159,10 +159,10 @@ fn paths(goal: &Goal, node: &Node, config: &ServerConfig, refuse: &mut impl FnMu
     }
 }
 
-/// Every member that a server lists.
+/// Every member that any server lists.
 fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     let mut out = BTreeMap::new();
-    // What a running server lists wins over what a stopped one does.
+    // A running server's list takes precedence over a stopped one's.
     let (running, stopped): (Vec<_>, Vec<_>) = views.iter().partition(|view| view.is_running());
     for member in
         running.into_iter().chain(stopped).filter_map(NodeView::members).flat_map(|list| list.members)
@@ -172,7 +172,7 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     out
 }
 
-/// A member that the inventory does not name is stopped in its turn. That needs its host.
+/// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
 fn outsider(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
     if goal.allowed.gone.contains(&sid) {
         return;

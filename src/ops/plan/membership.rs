@@ -1,31 +1,30 @@
-//! From the member lists that servers have to the wanted one, by moves that are each safe to stop after.
+//! Plans a membership change as a sequence of moves. It is safe to stop after any of them.
 //!
-//! A server's list changes only with its restart, so lists differ while a change goes on. Any two majorities keep a
-//! common member as long as all lists in use differ by one voter at most. So one voter is added or removed at a time,
-//! and the next one only when every server has the new list. A new server first observes, and gets its vote when it
-//! has the leader's database.
+//! A server's member list changes only when it restarts, so lists differ during a change. Any two majorities intersect
+//! as long as all lists in use differ by at most one voter. So voters are added or removed one at a time, the next only
+//! when every server has the new list. A new server joins as an observer, and becomes a voter once it has the leader's
+//! database.
 //!
-//! Servers that change their members while they run need none of this (`live`).
+//! Servers that support dynamic reconfiguration need none of this; see `live`.
 //!
-//! `next` looks at the present state alone. It does not matter which run, or how much of it, led there: the next run
-//! goes on from any state in which an earlier one ended.
+//! `next` depends only on the current state, so a new run resumes from wherever an earlier one was interrupted.
 
 use std::sync::Arc;
 
 use super::model::{Effect, Life, List, Model, Set, bit, each, set_of};
 
-/// What is done to servers.
+/// The action of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Act {
     Start,
     Restart,
-    /// The ensemble gets the list while it runs.
+    /// The running ensemble gets the list by dynamic reconfiguration.
     Reconfigure,
     /// The server leaves the ensemble.
     Retire,
 }
 
-/// One move: something done to one server, or to several at once.
+/// An action on one server, or on several at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Move {
     pub act: Act,
@@ -35,36 +34,36 @@ pub struct Move {
     pub effect: Effect,
 }
 
-/// The state of an ensemble, and what it is to become.
+/// The current state of an ensemble and its target member list.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// Servers on hosts that can be reached.
+    /// Servers on reachable hosts.
     pub model: Model,
-    /// Servers on hosts that cannot be reached. Nothing is known of them.
+    /// Servers on unreachable hosts, whose state is unknown.
     pub unreachable: Set,
-    /// Of these, servers that the operator has declared to be gone for good.
+    /// Unreachable servers that the operator has declared permanently lost.
     pub gone: Set,
-    /// Servers whose program or settings are to change, whatever their list.
+    /// Servers that need a new binary or settings, regardless of their list.
     pub outdated: Set,
     pub goal: Arc<List>,
-    /// Whether these servers can change their members while they run. All then have one list.
+    /// Whether the servers support dynamic reconfiguration. They then all share one list.
     pub live: bool,
-    /// Servers that go on when no list names them any more.
+    /// Servers that keep running after they are removed from the list.
     pub kept: Set,
-    /// Whether the leader runs as a single server, which takes no connections from others.
+    /// Whether the leader runs in standalone mode, in which it accepts no peers.
     pub alone: bool,
-    /// Whether Apache's servers run. Their leader asks for a quorum of the new voters among those that have a vote already.
+    /// Whether Apache servers run. Their leader requires the current voters to include a quorum of the new voters.
     pub apache: bool,
 }
 
-/// Whether two of these differ by more than one voter: then majorities of the two may have no common member.
+/// Whether any two voter sets differ by more than one voter, so that their majorities may not intersect.
 fn are_far_apart(sets: &[Set]) -> bool {
     sets.iter().any(|a| sets.iter().any(|b| (a ^ b).count_ones() > 1))
 }
 
 impl Change {
-    /// Adds what follows from what is seen: a server that follows has a leader. If no server that can be reached leads,
-    /// one that cannot be reached does. Of the lists in use, it is assumed to have the one with the fewest votes to spare.
+    /// If servers are following but no reachable server leads, adds an unreachable leader to the model. It is assumed
+    /// to have the list in use with the fewest votes to spare.
     pub fn infer_leader(mut self) -> Change {
         let following = self.model.serving();
         let unseen =
@@ -84,7 +83,7 @@ impl Change {
         self
     }
 
-    /// The next move; `None` when there is nothing more that can be done now.
+    /// The next move; `None` if the change is complete or blocked.
     pub fn next(&self) -> Option<Move> {
         match self.model.leader() {
             Some(leader) if self.live => {
@@ -112,10 +111,10 @@ impl Change {
         }
     }
 
-    /// Applies a move to the model, as if it had gone well.
+    /// Applies a move to the model, assuming that it succeeds.
     pub fn apply(&mut self, step: &Move) {
         if step.act == Act::Reconfigure {
-            // Servers that are away learn of it when they return.
+            // Servers that are down learn the list when they return.
             for i in each(self.model.configured()) {
                 let life = self.model.life(i);
                 self.model.set(i, Arc::clone(&step.list), life);
@@ -140,11 +139,11 @@ impl Change {
         self.outdated &= !step.servers;
     }
 
-    /// All moves from here, as far as can be foreseen.
+    /// All remaining moves, assuming that each succeeds.
     pub fn moves(mut self) -> Vec<Move> {
         let mut moves: Vec<Move> = Vec::new();
         while let Some(step) = self.next() {
-            // Each server gets each list once: more moves than that are a mistake in this file.
+            // Each server gets each list at most once; exceeding this bound is a planner bug.
             assert!(moves.len() < 4 * super::model::SERVERS_MAX * super::model::SERVERS_MAX, "{step:?}");
             self.apply(&step);
             moves.push(step);
@@ -152,7 +151,7 @@ impl Change {
         moves
     }
 
-    /// Voters that the goal adds or removes but that `moves` leaves as they are.
+    /// Whether all voting servers have the goal's voters in their lists.
     pub fn is_complete(&self) -> bool {
         self.voters_in_use()[..] == [self.goal.voters]
     }
@@ -161,7 +160,7 @@ impl Change {
         !self.unreachable
     }
 
-    /// The different sets of voters by which servers that vote count, whether they run or not.
+    /// The distinct voter sets in the lists of voting servers, running or not.
     fn voters_in_use(&self) -> Vec<Set> {
         let mut out: Vec<Set> =
             each(self.model.voting()).filter_map(|i| Some(self.model.list(i)?.voters)).collect();
@@ -170,9 +169,9 @@ impl Change {
         out
     }
 
-    /// Of several sets in use, the one to go on with. Where they differ by more than one voter, that is the set of the
-    /// leader, or of a server that can become leader: the others have no majority. Else it is the one that lacks fewer votes,
-    /// then the one nearer to the goal.
+    /// Chooses the voter set to continue with. If the sets differ by more than one voter, only that of an actual or
+    /// possible leader has a majority. Otherwise prefers the set closest to a running majority, then the one closest to
+    /// the goal.
     fn nearest(&self, sets: &[Set]) -> Set {
         if are_far_apart(sets) {
             return self.voters_of_a_leader().unwrap_or(self.goal.voters);
@@ -185,8 +184,8 @@ impl Change {
         sets.iter().copied().min_by_key(|set| (missing(set), distance(set))).unwrap_or(self.goal.voters)
     }
 
-    /// The list with these voters: the goal once the voters are the goal's. Before that all other members observe, and
-    /// servers that have an address keep it.
+    /// The list with these voters: the goal itself if they are the goal's. In an intermediate list, the goal's other
+    /// members are observers, and existing members keep their addresses.
     fn list_with(&self, voters: Set) -> Arc<List> {
         if voters == self.goal.voters {
             return Arc::clone(&self.goal);
@@ -208,16 +207,16 @@ impl Change {
         Arc::new(List { voters, places: (0..self.goal.places.len()).map(place).collect(), votes })
     }
 
-    /// Nothing is served: all members are started at once, those that run with another list or other settings are
-    /// restarted. The voters stay those that the servers know, since a majority of them may have more than is seen here.
+    /// The move when there is no leader: starts all members at once, restarting those with other voters or outdated
+    /// settings. The voters do not change, because a majority of them may hold writes that the reachable servers lack.
     fn restore(&self) -> Option<Move> {
         let sets = self.voters_in_use();
         let voters = match sets[..] {
-            // A new ensemble, but only if it is certain that there is no other.
+            // Found a new ensemble only if it is certain that none exists.
             [] if self.model.configured() | self.unreachable == 0 => self.goal.voters,
             [] => return None,
-            // Some of these lists are old, and nobody who can be reached could lead by a present one. Who knows what has been
-            // acknowledged since has to return first.
+            // Some lists are stale, and no reachable server could lead with a current one. A server that has the writes
+            // acknowledged since then must return first.
             _ if are_far_apart(&sets) && self.voters_of_a_leader().is_none() => return None,
             _ => self.without_gone(self.nearest(&sets)),
         };
@@ -232,15 +231,15 @@ impl Change {
         (servers != 0).then_some(Move { act, servers, list, effect: Effect::None })
     }
 
-    /// The voters by which the leader counts, or a server that can become leader.
+    /// The voters in the list of the leader, or else of a server that could be elected.
     fn voters_of_a_leader(&self) -> Option<Set> {
         let possible = || self.model.possible_leaders().first().map(|l| l.leader);
         let leader = self.model.leader().or_else(possible)?;
         self.model.list(leader).map(|list| list.voters)
     }
 
-    /// These voters, or those that are left if a majority of them is gone for good. What only the others had acknowledged is
-    /// lost then, which the operator has accepted. If no voter is left, servers without a vote go on with what they had learned.
+    /// `voters`, or the survivors if their quorum is permanently lost. Writes that only the lost servers acknowledged
+    /// are then gone, which the operator has accepted. If no voter survives, observers become the voters.
     fn without_gone(&self, voters: Set) -> Set {
         let left = voters & !self.gone;
         let has_quorum = self.list_with(voters).is_quorum(left);
@@ -252,7 +251,7 @@ impl Change {
         survivors.into_iter().find(|set| *set != 0).unwrap_or(voters)
     }
 
-    /// The voters that would have to agree before anything is served again.
+    /// The voter set whose quorum is needed before the ensemble can serve again.
     fn voters_to_restore(&self) -> Option<Set> {
         match self.voters_in_use()[..] {
             [] => each(self.model.configured()).find_map(|i| self.model.list(i)).map(|list| list.voters),
@@ -260,13 +259,13 @@ impl Change {
         }
     }
 
-    /// Whether the servers that are left go on without a majority of those that acknowledged the last writes.
+    /// Whether the survivors would continue without a majority of the voters that acknowledged the last writes.
     pub fn gives_up_a_majority(&self) -> bool {
         let voters = self.voters_to_restore().filter(|_| self.model.leader().is_none());
         voters.is_some_and(|voters| self.without_gone(voters) != voters)
     }
 
-    /// A server that runs alone takes no connections from others. It has to be restarted before anybody can join it.
+    /// A standalone server accepts no peers, so it must be restarted before others can join.
     fn leave_standalone_mode(&self, leader: usize) -> Option<Move> {
         let voters = self.model.list(leader)?.voters;
         let more = self.goal.members() & self.reachable() & !bit(leader) != 0;
@@ -278,8 +277,8 @@ impl Change {
         })
     }
 
-    /// Voters that are down are started before anything else, so that each change begins with all of them. While lists
-    /// differ, one gets the list with which it can join.
+    /// Starts a voter that is down, so that each change begins with all voters up. If lists differ, it gets one with
+    /// which it can join.
     fn start_voters(&self, sets: &[Set]) -> Option<Move> {
         let nearest = self.nearest(sets);
         let server = each(nearest & self.goal.members() & self.reachable() & !self.model.running()).next()?;
@@ -289,11 +288,11 @@ impl Change {
         Some(Move { act: Act::Start, servers: bit(server), list, effect: Effect::None })
     }
 
-    /// Brings the next voter in or takes the next one out.
+    /// The next move towards adding or removing one voter.
     fn change_voters(&self, voters: Set) -> Option<Move> {
         let (add, remove) = (self.goal.voters & !voters, voters & !self.goal.voters);
-        // A voter that cannot be reached may return with the list it had. Until it has the present one, no other voter
-        // comes or goes.
+        // An unreachable voter may return with its old list, so no voter is added or removed until it has the current
+        // one.
         let lists = each(self.model.configured()).filter_map(|i| self.model.list(i));
         let any = lists.fold(self.goal.voters, |set, list| set | list.voters);
         let gone = self.gone & remove;
@@ -311,7 +310,7 @@ impl Change {
         if ready != 0 {
             return self.give(voters | lowest(ready));
         }
-        // Voters leave only when all that are to come are there: those that are down first, the leader last.
+        // Voters that are down are removed first. Running ones go only after all additions, the leader last.
         let down = remove & !self.model.running();
         let spared = remove & !self.model.leader().map_or(0, bit);
         let next =
@@ -319,7 +318,7 @@ impl Change {
         self.give(voters & !lowest(next))
     }
 
-    /// The voters are as they can be: what is left are observers, addresses, settings, and servers that leave.
+    /// The next move once no more voters can change: updates observers, addresses and settings, then retires servers.
     fn finish(&self, voters: Set) -> Option<Move> {
         let list = self.list_with(voters);
         let differs = |i: &usize| {
@@ -331,12 +330,12 @@ impl Change {
         self.first_of(servers, &list).or_else(|| self.retire(list.members()))
     }
 
-    /// The next move towards all servers having a list with these voters.
+    /// The next move towards giving every server a list with these voters.
     fn give(&self, voters: Set) -> Option<Move> {
         let list = self.list_with(voters);
         let other = |i: &usize| self.model.list(*i).is_some_and(|now| now.voters != voters);
         let servers = set_of(each(self.model.configured() & self.reachable()).filter(other));
-        // Voters that count by a list that is too different go first if they are to be none.
+        // Servers that lose their vote, and whose list differs by more than one voter, go first.
         let foreign =
             |i: &usize| self.model.list(*i).is_some_and(|now| (now.voters ^ voters).count_ones() > 1);
         let outside = set_of(each(servers & self.model.voting() & !voters).filter(foreign));
@@ -346,7 +345,7 @@ impl Change {
         self.first_of(servers, &list)
     }
 
-    /// Takes the configuration of a server that is none of these.
+    /// Retires one configured server that is not in `others`.
     fn retire(&self, others: Set) -> Option<Move> {
         self.stop_for_good(lowest(self.model.configured() & self.reachable() & !others))
     }
@@ -358,14 +357,14 @@ impl Change {
         })
     }
 
-    /// The first move of the best order in which these servers get the list.
+    /// The first move of the best order in which to give these servers the list.
     fn first_of(&self, servers: Set, list: &Arc<List>) -> Option<Move> {
         if servers == 0 {
             return None;
         }
         let best = best_order(&self.model, servers, &NewList::Same(list));
         if best.worst == Effect::Stuck {
-            // No order of single restarts works, as when the ports of all servers change.
+            // No rolling restart works, for example when all servers change their ports.
             let servers = servers & list.members();
             let mut then = self.model.clone();
             then.restart_together(servers, |_| Arc::clone(list));
@@ -385,8 +384,8 @@ impl Change {
         Some(Move { act, servers: bit(server), list: Arc::clone(list), effect })
     }
 
-    /// A leader that loses its vote can cost a gap which it would not cost as a follower. Then it is restarted with its
-    /// present list first, and another server leads.
+    /// Demoting the leader can cause a write outage that demoting a follower would not. In that case it is first
+    /// restarted with its current list, so that another server takes over.
     fn spare_the_leader(&self, best: &Order, servers: Set, list: &Arc<List>) -> Option<Move> {
         let leader = self.model.leader().filter(|i| servers & !list.voters & bit(*i) != 0)?;
         let own = self.model.list(leader)?;
@@ -399,7 +398,7 @@ impl Change {
         helps.then_some(Move { act: Act::Restart, servers: bit(leader), list, effect })
     }
 
-    /// The next of several restarts that change no list. If nothing is served, all are restarted at once.
+    /// The next move of a rolling restart that changes no list. Without a leader, all servers are restarted at once.
     pub fn restart(&self, servers: Set) -> Option<Move> {
         let first = each(servers).next()?;
         let move_of = |act, servers, effect| {
@@ -416,10 +415,10 @@ impl Change {
     }
 }
 
-/// The list that a server gets with its restart.
+/// The list that a server gets when it restarts.
 enum NewList<'a> {
     Same(&'a Arc<List>),
-    /// The one it has.
+    /// The server keeps its current list.
     Own,
 }
 
@@ -432,7 +431,7 @@ impl NewList<'_> {
     }
 }
 
-/// Tries each way to order the restarts: nobody stuck, then the fewest gaps.
+/// Simulates the orderings and picks the best: no stuck server, then no long write outage, then the fewest outages.
 fn best_order(model: &Model, servers: Set, list: &NewList<'_>) -> Order {
     let cost = |order: &Order| (order.worst.max(Effect::Gap), order.gaps);
     let mut best: Option<Order> = None;
@@ -452,7 +451,7 @@ fn lowest(set: Set) -> Set {
     set & set.wrapping_neg()
 }
 
-/// What came out of one order of restarts.
+/// The simulated outcome of one restart order.
 #[derive(Clone, Copy, Debug)]
 struct Order {
     first: (usize, Effect),
@@ -460,14 +459,14 @@ struct Order {
     gaps: u32,
 }
 
-/// A way to order restarts.
+/// A strategy for ordering restarts.
 #[derive(Clone, Copy, Debug)]
 struct Way {
-    /// The leader goes first of the voters that stay; otherwise last.
+    /// Whether the leader goes first or last among the remaining voters.
     leader_first: bool,
-    /// Servers that no running one lists yet go last.
+    /// Whether servers that no running server lists yet go last.
     new_last: bool,
-    /// Servers that lose their vote go last; otherwise first.
+    /// Whether servers that lose their vote go last or first.
     demoted_last: bool,
 }
 
@@ -485,7 +484,7 @@ impl Way {
         Way { leader_first, new_last, demoted_last }
     }
 
-    /// The place of a server in this order.
+    /// The server's rank in this order; lower ranks restart first.
     fn rank(self, model: &Model, server: usize, list: &List) -> u8 {
         let listed = |i: usize| model.list(i).is_some_and(|l| l.places[server] != 0);
         let votes_now = model.voting() & model.running() & bit(server) != 0;
@@ -503,20 +502,20 @@ impl Way {
         }
     }
 
-    /// Whether a voter that stays goes before (1) or after (2) the others: the leader is treated in its own way.
+    /// The rank of a voter that stays: 1 or 2, to put the leader before or after the others.
     fn turn(self, model: &Model, server: usize) -> u8 {
         1 + u8::from((model.leader() == Some(server)) != self.leader_first)
     }
 }
 
-/// Carries out restarts in the model.
+/// Simulates the restarts in the given order.
 fn walk(mut model: Model, mut servers: Set, new: &NewList<'_>, way: Way) -> Order {
     let rank = |i: usize| new.of(&model, i).map_or(0, |list| way.rank(&model, i, &list));
     let ranks: Vec<(usize, u8)> = each(servers).map(|i| (i, rank(i))).collect();
     let mut order = Order { first: (0, Effect::None), worst: Effect::None, gaps: 0 };
     let mut begun = false;
     while servers != 0 {
-        // Who leads changes on the way, so the leader's place is looked up anew.
+        // Restarts can change the leader, so ranks 1 and 2 are recomputed.
         let rank = |(i, rank): &(usize, u8)| match rank {
             1 | 2 => (way.turn(&model, *i), *i),
             rank => (*rank, *i),

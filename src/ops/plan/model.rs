@@ -1,10 +1,10 @@
-//! A model of an ensemble whose servers each count votes by a member list of their own.
+//! A model of an ensemble in which each server counts votes by its own member list.
 //!
-//! With static configuration files a server learns a changed list only when it restarts. While a change goes on the
-//! lists differ. Then an election can find no leader, a server can fail to rejoin, and two groups of servers can each
-//! be a majority. The model says what a restart or a stop would do before it is done.
+//! With static configuration, a server learns a new list only when it restarts, so lists differ during a change. An
+//! election can then fail, a server can fail to rejoin, and two disjoint groups can each be a majority. The model
+//! predicts the effect of a restart or a stop.
 //!
-//! Deliberately absent: time, message loss, and the histories of the servers.
+//! It does not model time, message loss or the servers' txn histories.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,12 +27,11 @@ pub fn each(mut set: Set) -> impl Iterator<Item = usize> {
     })
 }
 
-/// The set of these servers.
 pub fn set_of(servers: impl Iterator<Item = usize>) -> Set {
     servers.fold(0, |set, i| set | bit(i))
 }
 
-/// The set that holds one server.
+/// The set that contains only `server`.
 pub fn bit(server: usize) -> Set {
     1 << server
 }
@@ -41,7 +40,7 @@ pub fn bit(server: usize) -> Set {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List {
     pub voters: Set,
-    /// For each server a number that stands for the address the list gives it; 0 if the list does not name it.
+    /// For each server, the `Registry`'s number for its address in this list; 0 if it is not a member.
     pub places: Vec<u8>,
     /// For each voter its group and its weight; empty if every voter counts once.
     pub votes: Vec<Option<(i64, u64)>>,
@@ -64,7 +63,7 @@ impl List {
         is_quorum(groups.into_values())
     }
 
-    /// The votes that these voters keep. One that has none here gets that of `other`.
+    /// The groups and weights of `voters`. A voter that has none in this list gets those from `other`.
     pub fn votes_of(&self, voters: Set, other: &List) -> Vec<Option<(i64, u64)>> {
         let theirs = |i: usize| other.votes.get(i).copied().flatten();
         let vote = |(i, own): (usize, &Option<_>)| own.or_else(|| theirs(i)).filter(|_| voters & bit(i) != 0);
@@ -76,13 +75,13 @@ impl List {
         set_of((0..self.places.len()).filter(|i| self.places[*i] != 0))
     }
 
-    /// Number of voters that make a majority where every voter counts once.
+    /// The size of a majority, ignoring groups and weights.
     pub fn majority(&self) -> u32 {
         self.voters.count_ones() / 2 + 1
     }
 }
 
-/// Translates between member lists and the model: which server has which bit, which number stands for which address.
+/// Translates between member lists and the model: maps server ids to bits, and addresses to numbers.
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
     /// In ascending order.
@@ -91,7 +90,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// For all servers that any of these lists names, and for `others`.
+    /// Registers all servers in `lists` and `others`. Only the `SERVERS_MAX` lowest ids are kept.
     pub fn new<'a>(
         lists: impl IntoIterator<Item = &'a MemberList>,
         others: impl IntoIterator<Item = Sid>,
@@ -142,32 +141,32 @@ impl Registry {
     }
 }
 
-/// What a server does.
+/// The state of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     Down,
-    /// It runs and does not answer. Nothing is expected of it until it is restarted.
+    /// Running but unresponsive. It takes no part in the ensemble until it is restarted.
     Hung,
-    /// It runs and has no leader.
+    /// Running, without a leader.
     Looking,
     Following,
     Leading,
 }
 
-/// What a step does to the ensemble's writes.
+/// The effect of a step on write availability, from harmless to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
-    /// Writes go on.
+    /// Writes continue.
     #[default]
     None,
-    /// Another server is elected leader: writes wait for a moment.
+    /// Writes pause briefly while another leader is elected.
     Election,
-    /// Without the server there is no majority: writes wait until it is back.
+    /// The quorum is lost: writes wait until the server is back.
     Gap,
-    /// As `Gap`, and the election may take initLimit: the leader still counts a server that does not vote any more.
+    /// Like `Gap`, but the election may take initLimit, because the leader still counts a server that no longer votes.
     LongGap,
-    /// The server cannot rejoin, or nobody can lead.
+    /// The server cannot rejoin, or no leader can be elected.
     Stuck,
 }
 
@@ -177,7 +176,7 @@ struct Server {
     life: Life,
 }
 
-/// Servers with their lists, and who leads. A server that is not set has no configuration.
+/// The list and state of each server. A server that was never `set` has no configuration.
 #[derive(Clone, Debug)]
 pub struct Model {
     servers: Vec<Option<Server>>,
@@ -192,12 +191,11 @@ impl Model {
         self.servers[server] = Some(Server { list, life });
     }
 
-    /// Removes a server with its configuration.
     pub fn forget(&mut self, server: usize) {
         self.servers[server] = None;
     }
 
-    /// The list a server counts by, or would if it were started.
+    /// The list that a server uses, or would use if it were started.
     pub fn list(&self, server: usize) -> Option<&Arc<List>> {
         self.servers[server].as_ref().map(|s| &s.list)
     }
@@ -206,7 +204,7 @@ impl Model {
         self.servers[server].as_ref().map_or(Life::Down, |s| s.life)
     }
 
-    /// The servers for which this holds.
+    /// The configured servers that satisfy a predicate.
     fn those(&self, holds: impl Fn(usize, &Server) -> bool) -> Set {
         let found = self.servers.iter().enumerate().filter(|(i, s)| s.as_ref().is_some_and(|s| holds(*i, s)));
         set_of(found.map(|(i, _)| i))
@@ -221,13 +219,13 @@ impl Model {
         self.those(|_, s| s.life != Life::Down)
     }
 
-    /// Running servers that can take part in something.
+    /// Servers that are neither down nor hung.
     fn awake(&self) -> Set {
         self.those(|_, s| !matches!(s.life, Life::Down | Life::Hung))
     }
 
-    /// Servers that do not answer are taken to hang if the others are a majority that serves. If they are not, silence may
-    /// have other reasons, and nothing is concluded from it.
+    /// Marks the `silent` servers as hung if the others form a serving majority. Otherwise their silence may have other
+    /// causes, and nothing is concluded.
     pub fn doubt(&mut self, silent: Set) {
         let followed = |leader: usize| self.counts_majority(leader, self.serving() & self.voting() & !silent);
         if self.leader().is_some_and(|leader| silent & bit(leader) == 0 && followed(leader)) {
@@ -249,25 +247,25 @@ impl Model {
         self.servers.iter().position(|s| s.as_ref().is_some_and(|s| s.life == Life::Leading))
     }
 
-    /// Whether `from`, which looks where its own list says, finds `to`.
+    /// Whether the address of `to` in the list of `from` is the one that `to` listens on.
     fn finds(&self, from: usize, to: usize) -> bool {
         let place = |of: usize| self.list(of).map_or(0, |list| list.places[to]);
         let (sought, actual) = (place(from), place(to));
         sought == 0 || actual == 0 || sought == actual
     }
 
-    /// Whether two servers hear each other's votes. Of two servers, the one with the greater id connects.
+    /// Whether two servers can exchange votes. The one with the greater id opens the connection.
     fn hear(&self, a: usize, b: usize) -> bool {
         self.finds(a.max(b), a.min(b))
     }
 
-    /// Whether a server that looks for a leader can follow this one. It ignores leaders that are no voters by its list.
+    /// Whether `server` can follow `leader`. A server ignores a leader that is not a voter in its own list.
     fn can_follow(&self, server: usize, leader: usize) -> bool {
         let accepted = self.list(server).is_some_and(|list| list.voters & bit(leader) != 0);
         accepted && self.hear(server, leader) && self.finds(server, leader)
     }
 
-    /// Whether `set` holds a majority by the list of `server`, as far as it hears them.
+    /// Whether the servers in `set` that `server` can exchange votes with are a quorum by its list.
     fn has_majority(&self, server: usize, set: Set) -> bool {
         self.counts_majority(server, set_of(each(set).filter(|other| self.hear(server, *other))))
     }
@@ -276,7 +274,7 @@ impl Model {
         self.list(server).is_some_and(|list| list.is_quorum(set))
     }
 
-    /// Those of `set` that can take part in an election: each sees a majority of its own list among them.
+    /// The servers in `set` that can hold an election: each finds a quorum of its own list among them.
     fn electable(&self, set: Set) -> Set {
         let mut group = set & self.voting();
         loop {
@@ -288,13 +286,13 @@ impl Model {
         }
     }
 
-    /// Holds an election among the running servers but `without`. Returns whether there is a leader.
+    /// Holds an election among the responsive servers except `without`. Returns whether a leader was elected.
     pub fn elect(&mut self, without: Option<usize>) -> bool {
         each(self.awake()).for_each(|i| self.become_(i, Life::Looking));
         let group = self.electable(self.awake() & !without.map_or(0, bit));
         let followers =
             |leader: usize| set_of(each(group).filter(|i| *i == leader || self.can_follow(*i, leader)));
-        // All have the same history here, so the greatest id that a majority can follow wins.
+        // All histories are equal in the model, so the greatest id that a majority can follow wins.
         let winner = each(group).filter(|i| self.counts_majority(*i, followers(*i))).last();
         let Some(winner) = winner else { return false };
         for i in each(followers(winner)) {
@@ -304,7 +302,7 @@ impl Model {
         true
     }
 
-    /// What servers come to by themselves: the leader stays if a majority follows it, else there is an election.
+    /// Lets the ensemble stabilize: the leader stays if a majority follows it, else there is an election.
     #[cfg(test)]
     pub fn settle(&mut self) {
         self.join_all(None);
@@ -319,7 +317,7 @@ impl Model {
         }
     }
 
-    /// Each server that looks for a leader joins the present one if enough voters of its list follow it.
+    /// Each looking server joins the current leader if a quorum of its own list is serving.
     fn join_all(&mut self, without: Option<usize>) {
         let Some(leader) = self.leader() else { return };
         for i in each(self.awake() & !self.serving() & !without.map_or(0, bit)) {
@@ -329,7 +327,7 @@ impl Model {
         }
     }
 
-    /// What happens to writes while `servers` are down, if they stop now.
+    /// Marks `servers` as down, and returns the effect on writes.
     fn lose(&mut self, servers: Set) -> Effect {
         let led = self.leader();
         for i in each(servers) {
@@ -351,7 +349,7 @@ impl Model {
         self.counts_majority(leader, self.serving() & self.voting())
     }
 
-    /// Stops servers for good.
+    /// Stops servers permanently.
     pub fn stop(&mut self, servers: Set) -> Effect {
         self.lose(servers)
     }
@@ -379,8 +377,8 @@ impl Model {
         self.elect(None);
     }
 
-    /// How many voters would be up if these servers stopped, and how many are needed where every voter counts once. `None` if writes
-    /// go on.
+    /// If stopping `servers` would halt writes: how many voters would remain, and how many are needed (`None` with
+    /// groups and weights). `None` if writes would continue.
     pub fn missing_without(&self, servers: Set) -> Option<(u32, Option<u32>)> {
         let mut then = self.clone();
         if self.leader().is_some() && then.lose(servers) < Effect::Gap {
@@ -395,8 +393,8 @@ impl Model {
         Some(counts.min_by_key(missing).unwrap_or((0, Some(1))))
     }
 
-    /// The voters that can acknowledge the writes of a leader: those on its list that accept it as a leader and can
-    /// follow it, since a majority of their own lists does so too.
+    /// The voters in a leader's list that could acknowledge its writes: each accepts it as leader, as does a quorum of
+    /// that voter's own list.
     pub fn supporters(&self, leader: usize) -> Set {
         let accepts = |i: &usize| self.list(*i).is_some_and(|list| list.voters & bit(leader) != 0);
         let mut group = set_of(each(self.voting()).filter(accepts));
@@ -410,7 +408,7 @@ impl Model {
         }
     }
 
-    /// Every server that could lead, with the voters that could acknowledge its writes and how many have to.
+    /// Every server that could lead, with its possible quorums.
     pub fn possible_leaders(&self) -> Vec<Majorities> {
         each(self.voting())
             .filter_map(|leader| {
@@ -421,26 +419,26 @@ impl Model {
             .collect()
     }
 
-    /// Two servers that could lead at the same time, each with a majority by its own list; `None` if any two majorities
-    /// have a common member. Servers that are down count, since they may return.
+    /// Two servers that could lead at the same time (split brain), each with a majority by its own list; `None` if all
+    /// majorities intersect. Servers that are down count, since they may return.
     pub fn split(&self) -> Option<(usize, usize)> {
         let all = self.possible_leaders();
         let pairs = all.iter().enumerate().flat_map(|(n, a)| all[n + 1..].iter().map(move |b| (a, b)));
         pairs.filter(|(a, b)| self.can_miss(a, b)).map(|(a, b)| (a.leader, b.leader)).next()
     }
 
-    /// Whether two leaders can have quorums without a common member.
+    /// Whether two leaders can have disjoint quorums.
     fn can_miss(&self, a: &Majorities, b: &Majorities) -> bool {
         let (Some(of_a), Some(of_b)) = (self.list(a.leader), self.list(b.leader)) else { return false };
         if of_a.votes.is_empty() && of_b.votes.is_empty() {
             return a.can_miss(b);
         }
-        // Servers that run get other weights with a reconfig alone, and then all have the same list.
+        // Running servers change weights only by reconfig, which gives all the same list. Any difference is unsafe.
         of_a.voters != of_b.voters || of_a.votes != of_b.votes
     }
 }
 
-/// The majorities that a leader can have.
+/// The possible quorums of a leader: any `needed` of its `supporters`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Majorities {
     pub leader: usize,
@@ -449,7 +447,7 @@ pub struct Majorities {
 }
 
 impl Majorities {
-    /// Whether each can have a majority without a common member.
+    /// Whether the two leaders can have disjoint majorities.
     pub fn can_miss(&self, other: &Majorities) -> bool {
         let common = (self.supporters & other.supporters).count_ones();
         let from_common = |own: &Majorities| own.needed.saturating_sub(own.supporters.count_ones() - common);

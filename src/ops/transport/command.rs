@@ -1,4 +1,4 @@
-//! A command for a host, and what came of it.
+//! A command to run on a host, and its output.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,30 +6,27 @@ use std::time::Duration;
 /// What a command reads on its standard input.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Input {
-    /// Nothing.
     #[default]
     None,
-    /// These bytes.
     Bytes(Vec<u8>),
-    /// This file of the operator's machine.
+    /// A file on the operator's machine.
     File(PathBuf),
 }
 
-/// A program with its arguments; no shell is involved unless it is the program.
+/// A command line. No shell interprets it unless the command itself is a shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// Program and arguments.
+    /// The executable and its arguments.
     pub words: Vec<String>,
-    /// Its standard input.
     pub input: Input,
-    /// A new file of the operator's machine that gets its standard output.
+    /// A file to create on the operator's machine for the standard output.
     pub output_file: Option<PathBuf>,
-    /// How long it may run; it is ended on the host when that is over.
+    /// The command is terminated on the host after this time.
     pub timeout: Duration,
 }
 
 impl Command {
-    /// A program with arguments and half a minute.
+    /// A command with a timeout of 30 s.
     pub fn new<S: Into<String>>(words: impl IntoIterator<Item = S>) -> Command {
         let words = words.into_iter().map(Into::into).collect();
         Command { words, input: Input::None, output_file: None, timeout: Duration::from_secs(30) }
@@ -41,25 +38,23 @@ impl Command {
         Command::new(head.into_iter().chain(values.into_iter().map(Into::into)))
     }
 
-    /// With this input.
     pub fn input(mut self, input: Input) -> Command {
         self.input = input;
         self
     }
 
-    /// With its standard output in this file.
+    /// Redirects the standard output to a file on the operator's machine.
     pub fn output_to(mut self, file: PathBuf) -> Command {
         self.output_file = Some(file);
         self
     }
 
-    /// With this much time.
     pub fn timeout(mut self, timeout: Duration) -> Command {
         self.timeout = timeout;
         self
     }
 
-    /// The words that run on the host: as root where asked, ended by `timeout` when they hang.
+    /// The command line to run on the host, under `sudo` if set, and under `timeout` if `limited`.
     pub(super) fn wrapped(&self, sudo: bool, limited: bool) -> Vec<String> {
         let mut out: Vec<String> = Vec::new();
         if sudo {
@@ -74,33 +69,31 @@ impl Command {
     }
 }
 
-/// The exit code of `timeout` for a command that it has ended.
+/// The exit code of `timeout` when it has terminated the command.
 pub(super) const TIMED_OUT: i32 = 124;
 
-/// What a command left behind.
+/// The result of a finished command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// Its exit code; `None` when a signal ended it.
+    /// The exit code; `None` if a signal terminated the command.
     pub code: Option<i32>,
-    /// Standard output.
     pub stdout: Vec<u8>,
-    /// Standard error.
     pub stderr: Vec<u8>,
 }
 
 impl Output {
-    /// Whether it ended with 0.
+    /// Whether the exit code is 0.
     pub fn is_ok(&self) -> bool {
         self.code == Some(0)
     }
 
-    /// What it said, for people: standard error, else standard output.
+    /// Text for an error message: stderr, or stdout if that is empty, and the exit code.
     pub fn said(&self) -> String {
         let out = if self.stderr.trim_ascii().is_empty() { &self.stdout } else { &self.stderr };
         self.with_code(out)
     }
 
-    /// Why it failed, without what it printed: that holds files, and so secrets.
+    /// Like `said`, but never includes stdout, which may contain files with secrets.
     pub fn complaint(&self) -> String {
         self.with_code(&self.stderr)
     }
@@ -116,7 +109,7 @@ impl Output {
     }
 }
 
-/// sudo repeats the command that it refuses, which may be a script of many lines.
+/// Removes the command from sudo's refusal message: it may be a script of many lines.
 fn without_command(said: &str) -> String {
     let parts = said.split_once("not allowed to execute '").and_then(|(before, rest)| {
         let (_, after) = rest.rsplit_once("' as ")?;

@@ -1,4 +1,4 @@
-//! What to tell people about a connection that did not come about.
+//! Error messages for failed ssh connections.
 
 use std::io;
 use std::path::Path;
@@ -19,13 +19,13 @@ pub(super) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Nothing came in time.
+    /// The message for a connection timeout.
     pub(super) fn silence(&self) -> String {
         let seconds = self.limit.as_secs_f64();
         format!("no answer within {seconds} s; is the host up and reachable{}?", self.way())
     }
 
-    /// The jump hosts, where there are any.
+    /// " through" and the jump hosts; empty if there are none.
     fn way(&self) -> String {
         match self.ssh.jump.join(", ") {
             none if none.is_empty() => none,
@@ -33,8 +33,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Why it failed. ssh's own words are worth more than the library's, so where the host does answer it is
-    /// asked once more, for as long as `patience` lasts.
+    /// The message for a failed connection. ssh's own errors are more useful than the library's, so if the host
+    /// responds, ssh is run once more to capture them, for at most `patience`.
     pub(super) async fn explain(&self, error: &openssh::Error, patience: Duration) -> String {
         let (openssh::Error::Connect(cause) | openssh::Error::Master(cause)) = error else {
             return error.to_string();
@@ -110,7 +110,8 @@ impl Attempt<'_> {
     }
 }
 
-/// The last line that says why; behind a jump host others follow it, which only say that it is over.
+/// The last line of ssh's stderr that gives a cause. With a jump host, generic lines about the closed connection follow
+/// it.
 fn telling(said: &str) -> &str {
     const EMPTY: [&str; 4] = [
         "Connection closed by UNKNOWN",

@@ -1,15 +1,15 @@
-//! The audit log of a host. Lines are only added to it.
+//! The append-only audit log on a host.
 
 use std::time::Duration;
 
 use super::command::Command;
 use super::ssh::Remote;
 
-/// How long it may take.
+/// Timeout for reading or appending to the log.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// `$1` the base directory, `$2` the line. A log of a megabyte becomes the old one. Where zkctl has no directory, it has nothing yet,
-/// or nothing any more. Not everybody may read the log: a command can have a secret in it.
+/// Appends line `$2` to the log in base directory `$1`, rotating it at 1 MB. Does nothing before a deploy or after a
+/// destroy, when `.zkctl` does not exist. The log is not world-readable: a command line may contain a secret.
 const APPEND: &str = r#"
 umask 027
 [ -d "$1/.zkctl" ] || exit 0
@@ -18,7 +18,7 @@ file="$1/.zkctl/audit.log"
 printf '%s\n' "$2" >>"$file"
 "#;
 
-/// `$1` the base directory.
+/// Prints the rotated and the current log in base directory `$1`.
 const READ: &str = r#"
 for file in "$1/.zkctl/audit.log.1" "$1/.zkctl/audit.log"; do
   [ ! -e "$file" ] || cat "$file" || exit

@@ -1,6 +1,6 @@
-//! One operator at a time per node directory: an flock held by a process on the host for as long as this side writes
-//! to its standard input now and then. It ends soon after the operator's program, machine or network. It also ends when the operator's
-//! program is suspended for a minute, so that has to ask whether it still has the lock.
+//! Allows one operator at a time per node directory. A process on the host holds an flock for as long as it receives
+//! heartbeats on stdin, so the lock is released soon after the operator's process, machine or network fails. It is also
+//! released if that process is suspended for a minute, so callers must check that they still hold it.
 
 use std::time::Duration;
 
@@ -8,16 +8,16 @@ use super::Reply;
 use super::command::Command;
 use super::ssh::{Held, Remote, RemoteError};
 
-/// Begins the line in which the script answers. What a host's login scripts print comes before it.
+/// Prefix of the script's reply line, which may be preceded by output of the host's login scripts.
 pub(super) const ANSWER: &str = "zkctl: ";
-/// What the script says when it has the lock.
+/// The script's reply once it holds all locks.
 pub(super) const HELD: &str = "zkctl: locked";
-/// How often this side lets the host know that it is still there.
+/// Heartbeat interval. The script releases the locks after 60 s without a heartbeat.
 pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
-/// `$1` who, then the directories: each is locked by a shell of its own, the innermost says when all are. Otherwise the
-/// answer names the directory, by its place, that could not be locked. A disk that has become read-only can still hold a
-/// lock, though not who has it.
+/// Takes the owner's description, then the directories. Nested subshells lock one directory each, and the innermost
+/// reports success. A failure reports the directory's index. On a read-only disk the lock still works, but its owner is
+/// not recorded.
 const SCRIPT: &str = r#"
 umask 022
 who=$1
@@ -44,7 +44,7 @@ take() (
 take "$@"
 "#;
 
-/// How long it may take.
+/// Taking the locks fails if the host has not replied within this time.
 const WITHIN: Duration = Duration::from_secs(15);
 
 /// The locks of one host's nodes, held until this is dropped.
@@ -52,33 +52,32 @@ pub struct HostLock {
     held: Box<dyn Hold>,
 }
 
-/// What keeps a lock on its host.
+/// A handle that keeps a lock held on its host.
 pub(super) trait Hold: Send + Sync {
-    /// Asks the host whether it still has the lock.
+    /// Asks the host whether the lock is still held.
     fn is_held(&self) -> Reply<'_, bool>;
 }
 
 /// Why a lock was not taken.
 pub enum LockError {
-    /// Somebody else has it: who, since when.
+    /// Another operator holds it; the text says who, and since when.
     Taken(String),
-    /// It could not be tried.
+    /// The attempt itself failed.
     Failed(String),
 }
 
 impl HostLock {
-    /// A lock that goes with `held`.
+    /// A lock that is released when `held` is dropped.
     pub(super) fn held_by(held: impl Hold + 'static) -> HostLock {
         HostLock { held: Box::new(held) }
     }
 
-    /// Asks the host whether it still has the lock.
     pub(super) async fn is_held(&self) -> bool {
         self.held.is_held().await
     }
 
-    /// Takes the locks of these directories, all or none; a failure comes with the place of its directory.
-    /// One process holds them all: a host allows few sessions on a connection.
+    /// Locks all of these directories or none; an error carries the index of the directory that failed. One process
+    /// holds all the locks, because sshd limits the sessions per connection.
     pub(super) async fn take(
         remote: &Remote,
         dirs: &[&str],
@@ -130,7 +129,7 @@ mod tests {
         path.display().to_string()
     }
 
-    /// Process groups of the processes whose command line has this in it.
+    /// Process groups of the processes whose command line contains `with`.
     fn groups(with: &str) -> Vec<String> {
         let mut out = Vec::new();
         for entry in fs::read_dir("/proc").unwrap().flatten() {
@@ -162,7 +161,7 @@ mod tests {
             let (at, error) = HostLock::take(&remote, &[&mine, dirs[11]], "you").await.err().unwrap();
             assert!(matches!((at, &error), (1, LockError::Taken(who)) if who == "held by me since now"));
             assert!(lock.is_held().await);
-            // As if this program had been suspended for a minute.
+            // Simulate the release that follows a minute without heartbeats.
             let kill = |group: &String| {
                 std::process::Command::new("kill").args(["--", &format!("-{group}")]).status()
             };
@@ -194,7 +193,7 @@ mod tests {
             let (_, error) = HostLock::take_within(&remote, &[&base], "x", short).await.err().unwrap();
             assert!(matches!(&error, LockError::Failed(why) if why.contains("within 1 s")));
         });
-        // Lets the shell that opens it for writing go on, and end.
+        // Unblock the shell that is opening the FIFO for writing, so that it exits.
         drop(fs::File::open(&fifo).unwrap());
         fs::remove_dir_all(base).unwrap();
     }

@@ -1,4 +1,4 @@
-//! A host that is reached over the user's own ssh, or this machine. At most six commands run on it at once.
+//! Runs commands on a host through the user's own ssh, or on this machine.
 
 use std::fmt::Write as _;
 use std::io;
@@ -23,30 +23,27 @@ use crate::agent::ask;
 use crate::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 use crate::inventory::{self, Become, Ensemble, HostKeys, Node, Ssh};
 
-/// sshd refuses more than ten sessions on a connection rather than queue them.
+/// Maximum concurrent commands per host; further ones wait. sshd refuses more than ten sessions on a connection.
 const COMMANDS_AT_ONCE: usize = 6;
-/// The longest path of a Unix socket is 108 bytes, and ssh adds a suffix.
+/// Maximum length of the control socket's directory. A Unix socket path has at most 108 bytes, and ssh adds a suffix.
 const CONTROL_DIR_MAX: usize = 80;
 
-/// How long a host may take to answer, where nothing is said.
+/// Default connect timeout, and the timeout of a heartbeat reply.
 const ANSWER: Duration = Duration::from_secs(5);
-/// What logging in may take beyond the time until the host answers, where nothing else is said.
+/// Extra time for the ssh login after the connect timeout. Not added to a timeout that the caller sets.
 const GRACE: Duration = Duration::from_millis(500);
-/// How long ssh may take to say why it did not work, even where little time was given: behind a jump host the
-/// library knows only that the connection was closed.
+/// Timeout for rerunning ssh to get its error message, however short the connect timeout. With a jump host, the library
+/// reports only that the connection was closed.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// A host as it is reached; nodes with the same target share a connection.
+/// A host and its ssh settings. Nodes with the same target share a connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
-    /// This machine.
     Local,
-    /// Over ssh.
     Ssh(String, Ssh),
 }
 
 impl Target {
-    /// Where a node is.
     pub fn of(ensemble: &Ensemble, node: &Node) -> Target {
         match ensemble.connection {
             inventory::Connection::Local => Target::Local,
@@ -66,22 +63,12 @@ impl Target {
 /// Why a host could not be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RemoteError {
-    /// No connection.
+    /// The connection could not be established.
     #[error("{host}: {reason}")]
-    Connect {
-        /// The host.
-        host: String,
-        /// Why, and what to do.
-        reason: String,
-    },
-    /// The connection broke, or nothing came in time.
+    Connect { host: String, reason: String },
+    /// The connection broke or timed out.
     #[error("{host}: {reason}")]
-    Lost {
-        /// The host.
-        host: String,
-        /// What happened.
-        reason: String,
-    },
+    Lost { host: String, reason: String },
 }
 
 enum Connection {
@@ -97,7 +84,7 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Connects. `within` bounds it where the inventory gives the host no time of its own.
+    /// Connects. `within` is the timeout unless the inventory sets one for this host.
     pub async fn connect(target: &Target, within: Option<Duration>) -> Result<Remote, RemoteError> {
         let host = target.name().to_owned();
         let places = Semaphore::new(COMMANDS_AT_ONCE);
@@ -125,11 +112,11 @@ impl Remote {
         }
     }
 
-    /// Runs a command to its end.
+    /// Runs a command to completion.
     pub async fn run(&self, command: Command) -> Result<Output, RemoteError> {
         let lost = |reason: String| RemoteError::Lost { host: self.host.clone(), reason };
         let _place = self.places.acquire().await.map_err(|e| lost(e.to_string()))?;
-        // The host ends the command itself; this is for a host that no longer answers.
+        // The host enforces the command's timeout; this limit covers a host that stops responding.
         let limit = command.timeout + Duration::from_secs(5);
         let run = async {
             match &self.connection {
@@ -144,8 +131,7 @@ impl Remote {
         }
     }
 
-    /// Starts a command that holds something for as long as there are signs of life on its standard input, and reads the
-    /// line in which it answers.
+    /// Starts a command that holds a lock while it receives heartbeats on stdin, and reads its reply line.
     pub(super) async fn hold(&self, command: &Command) -> Result<Held, RemoteError> {
         let lost = |reason: String| RemoteError::Lost { host: self.host.clone(), reason };
         let held = async {
@@ -188,7 +174,7 @@ impl Host for Remote {
             let body = serde_json::to_vec(request).map_err(|e| e.to_string())?;
             let command = Command::new([agent, "host", "request"]).input(Input::Bytes(body)).timeout(within);
             let output = self.run(command).await.map_err(|e| e.to_string())?;
-            // What the host's login scripts print comes first.
+            // The response is the last line: the host's login scripts may print before it.
             let answer =
                 output.stdout.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
             serde_json::from_slice(answer).map_err(|_| output.said())
@@ -237,7 +223,7 @@ impl Host for Remote {
     }
 }
 
-/// The user's own ssh.
+/// The transport that uses the user's own ssh client and configuration.
 pub struct OwnSsh;
 
 impl Transport for OwnSsh {
@@ -257,8 +243,7 @@ impl Transport for OwnSsh {
     }
 }
 
-/// How long a host may take to answer, and how long logging in may take beyond that. The inventory's own time wins over
-/// that of a verb.
+/// The connect timeout and the extra time for the login. The inventory's timeout overrides the caller's.
 fn limit(ssh: &Ssh, within: Option<Duration>) -> (Duration, Duration) {
     match (ssh.connect_timeout_s, within) {
         (Some(seconds), _) => (Duration::from_secs(seconds.into()), GRACE),
@@ -298,7 +283,7 @@ fn builder(ssh: &Ssh, limit: Duration, control: &Path, config: &Path) -> Session
     builder
 }
 
-/// A directory of this user's own for control sockets, removed with its value.
+/// A directory for ssh control sockets that only this user can access. Removed on drop.
 struct PrivateDir {
     path: PathBuf,
 }
@@ -324,8 +309,8 @@ impl PrivateDir {
     }
 }
 
-/// Removes what runs have left that were killed. Those of other containers may share the directory and not be seen: what
-/// is new stays.
+/// Removes directories left by killed runs. Those under an hour old stay: they may belong to a process in another
+/// container, which is not visible in /proc.
 fn remove_left_over(base: &Path) {
     use std::os::unix::fs::MetadataExt as _;
     let me = rustix::process::geteuid().as_raw();
@@ -372,7 +357,7 @@ async fn drain(from: Option<impl AsyncReadExt + Unpin>) -> io::Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Takes a command's standard output, into a file if it goes there. When the file cannot be written, the command ends.
+/// Reads a command's stdout into memory or into a file. A write error closes the pipe, which terminates the command.
 async fn collect(from: Option<impl AsyncReadExt + Unpin>, into: Option<&Path>) -> Result<Vec<u8>, String> {
     let Some(path) = into else { return Ok(drain(from).await.unwrap_or_default()) };
     let Some(mut from) = from else { return Ok(Vec::new()) };
@@ -385,8 +370,8 @@ async fn collect(from: Option<impl AsyncReadExt + Unpin>, into: Option<&Path>) -
     Ok(Vec::new())
 }
 
-/// A command of this machine, all three streams ours. An interrupt from the terminal is for us alone: what
-/// is under way is finished, and what is held stays held meanwhile.
+/// A local command with all three streams piped. It gets its own process group, so that Ctrl-C reaches only zkctl:
+/// running work can finish, and locks stay held meanwhile.
 fn local_command(words: &[String]) -> tokio::process::Command {
     let mut command = tokio::process::Command::new(&words[0]);
     command.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -394,7 +379,7 @@ fn local_command(words: &[String]) -> tokio::process::Command {
     command
 }
 
-/// A command of the host, all three streams ours.
+/// Spawns a remote command with all three streams piped.
 async fn ssh_child(session: &Arc<Session>, words: &[String]) -> Result<openssh::Child<Arc<Session>>, String> {
     let mut command = Arc::clone(session).arc_command(words[0].clone());
     command.args(&words[1..]);
@@ -408,7 +393,7 @@ async fn run_local(command: &Command) -> Result<Output, String> {
         local_command(&words).kill_on_drop(true).spawn().map_err(|e| format!("{}: {e}", words[0]))?;
     let stdin = child.stdin.take().ok_or("no standard input")?;
     let (out, err) = (child.stdout.take(), child.stderr.take());
-    // A program that ends early closes its input; what it said counts, not the broken pipe.
+    // A command that exits early closes its stdin. Report its output, not the broken pipe.
     let (_, out, err) =
         tokio::join!(feed(stdin, &command.input), collect(out, command.output_file.as_deref()), drain(err));
     let status = child.wait().await.map_err(|e| e.to_string())?;
@@ -425,7 +410,7 @@ async fn run_ssh(session: &Arc<Session>, command: &Command, sudo: bool) -> Resul
     let code = match child.wait().await {
         Ok(status) => status.code(),
         Err(openssh::Error::RemoteProcessTerminated) => None,
-        // The library's word for exit code 127; what the shell or the program said is worth more.
+        // The library turns exit code 127 into this error, but the command's own output is more useful.
         Err(openssh::Error::Remote(error)) if error.kind() == io::ErrorKind::NotFound => Some(127),
         Err(error) => return Err(chain(&error)),
     };
@@ -442,39 +427,38 @@ fn chain(error: &dyn std::error::Error) -> String {
     out
 }
 
-/// A command that was to hold something.
+/// The result of starting a lock command.
 pub(super) enum Held {
-    /// It holds it until this is dropped.
+    /// The lock is held until this is dropped.
     Until(SignsOfLife),
-    /// It has ended instead: the line in which it answered, and what it wrote on standard error.
+    /// The command exited without the lock: its reply line and its stderr.
     Ended { said: String, err: String },
 }
 
-/// Writes to a command now and then until this is dropped. Closing its standard input is what lets go.
+/// Sends heartbeats to a lock command. Dropping it closes the command's stdin, which releases the lock.
 pub(super) struct SignsOfLife {
     streams: Arc<Mutex<Streams>>,
     task: tokio::task::JoinHandle<()>,
-    /// The command.
     _child: Box<dyn Send + Sync>,
 }
 
-/// A command's standard input and output. It repeats each line that it reads.
+/// The stdin and stdout of a lock command, which echoes each line.
 struct Streams {
     stdin: Box<dyn AsyncWrite + Unpin + Send>,
     out: Box<dyn AsyncRead + Unpin + Send>,
-    /// How many lines it was sent.
+    /// Number of heartbeats sent.
     sent: u64,
 }
 
 impl Streams {
-    /// Whether the command repeats a new line.
+    /// Sends a heartbeat, and returns whether it was echoed in time.
     async fn answers(&mut self) -> bool {
         self.sent += 1;
         let line = self.sent.to_string();
         let asked = async {
             self.stdin.write_all(format!("{line}\n").as_bytes()).await?;
             self.stdin.flush().await?;
-            // Answers to earlier lines may have come too late.
+            // Skip late echoes of earlier heartbeats.
             let mut lines = BufReader::new(&mut self.out).lines();
             while let Some(answer) = lines.next_line().await? {
                 if answer == line {
@@ -518,7 +502,7 @@ impl Drop for SignsOfLife {
     }
 }
 
-/// The line that answers; everything that came, if there is none.
+/// Reads up to the lock script's reply line and returns it, or all output if there is no such line.
 async fn answer_line(out: &mut (impl AsyncReadExt + Unpin)) -> String {
     let mut said = Vec::new();
     let mut line = 0;
@@ -567,7 +551,7 @@ async fn hold_ssh(session: &Arc<Session>, command: &Command, sudo: bool) -> Resu
 mod tests {
     use super::*;
 
-    /// `status` called hosts unreachable whose login takes two seconds, whatever the inventory allowed.
+    /// A host with a slow login must not be reported unreachable if the inventory allows it the time.
     #[test]
     fn the_time_that_the_inventory_gives_a_host_wins_over_a_verb_s() {
         let ms = Duration::from_millis;
@@ -577,7 +561,7 @@ mod tests {
         assert_eq!(limit(&of(None), None), (ms(5000), GRACE));
     }
 
-    /// What gathers facts is a script of sixty lines, and the operator was shown all of it.
+    /// Scripts can be dozens of lines long, so the error must not quote them.
     #[tokio::test(start_paused = true)]
     async fn a_command_without_an_end_is_told_without_its_text() {
         let remote = Remote::connect(&Target::Local, None).await.unwrap();

@@ -1,5 +1,5 @@
-//! The configuration that our ssh reads: the user's own files, and what the inventory says where an option
-//! on the command line would not get through, which is to the jump hosts.
+//! Generates the ssh configuration file. It includes the user's own files, and applies the inventory's options to jump
+//! hosts, which command-line options do not reach.
 
 use std::fmt::Write as _;
 use std::io;
@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use crate::inventory::{HostKeys, Ssh};
 
-/// ssh counts in seconds.
+/// Rounds a timeout up to whole seconds, at least one, as ssh requires.
 pub(super) fn whole_seconds(limit: Duration) -> Duration {
     Duration::from_secs(limit.as_secs() + u64::from(limit.subsec_nanos() > 0)).max(Duration::from_secs(1))
 }
 
-/// The word of `StrictHostKeyChecking`.
+/// The value for `StrictHostKeyChecking`.
 pub(super) fn checking(host_keys: HostKeys) -> &'static str {
     match host_keys {
         HostKeys::Strict => "yes",
@@ -22,7 +22,7 @@ pub(super) fn checking(host_keys: HostKeys) -> &'static str {
     }
 }
 
-/// Writes it; the program named with -F reads no other file, so that one includes the user's.
+/// Writes the file into `dir`. With -F, ssh reads no other configuration, so this file includes the user's.
 pub(super) fn write(dir: &Path, ssh: &Ssh, limit: Duration) -> io::Result<PathBuf> {
     let home = std::env::var_os("HOME").map(|home| Path::new(&home).join(".ssh/config"));
     let own = [ssh.config.clone(), home, Some("/etc/ssh/ssh_config".into())];

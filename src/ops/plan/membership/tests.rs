@@ -1,10 +1,10 @@
-//! Every change of members, stopped after every move, by every fault that can meet it there.
+//! Checks that membership changes are safe after every move, under interruptions and injected faults.
 
 use super::super::model::Majorities;
 use super::*;
 use zkctl_proto::prng::Prng;
 
-/// Servers as they are, whether or not the operator's side can see them.
+/// The true state of all servers, including those that the operator cannot reach.
 #[derive(Clone)]
 struct World {
     truth: Model,
@@ -12,12 +12,11 @@ struct World {
     gone: Set,
     outdated: Set,
     goal: Arc<List>,
-    /// The last write that a leader had acknowledged: the voters that may have done so, and how many had to. Whoever has
-    /// it has all earlier ones.
+    /// The quorums that may have acknowledged the last write. A server that has this write has all earlier ones.
     written: Option<Majorities>,
-    /// Whether the servers change their members while they run.
+    /// Whether the servers support dynamic reconfiguration.
     live: bool,
-    /// Whether they are Apache's.
+    /// Whether the servers are Apache ZooKeeper.
     apache: bool,
 }
 
@@ -27,7 +26,7 @@ fn list(count: usize, voters: Set, observers: Set) -> Arc<List> {
 }
 
 impl World {
-    /// All members of a list run with it.
+    /// An ensemble in which all members of `now` run with that list.
     fn new(count: usize, now: &Arc<List>, goal: &Arc<List>) -> World {
         let mut truth = Model::new(count);
         truth.restart_together(now.members(), |_| Arc::clone(now));
@@ -43,7 +42,7 @@ impl World {
         }
     }
 
-    /// What the operator's side sees.
+    /// The state as the operator sees it.
     fn seen(&self) -> Change {
         let mut model = self.truth.clone();
         each(self.unreachable).for_each(|i| model.forget(i));
@@ -54,7 +53,7 @@ impl World {
         Change { model, unreachable, gone, outdated, goal, live, kept: 0, alone, apache }.infer_leader()
     }
 
-    /// Where members change while the servers run, each server learns the newest list from the others.
+    /// With dynamic reconfiguration, every server learns the leader's list.
     fn learn(&mut self) {
         let Some(list) = self.truth.leader().and_then(|leader| self.truth.list(leader)).cloned() else {
             return;
@@ -65,8 +64,8 @@ impl World {
         }
     }
 
-    /// Checks that any two majorities meet, those that acknowledged the last write included. The present leader has
-    /// written something then: it leads only when a majority has all that it has.
+    /// Asserts that any two majorities intersect, including those that acknowledged the last write. Then counts the
+    /// current leader as having written: it leads only once a majority has its whole history.
     fn check(&mut self, story: &str) {
         let leaders = self.truth.possible_leaders();
         for (written, next) in self.written.iter().flat_map(|w| leaders.iter().map(move |next| (w, next))) {
@@ -77,7 +76,7 @@ impl World {
         self.written = leaders.into_iter().find(|l| Some(l.leader) == leader).or(self.written);
     }
 
-    /// Makes one move; the next run would see what comes out.
+    /// Plans and applies one move. Returns false if there is none.
     fn step(&mut self, story: &mut String) -> bool {
         let seen = self.seen();
         let Some(step) = seen.next() else { return false };
@@ -87,7 +86,7 @@ impl World {
         if step.servers.count_ones() == 1 && led && matches!(step.act, Act::Start | Act::Restart) {
             let server = step.servers.trailing_zeros() as usize;
             let effect = now.model.clone().restart(server, Arc::clone(&step.list));
-            // A server that cannot be reached may have another list than the others. Nobody can tell what it does then.
+            // An unreachable server may have a different list, so the planner cannot predict its effect.
             let leader = self.truth.leader().map_or(0, bit);
             let hidden = self.unreachable & leader != 0 || (self.unreachable != 0 && effect > Effect::Gap);
             assert!(effect <= step.effect || hidden, "{story}{effect:?} was not announced");
@@ -95,7 +94,7 @@ impl World {
         now.apply(&step);
         self.truth = now.model;
         if self.live {
-            // A reconfig is decided by majorities of both lists, which have all that was acknowledged before.
+            // A reconfig is committed by majorities of both lists, which then have all earlier writes.
             self.written = self.written.filter(|_| step.act != Act::Reconfigure);
             self.learn();
         }
@@ -104,7 +103,7 @@ impl World {
         true
     }
 
-    /// Goes on until nothing more can be done.
+    /// Applies moves until none is left.
     fn finish(&mut self, story: &mut String) {
         for _ in 0..400 {
             if !self.step(story) {
@@ -114,7 +113,7 @@ impl World {
         panic!("{story}it never ends");
     }
 
-    /// All hosts can be reached again, and a last run makes everything as it is wanted.
+    /// Makes all hosts reachable again, and asserts that a final run reaches the goal.
     fn heal(&mut self, story: &mut String) {
         (self.unreachable, self.gone) = (0, 0);
         story.push_str("all hosts can be reached\n");
@@ -135,7 +134,7 @@ impl World {
                 self.truth.stop(bit(server));
             }
             1 => self.unreachable |= bit(server),
-            // Its host is gone for good. The next machine at that address is empty.
+            // The host is permanently lost. Its replacement at the same address is empty.
             2 => {
                 let mut without = self.truth.clone();
                 without.stop(bit(server));
@@ -147,7 +146,7 @@ impl World {
                 self.unreachable |= bit(server);
                 self.gone |= bit(server);
             }
-            // It restarts by itself.
+            // The server restarts on its own.
             3 => {
                 let own = self.truth.list(server).map(Arc::clone);
                 self.truth.restart(server, own.unwrap());
@@ -205,7 +204,7 @@ fn every_change_among_four_servers_is_safe_after_every_move() {
     assert!(cases > 50_000, "{cases}");
 }
 
-/// Number of random changes; `MEMBERSHIP_CASES` sets another one.
+/// Number of random changes; `MEMBERSHIP_CASES` overrides it.
 fn cases() -> u64 {
     std::env::var("MEMBERSHIP_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(100_000)
 }
@@ -217,7 +216,7 @@ fn changes_among_seven_servers_are_safe_whatever_interrupts_them() {
     }
 }
 
-/// Changes that are interrupted, overtaken by other wishes, and met by faults; in the end all is as wanted.
+/// Runs random changes with interruptions, new goals and faults, and asserts that the last goal is reached.
 fn one_story(seed: u64) {
     let mut random = Prng::new(seed);
     let count = 3 + random.below(5) as usize;
@@ -247,7 +246,7 @@ fn one_story(seed: u64) {
     world.heal(&mut story);
 }
 
-/// The moves of a change among servers that change their members while they run, in words.
+/// The moves of a change by dynamic reconfiguration, as text.
 fn live_moves(now: (Set, Set), goal: (Set, Set), change: impl Fn(&mut World)) -> String {
     let [now, goal] = [now, goal].map(|(voters, observers)| list(6, voters, observers));
     let mut world = World { live: true, ..World::new(6, &now, &goal) };
@@ -260,7 +259,7 @@ fn live_moves(now: (Set, Set), goal: (Set, Set), change: impl Fn(&mut World)) ->
     moves.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
-/// Apache's leader does not count a new server for the majority of the new voters.
+/// An Apache leader does not count a new server towards the majority of the new voters.
 #[test]
 fn voters_of_apache_are_exchanged_one_by_one_where_that_is_needed() {
     let apache = |world: &mut World| world.apache = true;
@@ -286,13 +285,13 @@ fn any_number_of_voters_changes_at_once_without_a_restart() {
     assert_eq!(live_moves((0b1, 0), (0b111, 0), as_it_is), "Start 110, 111+0");
     assert_eq!(live_moves((0b111, 0b1000), (0b1110, 0b1), as_it_is), "1110+1");
     assert_eq!(live_moves((0b111, 0), (0b111000, 0), as_it_is), "Start 111000, 111000+0, Retire 111");
-    // One host is gone for good, and a new one comes.
+    // One host is permanently lost, and a new one is added.
     let is_gone = |world: &mut World| world.fault(2, 2, &mut String::new());
     assert_eq!(live_moves((0b111, 0), (0b1011, 0), is_gone), "Start 1000, 1011+0");
     // A new voter cannot be reached: the others keep their votes.
     let is_away = |world: &mut World| world.unreachable = 0b1000;
     assert_eq!(live_moves((0b111, 0), (0b11011, 0), is_away), "Start 10000, 111+10000");
-    // The same server on another host: without its vote until it has the data.
+    // A server moves to another host, and has no vote until it has the data.
     let moves_to_another_host = |world: &mut World| {
         world.truth.stop(0b100);
         let mut places = world.goal.places.clone();
@@ -300,14 +299,14 @@ fn any_number_of_voters_changes_at_once_without_a_restart() {
         world.goal = Arc::new(List { voters: 0b111, places, votes: Vec::new() });
     };
     assert_eq!(live_moves((0b111, 0), (0b111, 0), moves_to_another_host), "11+0, Start 100, 111+0");
-    // There, its server of an earlier life runs, and is kept out.
+    // The new host still runs an old instance of that server, which cannot join.
     let moves_back = |world: &mut World| {
         moves_to_another_host(world);
         let own = world.truth.list(2).map(Arc::clone);
         world.truth.set(2, own.unwrap(), Life::Looking);
     };
     assert_eq!(live_moves((0b111, 0), (0b111, 0), moves_back), "11+0, Restart 100, 111+0");
-    // The leader cannot be told anything.
+    // The leader is unreachable, so no reconfig is possible.
     let leader_is_away = |world: &mut World| world.unreachable = 0b100;
     assert_eq!(live_moves((0b111, 0), (0b1111, 0), leader_is_away), "Start 1000");
 }
