@@ -19,19 +19,19 @@ pub(super) fn edited(old: &str, wanted: &str) -> String {
     let (Ok(has), Ok(wants)) = (Properties::parse("", old), Properties::parse("", wanted)) else {
         return wanted.to_owned();
     };
-    let same_places = has_same_places(old, wanted);
+    let same_topology = has_same_topology(old, wanted);
     // The server maintains the members in its dynamic file, and also the client address unless zoo.cfg sets it.
     let is_dynamic = has.get("dynamicConfigFile").is_some();
     let has_port = has.get("clientPort").is_some();
     let is_elsewhere = |key: &str| is_dynamic && !(has_port && key.starts_with("clientPort"));
     let stays = |key: &str| {
         key == "dynamicConfigFile"
-            || (names_places(key) && (same_places || is_elsewhere(key)))
+            || (is_topology_key(key) && (same_topology || is_elsewhere(key)))
             // A zkctl server started later may need this key, and Apache ZooKeeper ignores it.
             || (key.starts_with("zkctl.joined.") && wants.get(key).is_none())
             // Passwords may be left out of the inventory.
             || (is_secret(key) && !key.starts_with("zkctl.") && wants.get(key).is_none())
-            || meaning(&has, key) == meaning(&wants, key)
+            || normalized(&has, key) == normalized(&wants, key)
     };
     let keys: BTreeSet<&String> = has.entries.iter().chain(&wants.entries).map(|entry| &entry.key).collect();
     let changing = keys.into_iter().filter(|key| !stays(key));
@@ -41,14 +41,14 @@ pub(super) fn edited(old: &str, wanted: &str) -> String {
     let replaced: BTreeMap<usize, Option<&str>> =
         changing.iter().filter_map(|(line, new)| Some(((*line)?, *new))).collect();
     let mut out = String::new();
-    let mut goes_on = false;
+    let mut continued = false;
     for (at, line) in old.split_inclusive('\n').enumerate() {
         match replaced.get(&(at + 1)) {
             Some(new) => {
                 out.extend(new.iter().flat_map(|new| [*new, "\n"]));
-                goes_on = continues(line);
+                continued = continues(line);
             }
-            None if goes_on => goes_on = continues(line),
+            None if continued => continued = continues(line),
             None => out.push_str(line),
         }
     }
@@ -67,12 +67,12 @@ fn continues(line: &str) -> bool {
 }
 
 /// Whether a key defines the members or a server's listening address.
-fn names_places(key: &str) -> bool {
+fn is_topology_key(key: &str) -> bool {
     names_members(key) || matches!(key, "clientPort" | "clientPortAddress" | "peerType" | "standaloneEnabled")
 }
 
 /// Whether both files have the same members and the same client address.
-fn has_same_places(old: &str, wanted: &str) -> bool {
+fn has_same_topology(old: &str, wanted: &str) -> bool {
     let (Some(old), Some(wanted)) = (configuration(Some(old)), configuration(Some(wanted))) else {
         return false;
     };
@@ -82,7 +82,7 @@ fn has_same_places(old: &str, wanted: &str) -> bool {
 }
 
 /// The normalized value of a key, with defaults applied.
-fn meaning(properties: &Properties, key: &str) -> Option<String> {
+fn normalized(properties: &Properties, key: &str) -> Option<String> {
     let value = |key: &str| properties.get(key).map(|entry| entry.value.as_str());
     let default = || DEFAULTS.iter().find(|(known, _)| *known == key).map(|(_, value)| *value);
     let said = match key {

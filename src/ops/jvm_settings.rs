@@ -6,7 +6,7 @@ use super::inventory::secrets;
 use zkctl_proto::config::{Draft, MyId, Properties, ServerConfig};
 
 /// The property that names the JAAS file, which lists the SASL users.
-const SASL: &str = "java.security.auth.login.config";
+const JAAS: &str = "java.security.auth.login.config";
 
 /// Extracts the settings from a JVM command line, without the `zookeeper.` prefix.
 pub(super) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<(String, String)> {
@@ -17,7 +17,7 @@ pub(super) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<(Strin
     let named = words.filter_map(|word| word.strip_prefix("-D")?.split_once('='));
     let settings = named.filter_map(|(name, value)| match name.strip_prefix("zookeeper.") {
         Some(key) => is_setting(key).then(|| (key.to_owned(), value.to_owned())),
-        None => (name == SASL || name.starts_with("jute.")).then(|| (name.to_owned(), value.to_owned())),
+        None => (name == JAAS || name.starts_with("jute.")).then(|| (name.to_owned(), value.to_owned())),
     });
     settings.collect()
 }
@@ -104,7 +104,7 @@ mod tests {
                 "skipACL",
                 "nio.numSelectorThreads",
                 "authProvider.1",
-                SASL
+                JAAS
             ]
         );
         let of = |zoo_cfg: &str, config: &[(&str, &str)]| {
@@ -115,9 +115,9 @@ mod tests {
         assert_eq!(all.len(), 2, "{all:#?}");
         assert!(all[0].contains("authProvider.1="), "{all:#?}");
         // Default values and settings without effect in zkctl are not reported.
-        let due = format!("have them: jute.maxbuffer: 4194304, skipACL: yes, {SASL}: /etc/jaas.conf");
+        let due = format!("have them: jute.maxbuffer: 4194304, skipACL: yes, {JAAS}: /etc/jaas.conf");
         assert!(all[1].ends_with(&due), "{all:#?}");
-        let less = of("skipACL=no\n", &[("jute.maxbuffer", "4194304"), ("authProvider.1", "x"), (SASL, "x")]);
+        let less = of("skipACL=no\n", &[("jute.maxbuffer", "4194304"), ("authProvider.1", "x"), (JAAS, "x")]);
         assert_eq!(less, [""; 0]);
     }
 }

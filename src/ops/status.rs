@@ -21,7 +21,7 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
         leaders.for_each(|(_, row)| add_remark(row, &text));
     }
     let leader = views.iter().find(|view| view.says_it_leads());
-    if let Some((leader, count)) = leader.and_then(|leader| Some((leader, strangers(leader, views)?)))
+    if let Some((leader, count)) = leader.and_then(|leader| Some((leader, unknown_learners(leader, views)?)))
         && let Some(row) = nodes.iter_mut().find(|row| row.id == leader.node.sid.0)
     {
         let (servers, follow) = if count == 1 { ("server", "follows") } else { ("servers", "follow") };
@@ -102,7 +102,7 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
 }
 
 /// The number of the leader's learners beyond the known servers; `None` if there are none.
-fn strangers(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
+fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
     let learners = leader.facts.as_ref().ok()?.learners;
     // Unreachable servers count as known learners: the leader may not have dropped them yet.
     let may_follow = |view: &&NodeView| {
@@ -128,7 +128,7 @@ fn empty_row(node: &Node) -> Row {
 }
 
 /// Fills in the node's state, uptime, write probe and `srvr` figures.
-fn serves_as(row: &mut Row, facts: &NodeFacts) {
+fn fill_state(row: &mut Row, facts: &NodeFacts) {
     row.state = state(facts);
     row.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
     match &facts.session {
@@ -144,7 +144,7 @@ fn serves_as(row: &mut Row, facts: &NodeFacts) {
     }
     match &facts.answer {
         Answer::Serving(srvr) => {
-            served_by(row, srvr);
+            fill_srvr(row, srvr);
         }
         Answer::Refused if facts.process.is_some() => {
             add_remark(row, "its process runs, but does not listen on its client port yet");
@@ -204,7 +204,7 @@ fn add_remarks(
     }
 }
 
-fn served_by(row: &mut Row, srvr: &Srvr) {
+fn fill_srvr(row: &mut Row, srvr: &Srvr) {
     row.mode = Some(srvr.mode.text().into());
     row.zxid = Some(srvr.zxid.clone());
     // Exclude the connection that sent `srvr`.
@@ -238,7 +238,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> St
     if is_quorum {
         return format!(
             "NO QUORUM: {up} of {voters} voters serve, but no write is acknowledged{}",
-            hanging(nodes)
+            hung_leader_hint(nodes)
         );
     }
     let unseen = match nodes.iter().filter(|r| r.state == NodeState::Unreachable).count() {
@@ -260,7 +260,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> St
 }
 
 /// Names the leader if it hangs: the followers wait for it until `syncLimit` expires.
-fn hanging(nodes: &[Row]) -> String {
+fn hung_leader_hint(nodes: &[Row]) -> String {
     let leads = |row: &Row| row.mode.as_deref() == Some(Mode::Leader.text());
     let silent = |row: &&Row| matches!(row.state, NodeState::Silent | NodeState::Unreachable);
     match nodes.iter().filter(silent).map(|row| row.node.as_str()).collect::<Vec<_>>()[..] {
@@ -275,14 +275,14 @@ fn row(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Row {
     let mut row = empty_row(&view.node);
     match &view.facts {
         Ok(facts) => {
-            serves_as(&mut row, facts);
+            fill_state(&mut row, facts);
             add_remarks(&mut row, ensemble, view, facts, live);
         }
         Err(gone) => {
             add_remark(&mut row, &gone.reason);
             if let Some(srvr) = &gone.srvr {
                 row.state = NodeState::Serving;
-                served_by(&mut row, srvr);
+                fill_srvr(&mut row, srvr);
                 row.remark = Some(format!("it answers clients, but {gone}"));
             }
         }
@@ -298,7 +298,7 @@ fn deviations(
     live: Option<&MemberList>,
 ) -> Vec<String> {
     if !view.in_inventory {
-        return vec![outside(view, live).to_owned()];
+        return vec![unlisted_remark(view, live).to_owned()];
     }
     let mut out = Vec::new();
     if facts.enabled == Some(false) {
@@ -325,7 +325,7 @@ fn deviations(
 }
 
 /// The remark for a server that is not in the inventory.
-fn outside(view: &NodeView, live: Option<&MemberList>) -> &'static str {
+fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> &'static str {
     let own = view.members();
     let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
     match (is_member, view.is_running()) {

@@ -15,7 +15,7 @@ use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{self, Order, Outcome, SOCKET};
 
 /// Timeout of admin commands that wait for other servers.
-const ANSWER: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long to wait for the reply to this admin command before it fails.
 pub(crate) fn time_for(order: &Order) -> Duration {
@@ -24,17 +24,17 @@ pub(crate) fn time_for(order: &Order) -> Duration {
         Order::Snapshot => Duration::from_secs(3600),
         // These involve no other server.
         Order::Expect(_) | Order::LogLevel(_) | Order::List(_) | Order::History(_) => Duration::from_secs(5),
-        Order::Lead(_) | Order::Members(_) | Order::Joined(_) => ANSWER,
+        Order::Lead(_) | Order::Members(_) | Order::Joined(_) => REPLY_TIMEOUT,
     }
 }
 
 /// Sends an admin command in the format of `wire::order`, and waits for its result.
 pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String> {
-    let within = Order::parse(order).map_or(ANSWER, |order| time_for(&order));
+    let within = Order::parse(order).map_or(REPLY_TIMEOUT, |order| time_for(&order));
     let state = node.state_file();
     let dir = Path::new(&state).parent().unwrap_or(Path::new("/"));
     let socket = dir.join(SOCKET);
-    let told = tokio::time::timeout(within, tell(dir, order)).await;
+    let told = tokio::time::timeout(within, send(dir, order)).await;
     match told {
         Err(_) => Err(format!("{} gave no answer within {} s", socket.display(), within.as_secs())),
         Ok(Err(e)) => Err(match e.kind() {
@@ -50,7 +50,7 @@ pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String>
     }
 }
 
-async fn tell(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
+async fn send(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
     let handle = File::open(dir)?;
     let mut stream = UnixStream::connect(order::socket_through(handle.as_raw_fd())).await?;
     stream.write_all(format!("{order}\n").as_bytes()).await?;
@@ -70,7 +70,7 @@ pub(super) async fn reconfigure(node: &NodeSpec, members: String) -> Result<Stri
     };
     let begun = Instant::now();
     while !is_noted() {
-        if begun.elapsed() > ANSWER {
+        if begun.elapsed() > REPLY_TIMEOUT {
             return Err(format!("{said}, but {} does not name them", node.state_file()));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;

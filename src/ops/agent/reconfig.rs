@@ -10,7 +10,7 @@ use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order;
 
 /// Longest wait for a session, and for the new member list after a lost connection. Includes time for elections.
-const ANSWER: Duration = Duration::from_secs(30);
+const RECONFIG_TIMEOUT: Duration = Duration::from_secs(30);
 /// The znode that holds the member list. Its ACL says who may change the members.
 const CONFIG: &str = "/zookeeper/config";
 
@@ -21,7 +21,8 @@ pub(super) async fn as_client(
     members: Option<&str>,
 ) -> Result<String, String> {
     let server = ClientPort::now(node);
-    let (client, _events) = Client::open(server.servers(), Options { open: ANSWER, ..server.options()? });
+    let (client, _events) =
+        Client::open(server.servers(), Options { open: RECONFIG_TIMEOUT, ..server.options()? });
     if let Some(auth) = auth {
         client.add_auth("digest", auth.as_bytes()).await.map_err(|error| explained(&error))?;
     }
@@ -53,7 +54,7 @@ async fn reconfigure(client: &Client, members: &str) -> Result<u64, String> {
     }
     // A server whose role changes closes its connections before it replies, so poll for the result.
     let begun = Instant::now();
-    while begun.elapsed() < ANSWER {
+    while begun.elapsed() < RECONFIG_TIMEOUT {
         if let Ok((list, _)) = client.get(CONFIG).await {
             let list = read(&list)?;
             if list.is_same_but_for_clients(&wanted) {
@@ -64,7 +65,7 @@ async fn reconfigure(client: &Client, members: &str) -> Result<u64, String> {
     }
     Err(format!(
         "the connection was lost, and the members were still the old ones {} s later",
-        ANSWER.as_secs()
+        RECONFIG_TIMEOUT.as_secs()
     ))
 }
 

@@ -29,7 +29,7 @@ fn systemctl(of_user: bool, arguments: &[&str]) -> Done<()> {
 }
 
 /// The state printed by `systemctl is-active` or `is-enabled`.
-fn word(unit: &Unit, question: &str) -> Option<String> {
+fn query_state(unit: &Unit, question: &str) -> Option<String> {
     let output = call(unit.of_user, &[question, &unit.name]).ok()?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned()).filter(|word| !word.is_empty())
 }
@@ -44,14 +44,14 @@ pub(super) fn is_enabled(node: &NodeSpec) -> Option<bool> {
     if node.unit.is_empty() {
         return None;
     }
-    let word = word(&of_node(node), "is-enabled")?;
+    let word = query_state(&of_node(node), "is-enabled")?;
     // A distribution's unit can start at boot without being "enabled", for example through /etc/init.d.
     Some(if node.is_foreign() { word != "disabled" && word != "masked" } else { word == "enabled" })
 }
 
 /// Whether the unit is running or starting, which includes a crash loop.
 pub(super) fn is_active(unit: &Unit) -> bool {
-    word(unit, "is-active").is_some_and(|word| word == "active" || word == "activating")
+    query_state(unit, "is-active").is_some_and(|word| word == "active" || word == "activating")
 }
 
 pub(super) fn start(unit: &Unit) -> Done<()> {
@@ -82,7 +82,7 @@ pub(super) fn journal(unit: &Unit, since: SystemTime, lines: usize) -> Vec<Strin
 
 /// Installs the node's unit, or removes it if `content` is `None`. Also removes its units of another name or scope.
 pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<String>) -> Done<()> {
-    let mut before = units_before(node);
+    let mut before = previous_units(node);
     match content {
         Some(content) => install(node, content, changed)?,
         // The node file and state file that record the previous unit may be missing.
@@ -91,7 +91,7 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
     }
     // Old units are removed last, so that one still starts the server at boot if the installation fails.
     for old in before {
-        let same = content.is_some() && old.name == node.unit && old.of_user == node.user_unit;
+        let same = content.is_some() && old == of_node(node);
         if !same && retire(node, &old)? {
             changed.push(format!("disabled and removed {}", old.name));
         }
@@ -102,7 +102,7 @@ pub(super) fn settle(node: &NodeSpec, content: Option<&str>, changed: &mut Vec<S
 /// Enables or disables the Apache server's unit. A running server is not affected.
 pub(super) fn enable_apache(node: &NodeSpec, at_boot: bool, changed: &mut Vec<String>) -> Done<()> {
     let Some(unit) = apache::unit(node) else { return Ok(()) };
-    let is = word(&unit, "is-enabled");
+    let is = query_state(&unit, "is-enabled");
     let (verb, done, is_so) = match at_boot {
         true => ("enable", "enabled", is.as_deref() != Some("disabled")),
         false => ("disable", "disabled", is.as_deref() != Some("enabled")),
@@ -115,7 +115,7 @@ pub(super) fn enable_apache(node: &NodeSpec, at_boot: bool, changed: &mut Vec<St
 }
 
 fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()> {
-    if node.user_unit && linger()? {
+    if node.user_unit && enable_lingering()? {
         changed.push("enabled lingering, so that it runs when nobody is logged in".into());
     }
     let unit = FileSpec { path: unit_file(node), content: content.to_owned(), mode: 0o644 };
@@ -140,10 +140,9 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
 }
 
 /// The unit that the node was last deployed with, and the one that its server runs in.
-fn units_before(node: &NodeSpec) -> Vec<Unit> {
+fn previous_units(node: &NodeSpec) -> Vec<Unit> {
     let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
-    let deployed =
-        deployed.filter(|d| d.systemd == Some(true)).map(|d| Unit { name: d.unit, of_user: d.user_unit });
+    let deployed = deployed.filter(|d| d.systemd == Some(true)).map(|d| of_node(&d));
     // Earlier releases recorded the unit only in the server's state file.
     let running = state::running(node).and_then(|s| {
         let of_user = s.user_unit.unwrap_or(node.user_unit);
@@ -174,7 +173,7 @@ fn retire(node: &NodeSpec, old: &Unit) -> Done<bool> {
 
 /// Enables lingering, and returns whether it was off. Without it, systemd stops a user's servers when the user's last
 /// session closes, which may be this ssh session.
-fn linger() -> Done<bool> {
+fn enable_lingering() -> Done<bool> {
     let me = rustix::process::geteuid().as_raw().to_string();
     let shown = Command::new("loginctl").args(["show-user", &me, "--property=Linger"]).output();
     if shown.is_ok_and(|o| String::from_utf8_lossy(&o.stdout).trim() == "Linger=yes") {

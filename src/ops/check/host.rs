@@ -6,32 +6,32 @@ use crate::inventory::{Manager, Node, Scope};
 use crate::plan::converge::{bytes_for_deploy, needs_root};
 
 /// Clock skew above this, in ms, gets a warning: it makes the servers' logs hard to correlate.
-const CLOCK_MS: i64 = 1000;
+const CLOCK_SKEW_MAX_MS: i64 = 1000;
 /// Median fsync latency above this, in ms, gets a warning: every write waits for an fsync on a majority of servers.
-const SYNC_MS: f64 = 10.0;
+const SYNC_MAX_MS: f64 = 10.0;
 /// Less free space gets a warning: a busy server's txn logs and snapshots may need this much between hourly purges.
-const ROOM_BYTES: u64 = 1 << 30;
+const FREE_BYTES_MIN: u64 = 1 << 30;
 /// Fewer free inodes are an error. This covers a deploy and the few files that a server adds each hour.
-const ROOM_FILES: u64 = 1000;
+const FREE_INODES_MIN: u64 = 1000;
 /// A lower open-file limit gets a warning: each client connection needs a file descriptor.
-const OPEN_FILES: u64 = 10_000;
+const OPEN_FILES_MIN: u64 = 10_000;
 /// In-memory file systems, as `stat -f` names them.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 /// Network file systems.
 const REMOTE: [&str; 7] = ["nfs", "cifs", "smb", "smb2", "v9fs", "ceph", "lustre"];
 /// Number of scripts that a host must finish: `disks` and `ways`.
-const QUESTIONS: usize = 2;
+const SCRIPT_COUNT: usize = 2;
 
 pub(super) fn judge(out: &mut Findings<'_>, here: &CheckedHost, report: &HostReport, views: &[NodeView]) {
     let nodes = here.names();
-    if report.clock_ms.abs() > CLOCK_MS {
+    if report.clock_ms.abs() > CLOCK_SKEW_MAX_MS {
         let seconds = report.clock_ms.abs() as f64 / 1000.0;
         let direction = if report.clock_ms > 0 { "ahead of" } else { "behind" };
         let what = format!("its clock is {seconds:.1} s {direction} this machine's");
         out.add(Severity::Warning, &nodes, what, "synchronise both, as with `timedatectl set-ntp true`");
     }
     programs(out, &nodes, report);
-    if report.finished < QUESTIONS {
+    if report.finished < SCRIPT_COUNT {
         let what = "it did not answer all questions in time, so some things were not checked";
         let fix = "look whether `df` hangs there: a disk or a network file system may not answer";
         out.add(Severity::Warning, &nodes, what.into(), fix);
@@ -75,22 +75,22 @@ fn disks(out: &mut Findings<'_>, node: &Node, report: &HostReport, views: &[Node
             let fix = "let the user that ssh logs in as write there, set ssh.become: sudo, or change `paths`";
             out.add(Severity::Error, name, what, fix);
         }
-        if let Some(free) = place.free_bytes.filter(|free| (enough..ROOM_BYTES).contains(free)) {
+        if let Some(free) = place.free_bytes.filter(|free| (enough..FREE_BYTES_MIN).contains(free)) {
             let what = format!("only {} MB are free in {path}", free >> 20);
             out.add(Severity::Warning, name, what, "make room for txn logs and snapshots: 1 GB or more");
         }
-        if let Some(free) = place.free_files.filter(|free| *free < ROOM_FILES) {
+        if let Some(free) = place.free_files.filter(|free| *free < FREE_INODES_MIN) {
             let what = format!("only {free} more files can be created in {path}: its inodes are used up");
             out.add(Severity::Error, name, what, "delete files there, or change `paths`");
         }
-        kind(out, name, place);
+        file_system(out, name, place);
         if place.txlog {
             latency(out, name, place, report);
         }
     }
 }
 
-fn kind(out: &mut Findings<'_>, name: &[String], place: &Place) {
+fn file_system(out: &mut Findings<'_>, name: &[String], place: &Place) {
     let (path, kind) = (&place.path, &place.kind);
     if IN_MEMORY.contains(&kind.as_str()) {
         let what = format!("{path} is in memory only ({kind}): a reboot deletes the node's data");
@@ -106,13 +106,13 @@ fn latency(out: &mut Findings<'_>, name: &[String], place: &Place, report: &Host
     let mut times = report.sync_ms.get(&place.device).cloned().unwrap_or_default();
     times.sort_by(f64::total_cmp);
     match times.get(times.len() / 2) {
-        Some(median) if *median > SYNC_MS => {
+        Some(median) if *median > SYNC_MAX_MS => {
             let what = format!(
                 "a synced write to {path} takes {median:.0} ms, and each change of a znode waits for one"
             );
             out.add(Severity::Warning, name, what, "set paths.txlog to a directory on a faster disk");
         }
-        None if place.writable && report.finished == QUESTIONS => {
+        None if place.writable && report.finished == SCRIPT_COUNT => {
             let what = format!("how fast {path} writes was not checked: `dd` there cannot sync");
             out.add(Severity::Warning, name, what, "install coreutils");
         }
@@ -132,7 +132,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
         out.add(Severity::Error, name, what, "set service.manager: auto");
     }
     if !view.under_systemd() {
-        if let Some(limit) = report.max_files.filter(|limit| *limit < OPEN_FILES) {
+        if let Some(limit) = report.max_files.filter(|limit| *limit < OPEN_FILES_MIN) {
             let what = format!("its server may open only {limit} files, and each client needs one");
             let fix = "raise `nofile` in /etc/security/limits.conf there, or set service.manager: systemd";
             out.add(Severity::Warning, name, what, fix);

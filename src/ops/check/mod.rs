@@ -2,10 +2,9 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `questions` | the scripts that hosts run, and reading their answers |
+//! | `questions` | the scripts that hosts run, and their parsers |
 //! | `host` | findings about one host: clock, disks, limits, service |
 //! | `network` | findings between hosts: names, ports |
-//! | here | findings, and putting them together |
 //!
 //! The reasons to refuse a deploy come from `plan::converge`, so that `check` and `deploy` agree.
 
@@ -141,7 +140,7 @@ pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<F
     for here in hosts {
         match &here.report {
             Ok(report) => host::judge(&mut out, here, report, views),
-            Err(trouble) => silent(&mut out, here, trouble),
+            Err(trouble) => report_unchecked(&mut out, here, trouble),
         }
     }
     network::names(&mut out, hosts);
@@ -156,7 +155,7 @@ pub fn lacks_quorum(views: &[NodeView]) -> bool {
     running.peek().is_some() && running.all(|view| view.service() == Service::No)
 }
 
-fn silent(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Trouble) {
+fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Trouble) {
     let node = &here.nodes[0];
     let login = node.ssh.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
     let ssh = format!("ssh {login}{}", node.host);

@@ -46,7 +46,7 @@ fn wrong_name(
     let Some(first) = found.first() else {
         let fix = format!(
             "add `{address}` to /etc/hosts there or to DNS{}, or give {name} an `address` in the inventory",
-            such_as(&theirs)
+            address_hint(&theirs)
         );
         return Some((format!("`{address}`, the address of {name}, is not known there"), fix));
     };
@@ -61,7 +61,7 @@ fn wrong_name(
     }
     if is_number {
         let what = format!("{address}, the address of {name}, is not an address of its host");
-        let fix = format!("correct `address` of {name} in the inventory{}", such_as(&theirs));
+        let fix = format!("correct `address` of {name} in the inventory{}", address_hint(&theirs));
         return Some((what, fix));
     }
     let why = match (own, first.is_loopback()) {
@@ -73,7 +73,7 @@ fn wrong_name(
     let what = format!("`{address}`, the address of {name}, means {first} there: {why}");
     let fix = format!(
         "in /etc/hosts there or in DNS, give `{address}` the address that other hosts use{}",
-        such_as(&theirs)
+        address_hint(&theirs)
     );
     Some((what, fix))
 }
@@ -86,7 +86,7 @@ fn is_reachable(ip: &IpAddr) -> bool {
     }
 }
 
-fn such_as(addresses: &[String]) -> String {
+fn address_hint(addresses: &[String]) -> String {
     if addresses.is_empty() { String::new() } else { format!(" (it has {})", addresses.join(", ")) }
 }
 

@@ -9,7 +9,7 @@ use crate::transport::Command;
 use zkctl_proto::config::Role;
 
 /// Timeout of each script, so that a hung disk cannot block the check.
-const ASK: Duration = Duration::from_secs(20);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of synced writes in each round of `DISKS`.
 const WRITES: f64 = 8.0;
 
@@ -73,7 +73,7 @@ echo end
 "#;
 
 /// Takes four arguments per node: name, address, and two ports to connect to. An empty port is skipped.
-const WAYS: &str = r#"
+const NETWORK: &str = r#"
 export LC_ALL=C
 # Below sshd, bash would read .bashrc first, which may take longer than the connection.
 dial() {
@@ -168,7 +168,7 @@ pub struct HostReport {
 
 /// The command that prints the host's time, in ns.
 pub fn clock() -> Command {
-    Command::new(["date", "+%s%N"]).timeout(ASK)
+    Command::new(["date", "+%s%N"]).timeout(SCRIPT_TIMEOUT)
 }
 
 /// The command that inspects the host and the disks of its nodes.
@@ -177,7 +177,7 @@ pub fn disks(here: &[Node]) -> Command {
         let paths = &node.paths;
         [&node.name, &paths.dir, &paths.data, &paths.txlog].map(Clone::clone)
     });
-    Command::script(DISKS, values).timeout(ASK)
+    Command::script(DISKS, values).timeout(SCRIPT_TIMEOUT)
 }
 
 /// The command that resolves all nodes' addresses and connects to the peer ports of nodes on other hosts.
@@ -197,7 +197,7 @@ pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
             port(election, node.election_port),
         ]
     });
-    Command::script(WAYS, values).timeout(ASK)
+    Command::script(NETWORK, values).timeout(SCRIPT_TIMEOUT)
 }
 
 /// The command that connects to a node's client, quorum and election ports.
@@ -206,10 +206,10 @@ pub fn dial(node: &Node) -> Command {
     let [client, quorum, election] =
         [node.client_port, node.quorum_port, node.election_port].map(|port| port.to_string());
     Command::script(
-        WAYS,
+        NETWORK,
         [name.clone(), address.clone(), quorum, election, name, address, client, String::new()],
     )
-    .timeout(ASK)
+    .timeout(SCRIPT_TIMEOUT)
 }
 
 /// Parses the output of `disks`, `ways` or `dial` into `report`.

@@ -21,7 +21,7 @@ nodes:
 ";
 
 /// Output of a healthy host. `$` stands for its number.
-const DISKS_SAID: &str = "\
+const DISKS_OUTPUT: &str = "\
 files 1048576
 address 127.0.0.1
 address 10.0.0.$
@@ -37,7 +37,7 @@ sync 8 32768 bytes (33 kB) copied, 8e-04 s, 41 MB/s
 sync 8 32768 bytes (33 kB, 32 KiB) copied, 4 s, 8.2 kB/s
 end
 ";
-const WAYS_SAID: &str = "\
+const NETWORK_OUTPUT: &str = "\
 name zk1 10.0.0.1 
 name zk2 fe80::2%eth0 10.0.0.2 
 name zk3 10.0.0.3 
@@ -58,7 +58,7 @@ impl World {
     fn new(inventory: &str, changes: &[(&str, &str)]) -> World {
         let (ensemble, _) = parse("inv", inventory, Path::new("/")).unwrap();
         let report = |number: usize| {
-            let mut said = format!("{DISKS_SAID}{WAYS_SAID}").replace('$', &number.to_string());
+            let mut said = format!("{DISKS_OUTPUT}{NETWORK_OUTPUT}").replace('$', &number.to_string());
             for (old, new) in changes.iter().filter(|_| number == 2) {
                 assert!(said.contains(old), "{old}");
                 said = said.replacen(old, new, 1);

@@ -53,7 +53,7 @@ pub fn find(directories: &[PathBuf], retain: usize) -> Result<Vec<PathBuf>, Purg
     let mut found = Vec::new();
     for (name, path) in &snapshots {
         // The server's own purging may delete a snapshot meanwhile. It then does not count as kept.
-        match is_whole(*name, path) {
+        match is_complete(*name, path) {
             Err(PurgeError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => {}
             whole => found.push((*name, whole?)),
         }
@@ -82,7 +82,7 @@ fn collect(
 }
 
 /// Whether a snapshot was written completely.
-fn is_whole(name: SnapshotName, path: &Path) -> Result<bool, PurgeError> {
+fn is_complete(name: SnapshotName, path: &Path) -> Result<bool, PurgeError> {
     let mut file = at(path, fs::File::open(path))?;
     let length = at(path, file.metadata())?.len();
     let mut tail = Vec::new();

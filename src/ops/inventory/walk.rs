@@ -26,7 +26,13 @@ pub(super) struct At<'a> {
 }
 
 impl<'a> At<'a> {
-    fn make(&self, on_key: bool, message: String, help: Option<String>) -> InventoryProblem {
+    fn child(&self, step: Step, value: &'a Value) -> At<'a> {
+        let mut path = self.path.clone();
+        path.push(step);
+        At { document: self.document, value, path }
+    }
+
+    fn located_problem(&self, on_key: bool, message: String, help: Option<String>) -> InventoryProblem {
         let document = self.document;
         let span = document.tree.as_ref().and_then(|tree| {
             let key = tree.key_at(&self.path).map(|p| p.key_span.clone());
@@ -38,25 +44,23 @@ impl<'a> At<'a> {
 
     /// Reports an error at this value.
     pub(super) fn problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.problems.borrow_mut().push(self.make(false, message.into(), help));
+        self.document.problems.borrow_mut().push(self.located_problem(false, message.into(), help));
     }
 
     /// Reports an error at this value's key.
     pub(super) fn key_problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.problems.borrow_mut().push(self.make(true, message.into(), help));
+        self.document.problems.borrow_mut().push(self.located_problem(true, message.into(), help));
     }
 
     /// Reports a warning at this value.
     pub(super) fn warning(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.warnings.borrow_mut().push(self.make(false, message.into(), help));
+        self.document.warnings.borrow_mut().push(self.located_problem(false, message.into(), help));
     }
 
     /// The value under a key; `None` when absent or null.
     pub(super) fn get(&self, key: &str) -> Option<At<'a>> {
         let value = self.value.get(key).filter(|v| !v.is_null())?;
-        let mut path = self.path.clone();
-        path.push(Step::Key(key.into()));
-        Some(At { document: self.document, value, path })
+        Some(self.child(Step::Key(key.into()), value))
     }
 
     /// Whether this is a mapping. Reports each key that is not in `known`.
@@ -71,9 +75,7 @@ impl<'a> At<'a> {
                 let help = nearest(&name, known.iter().copied())
                     .map(|k| format!("did you mean `{k}`?"))
                     .unwrap_or_else(|| format!("known keys: {}", known.join(", ")));
-                let mut path = self.path.clone();
-                path.push(Step::Key(name.clone()));
-                let at = At { document: self.document, value: self.value, path };
+                let at = self.child(Step::Key(name.clone()), self.value);
                 at.key_problem(format!("unknown key `{name}`"), Some(help));
             }
         }
@@ -86,15 +88,8 @@ impl<'a> At<'a> {
             self.problem("a mapping is expected here", None);
             return Vec::new();
         };
-        mapping
-            .iter()
-            .filter_map(|(key, value)| {
-                let name = plain(key)?;
-                let mut path = self.path.clone();
-                path.push(Step::Key(name.clone()));
-                Some((name, At { document: self.document, value, path }))
-            })
-            .collect()
+        let entry = |name: String, value| (name.clone(), self.child(Step::Key(name), value));
+        mapping.iter().filter_map(|(key, value)| Some(entry(plain(key)?, value))).collect()
     }
 
     pub(super) fn items(&self) -> Vec<At<'a>> {
@@ -102,12 +97,7 @@ impl<'a> At<'a> {
             self.problem("a list is expected here", None);
             return Vec::new();
         };
-        let at = |(i, value)| {
-            let mut path = self.path.clone();
-            path.push(Step::Index(i));
-            At { document: self.document, value, path }
-        };
-        items.iter().enumerate().map(at).collect()
+        items.iter().enumerate().map(|(i, value)| self.child(Step::Index(i), value)).collect()
     }
 
     /// A scalar as text.

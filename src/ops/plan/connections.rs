@@ -52,7 +52,7 @@ pub const TLS: Protection = Protection {
     needs: &["ssl.quorum."],
 };
 
-const LOGINS: Protection = Protection {
+const SASL: Protection = Protection {
     name: "logins",
     switches: &[
         ("quorum.auth.enableSasl", [false, true, true, true]),
@@ -62,7 +62,7 @@ const LOGINS: Protection = Protection {
     needs: &["quorum.auth.", "java.security.auth.login.config"],
 };
 
-pub const PROTECTIONS: [Protection; 2] = [TLS, LOGINS];
+pub const PROTECTIONS: [Protection; 2] = [TLS, SASL];
 
 /// A server's stage for each of `PROTECTIONS`.
 pub type Adopted = [Adoption; PROTECTIONS.len()];
@@ -128,25 +128,25 @@ fn value<'a>(lines: &'a [Entry], key: &str) -> Option<&'a str> {
 
 /// The current stages of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct ServerStages {
     /// The stages in its zoo.cfg.
     adopted: Adopted,
     /// False if it was started with a different zoo.cfg, and so may be one stage away.
     is_certain: bool,
 }
 
-impl Place {
-    fn of(facts: &NodeFacts) -> Option<Place> {
+impl ServerStages {
+    fn of(facts: &NodeFacts) -> Option<ServerStages> {
         let zoo_cfg = facts.zoo_cfg.as_deref()?;
         let is_certain = facts.process.as_ref().is_none_or(|process| match &process.settings_sha256 {
             Some(settings) => *settings == settings_sha256(zoo_cfg),
             None => process.config_sha256 == sha256(zoo_cfg.as_bytes()),
         });
-        Some(Place { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
+        Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
     }
 
     /// The lowest and highest stage at which a peer can certainly connect with this server.
-    fn understood(self, protection: usize) -> (Adoption, Adoption) {
+    fn compatible_stages(self, protection: usize) -> (Adoption, Adoption) {
         let step = self.adopted[protection];
         if self.is_certain { (step.lower(), step.higher()) } else { (step, step) }
     }
@@ -155,7 +155,7 @@ impl Place {
 /// The state of a rollout across all servers.
 pub(super) struct Progress {
     /// The current stages of the servers that have a zoo.cfg.
-    places: BTreeMap<Sid, Place>,
+    places: BTreeMap<Sid, ServerStages>,
     /// The final stages of the inventory's nodes.
     targets: BTreeMap<Sid, Adopted>,
     /// Whether no server runs, so that all can go directly to their final stages.
@@ -167,7 +167,7 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(goal: &Goal, views: &[NodeView]) -> Progress {
         let known = views.iter().filter(|view| !goal.allowed.gone.contains(&view.node.sid));
-        let place = |view: &NodeView| Some((view.node.sid, Place::of(view.facts.as_ref().ok()?)?));
+        let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view.facts.as_ref().ok()?)?));
         let target = |view: &NodeView| PROTECTIONS.each_ref().map(|one| one.of_node(&view.node));
         let nodes = views.iter().filter(|view| view.in_inventory);
         Progress {
@@ -189,7 +189,7 @@ impl Progress {
             return target;
         }
         let others = self.places.iter().filter(|(other, _)| **other != sid);
-        let others = others.map(|(_, place)| place.understood(protection));
+        let others = others.map(|(_, place)| place.compatible_stages(protection));
         let low = others.clone().map(|(low, _)| low).max().unwrap_or(Adoption::Off);
         let high = others.map(|(_, high)| high).min().unwrap_or(Adoption::Required);
         match present {
@@ -207,7 +207,7 @@ impl Progress {
     pub(super) fn restarted(&mut self, sid: Sid) {
         if let Some(targets) = self.targets.get(&sid) {
             let adopted = self.next_of(sid, *targets);
-            self.places.insert(sid, Place { adopted, is_certain: true });
+            self.places.insert(sid, ServerStages { adopted, is_certain: true });
         }
     }
 
@@ -275,7 +275,7 @@ const TRUST_STORE: &str = "ssl.quorum.trustStore.location";
 /// could not connect with the others.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let exchanges: Vec<(&NodeView, bool)> =
-        views.iter().filter_map(|view| Some((view, exchange(view)?))).collect();
+        views.iter().filter_map(|view| Some((view, replaces_both_stores(view)?))).collect();
     if views.iter().filter(|view| view.is_running()).count() < 2
         || exchanges.iter().all(|(view, _)| trusts_new(goal, views, view))
     {
@@ -298,7 +298,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
 
 /// `Some` if a server that uses TLS with its peers would get both a new key store and a new trust store. The value is
 /// true if all these files are the operator's own (`config`), not managed by `tls`.
-fn exchange(view: &NodeView) -> Option<bool> {
+fn replaces_both_stores(view: &NodeView) -> Option<bool> {
     let zoo_cfg = view.facts.as_ref().ok()?.zoo_cfg.as_deref()?;
     let is_used = TLS.of_file(zoo_cfg) >= Adoption::Used && TLS.of_node(&view.node) > Adoption::Off;
     if !is_used || !view.is_running() || !view.in_inventory {

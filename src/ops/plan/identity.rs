@@ -18,8 +18,7 @@ use zkctl_proto::ids::Sid;
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let mut out = Vec::new();
     let mut refuse = |obstacle: Obstacle| out.push(obstacle);
-    let named = || views.iter().filter(|view| view.in_inventory);
-    for view in named() {
+    for view in views.iter().filter(|view| view.in_inventory) {
         let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
         if let Some(obstacle) = other_cluster(goal, view, views) {
             refuse(obstacle);
@@ -46,16 +45,16 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     for (sid, member) in &known_members(views) {
         match goal.ensemble.node_of(*sid) {
             Some(node) => address(goal, node, member, views, &mut refuse),
-            None => outsider(goal, *sid, member, views, &mut refuse),
+            None => unlisted(goal, *sid, member, views, &mut refuse),
         }
     }
-    out.extend(left_long_ago(goal, views));
+    out.extend(retired_with_data(goal, views));
     out.extend(other_weights(goal, views));
     out
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
-fn left_long_ago(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
     }
@@ -173,7 +172,7 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
 }
 
 /// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
-fn outsider(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
+fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
     if goal.allowed.gone.contains(&sid) {
         return;
     }

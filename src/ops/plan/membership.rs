@@ -386,7 +386,7 @@ impl Change {
 
     /// Demoting the leader can cause a write outage that demoting a follower would not. In that case it is first
     /// restarted with its current list, so that another server takes over.
-    fn spare_the_leader(&self, best: &Order, servers: Set, list: &Arc<List>) -> Option<Move> {
+    fn spare_the_leader(&self, best: &Outcome, servers: Set, list: &Arc<List>) -> Option<Move> {
         let leader = self.model.leader().filter(|i| servers & !list.voters & bit(*i) != 0)?;
         let own = self.model.list(leader)?;
         let mut then = self.model.clone();
@@ -432,11 +432,11 @@ impl NewList<'_> {
 }
 
 /// Simulates the orderings and picks the best: no stuck server, then no long write outage, then the fewest outages.
-fn best_order(model: &Model, servers: Set, list: &NewList<'_>) -> Order {
-    let cost = |order: &Order| (order.worst.max(Effect::Gap), order.gaps);
-    let mut best: Option<Order> = None;
-    for way in Way::ALL {
-        let order = walk(model.clone(), servers, list, *way);
+fn best_order(model: &Model, servers: Set, list: &NewList<'_>) -> Outcome {
+    let cost = |order: &Outcome| (order.worst.max(Effect::Gap), order.gaps);
+    let mut best: Option<Outcome> = None;
+    for strategy in Strategy::ALL {
+        let order = simulate(model.clone(), servers, list, *strategy);
         if best.is_none_or(|best| cost(&order) < cost(&best)) {
             best = Some(order);
         }
@@ -444,7 +444,7 @@ fn best_order(model: &Model, servers: Set, list: &NewList<'_>) -> Order {
             break;
         }
     }
-    best.unwrap_or(Order { first: (0, Effect::Stuck), worst: Effect::Stuck, gaps: 0 })
+    best.unwrap_or(Outcome { first: (0, Effect::Stuck), worst: Effect::Stuck, gaps: 0 })
 }
 
 fn lowest(set: Set) -> Set {
@@ -453,7 +453,7 @@ fn lowest(set: Set) -> Set {
 
 /// The simulated outcome of one restart order.
 #[derive(Clone, Copy, Debug)]
-struct Order {
+struct Outcome {
     first: (usize, Effect),
     worst: Effect,
     gaps: u32,
@@ -461,7 +461,7 @@ struct Order {
 
 /// A strategy for ordering restarts.
 #[derive(Clone, Copy, Debug)]
-struct Way {
+struct Strategy {
     /// Whether the leader goes first or last among the remaining voters.
     leader_first: bool,
     /// Whether servers that no running server lists yet go last.
@@ -470,18 +470,18 @@ struct Way {
     demoted_last: bool,
 }
 
-impl Way {
-    const ALL: &'static [Way] = &[
-        Way::new(false, true, false),
-        Way::new(true, true, false),
-        Way::new(false, false, false),
-        Way::new(true, false, false),
-        Way::new(false, true, true),
-        Way::new(true, true, true),
+impl Strategy {
+    const ALL: &'static [Strategy] = &[
+        Strategy::new(false, true, false),
+        Strategy::new(true, true, false),
+        Strategy::new(false, false, false),
+        Strategy::new(true, false, false),
+        Strategy::new(false, true, true),
+        Strategy::new(true, true, true),
     ];
 
-    const fn new(leader_first: bool, new_last: bool, demoted_last: bool) -> Way {
-        Way { leader_first, new_last, demoted_last }
+    const fn new(leader_first: bool, new_last: bool, demoted_last: bool) -> Strategy {
+        Strategy { leader_first, new_last, demoted_last }
     }
 
     /// The server's rank in this order; lower ranks restart first.
@@ -498,26 +498,26 @@ impl Way {
         } else if !votes_now || !votes_then || moves {
             0
         } else {
-            self.turn(model, server)
+            self.voter_rank(model, server)
         }
     }
 
     /// The rank of a voter that stays: 1 or 2, to put the leader before or after the others.
-    fn turn(self, model: &Model, server: usize) -> u8 {
+    fn voter_rank(self, model: &Model, server: usize) -> u8 {
         1 + u8::from((model.leader() == Some(server)) != self.leader_first)
     }
 }
 
 /// Simulates the restarts in the given order.
-fn walk(mut model: Model, mut servers: Set, new: &NewList<'_>, way: Way) -> Order {
-    let rank = |i: usize| new.of(&model, i).map_or(0, |list| way.rank(&model, i, &list));
+fn simulate(mut model: Model, mut servers: Set, new: &NewList<'_>, strategy: Strategy) -> Outcome {
+    let rank = |i: usize| new.of(&model, i).map_or(0, |list| strategy.rank(&model, i, &list));
     let ranks: Vec<(usize, u8)> = each(servers).map(|i| (i, rank(i))).collect();
-    let mut order = Order { first: (0, Effect::None), worst: Effect::None, gaps: 0 };
+    let mut order = Outcome { first: (0, Effect::None), worst: Effect::None, gaps: 0 };
     let mut begun = false;
     while servers != 0 {
         // Restarts can change the leader, so ranks 1 and 2 are recomputed.
         let rank = |(i, rank): &(usize, u8)| match rank {
-            1 | 2 => (way.turn(&model, *i), *i),
+            1 | 2 => (strategy.voter_rank(&model, *i), *i),
             rank => (*rank, *i),
         };
         let Some((_, server)) = ranks.iter().filter(|(i, _)| servers & bit(*i) != 0).map(rank).min() else {

@@ -36,6 +36,12 @@ pub fn bit(server: usize) -> Set {
     1 << server
 }
 
+/// Removes servers from `group` until `stays(server, group)` holds for all that remain.
+fn shrink(group: Set, stays: impl Fn(usize, Set) -> bool) -> Set {
+    let kept = set_of(each(group).filter(|i| stays(*i, group)));
+    if kept == group { group } else { shrink(kept, stays) }
+}
+
 /// A member list in the model's terms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List {
@@ -205,23 +211,23 @@ impl Model {
     }
 
     /// The configured servers that satisfy a predicate.
-    fn those(&self, holds: impl Fn(usize, &Server) -> bool) -> Set {
+    fn matching(&self, holds: impl Fn(usize, &Server) -> bool) -> Set {
         let found = self.servers.iter().enumerate().filter(|(i, s)| s.as_ref().is_some_and(|s| holds(*i, s)));
         set_of(found.map(|(i, _)| i))
     }
 
     /// Servers that have a configuration.
     pub fn configured(&self) -> Set {
-        self.those(|_, _| true)
+        self.matching(|_, _| true)
     }
 
     pub fn running(&self) -> Set {
-        self.those(|_, s| s.life != Life::Down)
+        self.matching(|_, s| s.life != Life::Down)
     }
 
     /// Servers that are neither down nor hung.
-    fn awake(&self) -> Set {
-        self.those(|_, s| !matches!(s.life, Life::Down | Life::Hung))
+    fn responsive(&self) -> Set {
+        self.matching(|_, s| !matches!(s.life, Life::Down | Life::Hung))
     }
 
     /// Marks the `silent` servers as hung if the others form a serving majority. Otherwise their silence may have other
@@ -229,18 +235,18 @@ impl Model {
     pub fn doubt(&mut self, silent: Set) {
         let followed = |leader: usize| self.counts_majority(leader, self.serving() & self.voting() & !silent);
         if self.leader().is_some_and(|leader| silent & bit(leader) == 0 && followed(leader)) {
-            each(silent).for_each(|i| self.become_(i, Life::Hung));
+            each(silent).for_each(|i| self.set_life(i, Life::Hung));
         }
     }
 
     /// Servers that are voters by their own list.
     pub fn voting(&self) -> Set {
-        self.those(|i, s| s.list.voters & bit(i) != 0)
+        self.matching(|i, s| s.list.voters & bit(i) != 0)
     }
 
     /// Servers that follow, observe or lead.
     pub fn serving(&self) -> Set {
-        self.those(|_, s| matches!(s.life, Life::Following | Life::Leading))
+        self.matching(|_, s| matches!(s.life, Life::Following | Life::Leading))
     }
 
     pub fn leader(&self) -> Option<usize> {
@@ -248,26 +254,26 @@ impl Model {
     }
 
     /// Whether the address of `to` in the list of `from` is the one that `to` listens on.
-    fn finds(&self, from: usize, to: usize) -> bool {
+    fn knows_address(&self, from: usize, to: usize) -> bool {
         let place = |of: usize| self.list(of).map_or(0, |list| list.places[to]);
         let (sought, actual) = (place(from), place(to));
         sought == 0 || actual == 0 || sought == actual
     }
 
     /// Whether two servers can exchange votes. The one with the greater id opens the connection.
-    fn hear(&self, a: usize, b: usize) -> bool {
-        self.finds(a.max(b), a.min(b))
+    fn can_connect(&self, a: usize, b: usize) -> bool {
+        self.knows_address(a.max(b), a.min(b))
     }
 
     /// Whether `server` can follow `leader`. A server ignores a leader that is not a voter in its own list.
     fn can_follow(&self, server: usize, leader: usize) -> bool {
         let accepted = self.list(server).is_some_and(|list| list.voters & bit(leader) != 0);
-        accepted && self.hear(server, leader) && self.finds(server, leader)
+        accepted && self.can_connect(server, leader) && self.knows_address(server, leader)
     }
 
     /// Whether the servers in `set` that `server` can exchange votes with are a quorum by its list.
     fn has_majority(&self, server: usize, set: Set) -> bool {
-        self.counts_majority(server, set_of(each(set).filter(|other| self.hear(server, *other))))
+        self.counts_majority(server, set_of(each(set).filter(|other| self.can_connect(server, *other))))
     }
 
     fn counts_majority(&self, server: usize, set: Set) -> bool {
@@ -276,27 +282,20 @@ impl Model {
 
     /// The servers in `set` that can hold an election: each finds a quorum of its own list among them.
     fn electable(&self, set: Set) -> Set {
-        let mut group = set & self.voting();
-        loop {
-            let kept = set_of(each(group).filter(|i| self.has_majority(*i, group)));
-            if kept == group {
-                return group;
-            }
-            group = kept;
-        }
+        shrink(set & self.voting(), |i, group| self.has_majority(i, group))
     }
 
     /// Holds an election among the responsive servers except `without`. Returns whether a leader was elected.
     pub fn elect(&mut self, without: Option<usize>) -> bool {
-        each(self.awake()).for_each(|i| self.become_(i, Life::Looking));
-        let group = self.electable(self.awake() & !without.map_or(0, bit));
+        each(self.responsive()).for_each(|i| self.set_life(i, Life::Looking));
+        let group = self.electable(self.responsive() & !without.map_or(0, bit));
         let followers =
             |leader: usize| set_of(each(group).filter(|i| *i == leader || self.can_follow(*i, leader)));
         // All histories are equal in the model, so the greatest id that a majority can follow wins.
         let winner = each(group).filter(|i| self.counts_majority(*i, followers(*i))).last();
         let Some(winner) = winner else { return false };
         for i in each(followers(winner)) {
-            self.become_(i, if i == winner { Life::Leading } else { Life::Following });
+            self.set_life(i, if i == winner { Life::Leading } else { Life::Following });
         }
         self.join_all(without);
         true
@@ -311,7 +310,7 @@ impl Model {
         }
     }
 
-    fn become_(&mut self, server: usize, life: Life) {
+    fn set_life(&mut self, server: usize, life: Life) {
         if let Some(server) = &mut self.servers[server] {
             server.life = life;
         }
@@ -320,18 +319,18 @@ impl Model {
     /// Each looking server joins the current leader if a quorum of its own list is serving.
     fn join_all(&mut self, without: Option<usize>) {
         let Some(leader) = self.leader() else { return };
-        for i in each(self.awake() & !self.serving() & !without.map_or(0, bit)) {
+        for i in each(self.responsive() & !self.serving() & !without.map_or(0, bit)) {
             if self.can_follow(i, leader) && self.has_majority(i, self.serving() & self.voting()) {
-                self.become_(i, Life::Following);
+                self.set_life(i, Life::Following);
             }
         }
     }
 
     /// Marks `servers` as down, and returns the effect on writes.
-    fn lose(&mut self, servers: Set) -> Effect {
+    pub fn stop(&mut self, servers: Set) -> Effect {
         let led = self.leader();
         for i in each(servers) {
-            self.become_(i, Life::Down);
+            self.set_life(i, Life::Down);
         }
         if led.is_none() || led.is_some_and(|leader| self.leader() == led && self.is_followed(leader)) {
             return Effect::None;
@@ -349,15 +348,10 @@ impl Model {
         self.counts_majority(leader, self.serving() & self.voting())
     }
 
-    /// Stops servers permanently.
-    pub fn stop(&mut self, servers: Set) -> Effect {
-        self.lose(servers)
-    }
-
     /// Starts a server, or restarts it, with a list.
     pub fn restart(&mut self, server: usize, list: Arc<List>) -> Effect {
         let was_up = self.life(server) != Life::Down;
-        let mut effect = if was_up { self.lose(bit(server)) } else { Effect::None };
+        let mut effect = if was_up { self.stop(bit(server)) } else { Effect::None };
         self.set(server, list, Life::Looking);
         if self.leader().is_none() {
             if !self.elect(None) {
@@ -381,7 +375,7 @@ impl Model {
     /// groups and weights). `None` if writes would continue.
     pub fn missing_without(&self, servers: Set) -> Option<(u32, Option<u32>)> {
         let mut then = self.clone();
-        if self.leader().is_some() && then.lose(servers) < Effect::Gap {
+        if self.leader().is_some() && then.stop(servers) < Effect::Gap {
             return None;
         }
         let rest = self.serving() & self.voting() & !servers;
@@ -397,15 +391,9 @@ impl Model {
     /// that voter's own list.
     pub fn supporters(&self, leader: usize) -> Set {
         let accepts = |i: &usize| self.list(*i).is_some_and(|list| list.voters & bit(leader) != 0);
-        let mut group = set_of(each(self.voting()).filter(accepts));
-        loop {
-            let kept = set_of(each(group).filter(|i| self.counts_majority(*i, group)));
-            if kept == group {
-                let led = group & bit(leader) != 0;
-                return if led { group & self.list(leader).map_or(0, |list| list.voters) } else { 0 };
-            }
-            group = kept;
-        }
+        let group =
+            shrink(set_of(each(self.voting()).filter(accepts)), |i, group| self.counts_majority(i, group));
+        if group & bit(leader) != 0 { group & self.list(leader).map_or(0, |list| list.voters) } else { 0 }
     }
 
     /// Every server that could lead, with its possible quorums.

@@ -22,11 +22,11 @@ impl Attempt<'_> {
     /// The message for a connection timeout.
     pub(super) fn silence(&self) -> String {
         let seconds = self.limit.as_secs_f64();
-        format!("no answer within {seconds} s; is the host up and reachable{}?", self.way())
+        format!("no answer within {seconds} s; is the host up and reachable{}?", self.via_jump_hosts())
     }
 
     /// " through" and the jump hosts; empty if there are none.
-    fn way(&self) -> String {
+    fn via_jump_hosts(&self) -> String {
         match self.ssh.jump.join(", ") {
             none if none.is_empty() => none,
             jumps => format!(" through {jumps}"),
@@ -47,12 +47,12 @@ impl Attempt<'_> {
             }
             _ => {}
         }
-        let said = timeout(patience, self.said_by_ssh()).await.ok().flatten();
+        let said = timeout(patience, self.ssh_stderr()).await.ok().flatten();
         self.words(&said.unwrap_or_else(|| cause.to_string()))
     }
 
     fn words(&self, said: &str) -> String {
-        let telling = telling(said);
+        let cause = cause_line(said);
         if said.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
             let changed =
                 said.lines().find_map(|l| l.strip_prefix("Host key for ")?.split(" has changed").next());
@@ -68,19 +68,19 @@ impl Attempt<'_> {
         }
         if said.contains("Host key verification failed") {
             return format!(
-                "its host key is not known; add it to known_hosts, or set ssh.host_keys: accept-new ({telling})"
+                "its host key is not known; add it to known_hosts, or set ssh.host_keys: accept-new ({cause})"
             );
         }
         if said.contains("Permission denied") {
             return format!(
                 "the login was refused: no key of yours is accepted there. Check ssh.user and ssh.key, or load the key \
-                 into your agent ({telling})"
+                 into your agent ({cause})"
             );
         }
-        format!("ssh says{}: {telling}", self.way())
+        format!("ssh says{}: {cause}", self.via_jump_hosts())
     }
 
-    async fn said_by_ssh(&self) -> Option<String> {
+    async fn ssh_stderr(&self) -> Option<String> {
         let ssh = self.ssh;
         let mut command = tokio::process::Command::new("ssh");
         command.arg("-F").arg(self.config).args(["-o", "BatchMode=yes"]);
@@ -112,15 +112,15 @@ impl Attempt<'_> {
 
 /// The last line of ssh's stderr that gives a cause. With a jump host, generic lines about the closed connection follow
 /// it.
-fn telling(said: &str) -> &str {
-    const EMPTY: [&str; 4] = [
+fn cause_line(said: &str) -> &str {
+    const GENERIC: [&str; 4] = [
         "Connection closed by UNKNOWN",
         "kex_exchange_identification",
         "stdio forwarding failed",
         "Warning: ",
     ];
     let lines = || said.lines().map(str::trim).filter(|line| !line.is_empty());
-    let tells = |line: &&str| !EMPTY.iter().any(|start| line.starts_with(start));
+    let tells = |line: &&str| !GENERIC.iter().any(|start| line.starts_with(start));
     lines().rfind(tells).or_else(|| lines().next_back()).unwrap_or("nothing")
 }
 

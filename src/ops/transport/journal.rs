@@ -6,7 +6,7 @@ use super::command::Command;
 use super::ssh::Remote;
 
 /// Timeout for reading or appending to the log.
-const WITHIN: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Appends line `$2` to the log in base directory `$1`, rotating it at 1 MB. Does nothing before a deploy or after a
 /// destroy, when `.zkctl` does not exist. The log is not world-readable: a command line may contain a secret.
@@ -26,7 +26,7 @@ done
 "#;
 
 async fn run(remote: &Remote, script: &str, values: &[&str]) -> Result<String, String> {
-    let command = Command::script(script, values.iter().copied()).timeout(WITHIN);
+    let command = Command::script(script, values.iter().copied()).timeout(TIMEOUT);
     let output = remote.run(command).await.map_err(|error| error.to_string())?;
     if !output.is_ok() {
         return Err(output.complaint());

@@ -13,7 +13,7 @@ pub(super) const ANSWER: &str = "zkctl: ";
 /// The script's reply once it holds all locks.
 pub(super) const HELD: &str = "zkctl: locked";
 /// Heartbeat interval. The script releases the locks after 60 s without a heartbeat.
-pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Takes the owner's description, then the directories. Nested subshells lock one directory each, and the innermost
 /// reports success. A failure reports the directory's index. On a read-only disk the lock still works, but its owner is
@@ -45,7 +45,7 @@ take "$@"
 "#;
 
 /// Taking the locks fails if the host has not replied within this time.
-const WITHIN: Duration = Duration::from_secs(15);
+const TAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The locks of one host's nodes, held until this is dropped.
 pub struct HostLock {
@@ -83,7 +83,7 @@ impl HostLock {
         dirs: &[&str],
         who: &str,
     ) -> Result<HostLock, (usize, LockError)> {
-        HostLock::take_within(remote, dirs, who, WITHIN).await
+        HostLock::take_within(remote, dirs, who, TAKE_TIMEOUT).await
     }
 
     async fn take_within(
@@ -98,7 +98,7 @@ impl HostLock {
             .await
             .map_err(|e: RemoteError| (0, LockError::Failed(e.to_string())))?;
         let (said, err) = match held {
-            Held::Until(signs) => return Ok(HostLock::held_by(signs)),
+            Held::Until(heartbeat) => return Ok(HostLock::held_by(heartbeat)),
             Held::Ended { said, err } => (said, err),
         };
         let mut words = said.strip_prefix(ANSWER).unwrap_or_default().splitn(3, ' ');

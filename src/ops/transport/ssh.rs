@@ -29,12 +29,12 @@ const COMMANDS_AT_ONCE: usize = 6;
 const CONTROL_DIR_MAX: usize = 80;
 
 /// Default connect timeout, and the timeout of a heartbeat reply.
-const ANSWER: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Extra time for the ssh login after the connect timeout. Not added to a timeout that the caller sets.
-const GRACE: Duration = Duration::from_millis(500);
+const LOGIN_GRACE: Duration = Duration::from_millis(500);
 /// Timeout for rerunning ssh to get its error message, however short the connect timeout. With a jump host, the library
 /// reports only that the connection was closed.
-const PATIENCE: Duration = Duration::from_secs(3);
+const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A host and its ssh settings. Nodes with the same target share a connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,16 +80,16 @@ enum Connection {
 pub struct Remote {
     host: String,
     connection: Connection,
-    places: Semaphore,
+    slots: Semaphore,
 }
 
 impl Remote {
     /// Connects. `within` is the timeout unless the inventory sets one for this host.
     pub async fn connect(target: &Target, within: Option<Duration>) -> Result<Remote, RemoteError> {
         let host = target.name().to_owned();
-        let places = Semaphore::new(COMMANDS_AT_ONCE);
+        let slots = Semaphore::new(COMMANDS_AT_ONCE);
         let Target::Ssh(name, ssh) = target else {
-            return Ok(Remote { host, connection: Connection::Local, places });
+            return Ok(Remote { host, connection: Connection::Local, slots });
         };
         let fail = |reason: String| RemoteError::Connect { host: name.clone(), reason };
         let (limit, grace) = limit(ssh, within);
@@ -104,10 +104,10 @@ impl Remote {
                 Ok(Remote {
                     host,
                     connection: Connection::Ssh { session: Arc::new(session), sudo, _files: files },
-                    places,
+                    slots,
                 })
             }
-            Ok(Err(error)) => Err(fail(attempt.explain(&error, PATIENCE).await)),
+            Ok(Err(error)) => Err(fail(attempt.explain(&error, EXPLAIN_TIMEOUT).await)),
             Err(_) => Err(fail(attempt.silence())),
         }
     }
@@ -115,7 +115,7 @@ impl Remote {
     /// Runs a command to completion.
     pub async fn run(&self, command: Command) -> Result<Output, RemoteError> {
         let lost = |reason: String| RemoteError::Lost { host: self.host.clone(), reason };
-        let _place = self.places.acquire().await.map_err(|e| lost(e.to_string()))?;
+        let _slot = self.slots.acquire().await.map_err(|e| lost(e.to_string()))?;
         // The host enforces the command's timeout; this limit covers a host that stops responding.
         let limit = command.timeout + Duration::from_secs(5);
         let run = async {
@@ -246,9 +246,9 @@ impl Transport for OwnSsh {
 /// The connect timeout and the extra time for the login. The inventory's timeout overrides the caller's.
 fn limit(ssh: &Ssh, within: Option<Duration>) -> (Duration, Duration) {
     match (ssh.connect_timeout_s, within) {
-        (Some(seconds), _) => (Duration::from_secs(seconds.into()), GRACE),
+        (Some(seconds), _) => (Duration::from_secs(seconds.into()), LOGIN_GRACE),
         (None, Some(within)) => (within, Duration::ZERO),
-        (None, None) => (ANSWER, GRACE),
+        (None, None) => (RESPONSE_TIMEOUT, LOGIN_GRACE),
     }
 }
 
@@ -430,13 +430,13 @@ fn chain(error: &dyn std::error::Error) -> String {
 /// The result of starting a lock command.
 pub(super) enum Held {
     /// The lock is held until this is dropped.
-    Until(SignsOfLife),
+    Until(Heartbeat),
     /// The command exited without the lock: its reply line and its stderr.
     Ended { said: String, err: String },
 }
 
 /// Sends heartbeats to a lock command. Dropping it closes the command's stdin, which releases the lock.
-pub(super) struct SignsOfLife {
+pub(super) struct Heartbeat {
     streams: Arc<Mutex<Streams>>,
     task: tokio::task::JoinHandle<()>,
     _child: Box<dyn Send + Sync>,
@@ -452,7 +452,7 @@ struct Streams {
 
 impl Streams {
     /// Sends a heartbeat, and returns whether it was echoed in time.
-    async fn answers(&mut self) -> bool {
+    async fn ping(&mut self) -> bool {
         self.sent += 1;
         let line = self.sent.to_string();
         let asked = async {
@@ -467,36 +467,36 @@ impl Streams {
             }
             io::Result::Ok(false)
         };
-        matches!(timeout(ANSWER, asked).await, Ok(Ok(true)))
+        matches!(timeout(RESPONSE_TIMEOUT, asked).await, Ok(Ok(true)))
     }
 }
 
-impl SignsOfLife {
-    fn to(
+impl Heartbeat {
+    fn start(
         child: impl Send + Sync + 'static,
         stdin: impl AsyncWrite + Unpin + Send + 'static,
         out: impl AsyncRead + Unpin + Send + 'static,
-    ) -> SignsOfLife {
+    ) -> Heartbeat {
         let streams = Streams { stdin: Box::new(stdin), out: Box::new(out), sent: 0 };
         let streams = Arc::new(Mutex::new(streams));
-        let signs = Arc::clone(&streams);
+        let shared = Arc::clone(&streams);
         let task = tokio::spawn(async move {
             loop {
-                signs.lock().await.answers().await;
-                tokio::time::sleep(super::lock::SIGN_OF_LIFE).await;
+                shared.lock().await.ping().await;
+                tokio::time::sleep(super::lock::HEARTBEAT_INTERVAL).await;
             }
         });
-        SignsOfLife { streams, task, _child: Box::new(child) }
+        Heartbeat { streams, task, _child: Box::new(child) }
     }
 }
 
-impl Hold for SignsOfLife {
+impl Hold for Heartbeat {
     fn is_held(&self) -> Reply<'_, bool> {
-        Box::pin(async move { self.streams.lock().await.answers().await })
+        Box::pin(async move { self.streams.lock().await.ping().await })
     }
 }
 
-impl Drop for SignsOfLife {
+impl Drop for Heartbeat {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -526,7 +526,7 @@ async fn hold_local(command: &Command) -> Result<Held, String> {
     let said = answer_line(&mut out).await;
     let stdin = child.stdin.take().ok_or("no standard input")?;
     if said == super::lock::HELD {
-        return Ok(Held::Until(SignsOfLife::to(child, stdin, out)));
+        return Ok(Held::Until(Heartbeat::start(child, stdin, out)));
     }
     drop(stdin);
     let err = drain(child.stderr.take()).await.unwrap_or_default();
@@ -540,7 +540,7 @@ async fn hold_ssh(session: &Arc<Session>, command: &Command, sudo: bool) -> Resu
     let mut out = child.stdout().take().ok_or("no standard output")?;
     let said = answer_line(&mut out).await;
     if said == super::lock::HELD {
-        return Ok(Held::Until(SignsOfLife::to(child, stdin, out)));
+        return Ok(Held::Until(Heartbeat::start(child, stdin, out)));
     }
     drop(stdin);
     let err = drain(child.stderr().take()).await.unwrap_or_default();
@@ -556,9 +556,9 @@ mod tests {
     fn the_time_that_the_inventory_gives_a_host_wins_over_a_verb_s() {
         let ms = Duration::from_millis;
         let of = |seconds| Ssh { connect_timeout_s: seconds, ..Ssh::default() };
-        assert_eq!(limit(&of(Some(10)), Some(ms(1800))), (ms(10_000), GRACE));
+        assert_eq!(limit(&of(Some(10)), Some(ms(1800))), (ms(10_000), LOGIN_GRACE));
         assert_eq!(limit(&of(None), Some(ms(1800))), (ms(1800), Duration::ZERO));
-        assert_eq!(limit(&of(None), None), (ms(5000), GRACE));
+        assert_eq!(limit(&of(None), None), (ms(5000), LOGIN_GRACE));
     }
 
     /// Scripts can be dozens of lines long, so the error must not quote them.
