@@ -69,9 +69,15 @@ pub(super) fn set_level(level: &str) -> Result<String, String> {
     Ok(format!("lines from level {} on are logged", level.to_string().to_lowercase()))
 }
 
+/// The filter of `ZKCTL_LOG`, or level `info` if that is invalid. Targets may use the library's path of this crate.
+fn filter_of(directives: &str) -> EnvFilter {
+    let directives = directives.replace("zkctl::runtime", env!("CARGO_CRATE_NAME"));
+    EnvFilter::try_new(directives).unwrap_or_else(|_| EnvFilter::new("info"))
+}
+
 /// Begins to log to a file in `dir`, or to stderr. Logging ends when the guards are dropped.
 pub(super) fn start(dir: Option<&Path>) -> io::Result<Vec<WorkerGuard>> {
-    let filter = EnvFilter::try_from_env("ZKCTL_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = filter_of(std::env::var("ZKCTL_LOG").as_deref().unwrap_or("info"));
     let (filter, handle) = reload::Layer::new(filter);
     let _ = FILTER.set(handle);
     let registry = tracing_subscriber::registry().with(filter);
@@ -176,6 +182,12 @@ impl Write for Current {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_may_name_the_librarys_module() {
+        assert_eq!(filter_of("zkctl::runtime::http=debug").to_string(), "zkctl_runtime::http=debug");
+        assert_eq!(filter_of("http=loud").to_string(), "info");
+    }
 
     #[test]
     fn files_rotate_by_size_and_old_ones_go() {

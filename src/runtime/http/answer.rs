@@ -62,12 +62,6 @@ impl Answer<'_> {
         self.body = format!("{status}\n").into();
     }
 
-    /// Adds text, and sends what has come together if it is much.
-    pub(super) fn write(&mut self, text: &str) -> io::Result<()> {
-        self.body.extend_from_slice(text.as_bytes());
-        if self.body.len() > PIECE { self.send_piece() } else { Ok(()) }
-    }
-
     fn send_piece(&mut self) -> io::Result<()> {
         if !self.has_begun {
             let length = if self.takes_chunks { "Transfer-Encoding: chunked\r\n" } else { "" };
@@ -116,5 +110,20 @@ impl Answer<'_> {
             }
         }
         self.stream.end()
+    }
+}
+
+impl io::Write for Answer<'_> {
+    /// Adds to the body, and sends it when it exceeds `PIECE`.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.body.extend_from_slice(bytes);
+        if self.body.len() > PIECE {
+            self.send_piece()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

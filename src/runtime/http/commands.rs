@@ -1,26 +1,30 @@
-//! The admin server: its commands, and the JSON that they answer with. Fields have the names of the original.
+//! The admin server: its commands, and the JSON that they answer with. Fields have the names of Apache ZooKeeper.
 //!
 //! Deliberately absent: commands that change something. The admin server does not authenticate its clients.
 
 use super::answer::Answer;
-use super::json::Json;
+use super::json::{Field, Json, fields};
 use super::page::EnsemblePage;
 use super::{Https, Request, Site, start};
 use crate::facts;
 use crate::fs_disk::Directories;
 use crate::inspector::Inspector;
 use crate::threads::SLOW_LOG_WRITES;
+use std::cell::RefCell;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
+use std::iter;
 use std::net::IpAddr;
 use std::path::Path;
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 use zkctl_core::server::{Listing, ProcessFacts};
 use zkctl_proto::config::{Observation, is_loopback, is_secret, text_of, without};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::wire::measure::{self, Measure};
-use zkctl_proto::wire::words::{ClientLine, NOT_SERVING, ServerReport, Word};
+use zkctl_proto::wire::txn::DIGEST_VERSION;
+use zkctl_proto::wire::words::{ClientLine, Mode, NOT_SERVING, ServerReport, Word};
 use zkctl_web_assets::host_name;
 
 mod ensemble;
@@ -37,30 +41,9 @@ pub(crate) struct AdminServer {
     host: String,
 }
 
-/// The answer to one command: an object that is still open.
-struct Reply<'a, 'b> {
-    json: Json,
-    error: Option<String>,
-    answer: &'a mut Answer<'b>,
-}
-
-impl Reply<'_, '_> {
-    /// Sends what was written, if it is much.
-    fn send(&mut self) -> io::Result<()> {
-        let text = self.json.take();
-        self.answer.write(&text)
-    }
-
-    fn number(&mut self, key: &str, value: impl std::fmt::Display) {
-        self.json.key(key).plain(value);
-    }
-
-    fn string(&mut self, key: &str, value: &str) {
-        self.json.key(key).string(value);
-    }
-}
-
-type Run = fn(&AdminServer, &mut Reply<'_, '_>) -> io::Result<()>;
+/// The fields of a command's answer. A command that fails answers with the field `error` alone.
+type Reply = io::Result<Vec<Field>>;
+type Run = fn(&AdminServer) -> Reply;
 
 struct Command {
     /// The short names follow the full one.
@@ -80,7 +63,7 @@ const fn always(names: &'static [&'static str], run: Run) -> Command {
 
 const COMMANDS: &[Command] = &[
     command(&["configuration", "conf", "config"], AdminServer::configuration),
-    command(&["connections", "cons"], AdminServer::connections),
+    command(&["connections", "cons"], |admin| Ok(admin.connections(true))),
     command(&["dirs"], AdminServer::dirs),
     command(&["dump"], AdminServer::dump),
     always(&["environment", "env", "envi"], AdminServer::environment),
@@ -92,17 +75,17 @@ const COMMANDS: &[Command] = &[
     command(&["leader", "lead"], AdminServer::leader),
     always(&["monitor", "mntr"], AdminServer::monitor),
     command(&["observers", "obsr"], AdminServer::observers),
-    command(&["ruok"], |_, _| Ok(())),
+    command(&["ruok"], |_| Ok(Vec::new())),
     command(&["server_stats", "srvr"], AdminServer::server_stats),
     command(&["stats", "stat"], AdminServer::stats),
     command(&["voting_view"], AdminServer::voting_view),
     command(&["watch_summary", "wchs"], AdminServer::watch_summary),
-    command(&["watches", "wchc"], AdminServer::watches),
-    command(&["watches_by_path", "wchp"], AdminServer::watches_by_path),
+    command(&["watches", "wchc"], |admin| admin.watches("session_id_to_watched_paths", Word::Wchc)),
+    command(&["watches_by_path", "wchp"], |admin| admin.watches("path_to_session_ids", Word::Wchp)),
     always(&["zabstate"], AdminServer::zabstate),
 ];
 
-/// Commands of the original that change something.
+/// Commands of Apache ZooKeeper that change something.
 const REFUSED: &[&str] = &[
     "connection_stat_reset",
     "crst",
@@ -151,7 +134,7 @@ impl AdminServer {
         answer.kind("text/html; charset=utf-8");
         COMMANDS.iter().try_for_each(|command| {
             let name = command.names[0];
-            answer.write(&format!("<a href=\"{}/{name}\">{name}</a>\n<br/>\n", self.url))
+            writeln!(answer, "<a href=\"{}/{name}\">{name}</a>\n<br/>", self.url)
         })
     }
 
@@ -173,139 +156,86 @@ impl AdminServer {
         self.inspector.look(move |server, now| (server.measures(now, &facts), facts))
     }
 
-    fn configuration(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
+    fn configuration(&self) -> Reply {
         let text = self.word(Word::Conf)?;
-        let value =
-            |key| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or("");
-        for (name, key) in [
-            ("client_port", "clientPort"),
-            ("data_dir", "dataDir"),
-            ("data_log_dir", "dataLogDir"),
-            ("tick_time", "tickTime"),
-            ("max_client_cnxns", "maxClientCnxns"),
-            ("min_session_timeout", "minSessionTimeout"),
-            ("max_session_timeout", "maxSessionTimeout"),
-            ("server_id", "serverId"),
-            ("client_port_listen_backlog", "clientPortListenBacklog"),
-        ] {
-            put_value(&mut reply.json, name, value(key));
-        }
-        Ok(())
+        let value = |key| {
+            Json::guess(text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or(""))
+        };
+        Ok(fields![
+            "client_port" => value("clientPort"),
+            "data_dir" => value("dataDir"),
+            "data_log_dir" => value("dataLogDir"),
+            "tick_time" => value("tickTime"),
+            "max_client_cnxns" => value("maxClientCnxns"),
+            "min_session_timeout" => value("minSessionTimeout"),
+            "max_session_timeout" => value("maxSessionTimeout"),
+            "server_id" => value("serverId"),
+            "client_port_listen_backlog" => value("clientPortListenBacklog"),
+        ])
     }
 
-    fn connections(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        self.put_connections(reply, true)
+    fn connections(&self, in_full: bool) -> Vec<Field> {
+        let list = |is_secure| {
+            let inspector = self.inspector.clone();
+            let slice = move |from| inspector.look(move |server, _| server.connections(from, is_secure));
+            let json = move |line: Option<_>| line.map_or(Json::TimedOut, |line| connection(&line, in_full));
+            Json::list(sliced(ConnId(0), slice).map(json))
+        };
+        fields!["connections" => list(false), "secure_connections" => list(true)]
     }
 
-    fn put_connections(&self, reply: &mut Reply<'_, '_>, in_full: bool) -> io::Result<()> {
-        for (key, is_secure) in [("connections", false), ("secure_connections", true)] {
-            reply.json.key(key).list();
-            let mut next = Some(ConnId(0));
-            while let Some(from) = next {
-                let lines;
-                (lines, next) = self.inspector.look(move |server, _| server.connections(from, is_secure))?;
-                lines.iter().for_each(|line| put_connection(&mut reply.json, line, in_full));
-                reply.send()?;
-            }
-            reply.json.end();
-        }
-        Ok(())
-    }
-
-    fn dirs(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
+    fn dirs(&self) -> Reply {
         let facts = self.facts();
-        reply.number("datadir_size", facts.data_bytes);
-        reply.number("logdir_size", facts.log_bytes);
-        Ok(())
+        Ok(fields!["datadir_size" => facts.data_bytes, "logdir_size" => facts.log_bytes])
     }
 
-    fn dump(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        reply.json.key("expiry_time_to_session_ids").object();
-        for (at, sessions) in self.inspector.look(|server, _| server.sessions_by_deadline())? {
-            reply.json.key(&at.0.to_string()).list();
-            sessions.iter().for_each(|session| reply.json.plain(session.0));
-            reply.json.end();
-            reply.send()?;
-        }
-        reply.json.end();
-        reply.json.key("session_id_to_ephemeral_paths").object();
-        self.put_groups(reply, Listing::ephemerals())?;
-        reply.json.end();
-        Ok(())
+    fn dump(&self) -> Reply {
+        let deadlines = self.inspector.look(|server, _| server.sessions_by_deadline())?.into_iter();
+        let deadlines = deadlines
+            .map(|(at, sessions)| (at.0.to_string(), Json::list(sessions.into_iter().map(|id| id.0.into()))));
+        Ok(fields![
+            "expiry_time_to_session_ids" => Json::object(deadlines),
+            "session_id_to_ephemeral_paths" => self.groups(Listing::ephemerals()),
+        ])
     }
 
-    /// Writes a list in which each line without a tab begins a group, and is followed by its members.
-    fn put_groups(&self, reply: &mut Reply<'_, '_>, first: Listing) -> io::Result<()> {
-        let (mut next, mut is_open) = (Some(first), false);
-        while let Some(listing) = next.take() {
-            let text;
-            (text, next) = self.inspector.look(move |server, now| server.list(now, listing))?;
-            next = next.filter(Listing::is_grouped);
-            for line in text.lines().filter(|line| !line.is_empty()) {
-                let session = |text: &str| {
-                    let digits = text.strip_prefix("0x")?.trim_end_matches(':');
-                    u64::from_str_radix(digits, 16).ok().map(|id| id as i64)
-                };
-                match line.strip_prefix('\t') {
-                    Some(member) => match session(member) {
-                        Some(id) => reply.json.plain(id),
-                        None => reply.json.string(member),
-                    },
-                    None => {
-                        if std::mem::replace(&mut is_open, true) {
-                            reply.json.end();
-                        }
-                        let key = session(line).map_or_else(|| line.to_owned(), |id| id.to_string());
-                        reply.json.key(&key).list();
-                    }
-                }
-            }
-            reply.send()?;
-        }
-        if is_open {
-            reply.json.end();
-        }
-        Ok(())
+    /// A listing as an object of lists.
+    fn groups(&self, first: Listing) -> Json {
+        let inspector = self.inspector.clone();
+        groups(sliced(first, move |listing| {
+            let (text, next) = inspector.look(move |server, now| server.list(now, listing))?;
+            let lines = text.lines().filter(|line| !line.is_empty()).map(str::to_owned);
+            Ok((lines.collect(), next.filter(Listing::is_grouped)))
+        }))
     }
 
-    fn environment(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
+    fn environment(&self) -> Reply {
         let text = self.word(Word::Envi)?;
-        for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
-            reply.string(key, value);
-        }
-        Ok(())
+        let pairs = text.lines().filter_map(|line| line.split_once('='));
+        Ok(pairs.map(|(key, value)| (key.to_owned(), value.into())).collect())
     }
 
-    fn trace_mask(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        reply.number("tracemask", self.word(Word::Gtmk)?);
-        Ok(())
+    fn trace_mask(&self) -> Reply {
+        Ok(fields!["tracemask" => Json::guess(&self.word(Word::Gtmk)?)])
     }
 
-    fn hash(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        reply.json.key("digests").list();
-        for (zxid, digest) in self.inspector.look(|server, _| server.digests())? {
-            reply.json.object();
-            reply.number("zxid", zxid.0);
-            reply.number("digest", digest);
-            reply.number("digest_version", zkctl_proto::wire::txn::DIGEST_VERSION);
-            reply.json.end();
-        }
-        reply.json.end();
-        Ok(())
+    fn hash(&self) -> Reply {
+        let digests = self.inspector.look(|server, _| server.digests())?.into_iter().map(|(zxid, digest)| {
+            Json::object(fields!["zxid" => zxid.0, "digest" => digest, "digest_version" => DIGEST_VERSION])
+        });
+        Ok(fields!["digests" => Json::list(digests)])
     }
 
-    fn initial_configuration(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        reply.string("initial_configuration", &self.zoo_cfg);
-        Ok(())
+    fn initial_configuration(&self) -> Reply {
+        Ok(fields!["initial_configuration" => self.zoo_cfg.as_str()])
     }
 
-    fn is_read_only(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        reply.number("read_only", self.word(Word::Isro)? == "ro");
-        Ok(())
+    fn is_read_only(&self) -> Reply {
+        Ok(fields!["read_only" => self.word(Word::Isro)? == "ro"])
     }
 
     /// The newest snapshot in `dataDir`, by its name.
-    fn last_snapshot(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
+    fn last_snapshot(&self) -> Reply {
         let snapshot = |entry: fs::DirEntry| {
             let name = entry.file_name().into_string().ok()?;
             let zxid = name.strip_prefix("snapshot.")?.split('.').next()?.to_owned();
@@ -314,131 +244,131 @@ impl AdminServer {
         };
         let newest = fs::read_dir(&self.dirs.data)?.filter_map(|entry| snapshot(entry.ok()?)).max();
         let (zxid, written) = newest.map_or((-1, -1), |(zxid, written)| (zxid as i64, written as i64));
-        reply.string("zxid", &format!("{zxid:x}"));
-        reply.number("timestamp", written);
-        Ok(())
+        Ok(fields!["zxid" => format!("{zxid:x}"), "timestamp" => written])
     }
 
-    fn monitor(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        for line in measure::mntr(&self.measures()?.0).lines() {
-            if let Some((key, value)) = line.strip_prefix("zk_").and_then(|line| line.split_once('\t')) {
-                put_value(&mut reply.json, key, value);
-            }
-        }
-        Ok(())
+    fn monitor(&self) -> Reply {
+        let text = measure::mntr(&self.measures()?.0);
+        let pairs = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split_once('\t'));
+        Ok(pairs.map(|(key, value)| (key.to_owned(), Json::guess(value))).collect())
     }
 
-    fn server_stats(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        let Some(srvr) = self.srvr()? else { return Ok(()) };
+    fn server_stats(&self) -> Reply {
+        let Some(srvr) = self.srvr()? else { return Ok(Vec::new()) };
         let (measures, facts) = self.measures()?;
         let lines = measure::mntr(&measures);
-        let put_sizes = |json: &mut Json, key: &str, of: &str| {
-            json.key(key).object();
-            for part in ["last", "min", "max"] {
-                let size = number_in(&lines, &format!("{part}_{of}_size"));
-                json.key(&format!("{part}_buffer_size")).plain(size);
-            }
-            json.end();
+        let metric = |name: &str| {
+            let value = |line| str::strip_prefix(line, "zk_")?.strip_prefix(name)?.strip_prefix('\t');
+            Json::guess(lines.lines().find_map(value).unwrap_or("-1"))
         };
-        reply.string("version", &srvr.version);
-        reply.number("read_only", srvr.mode == zkctl_proto::wire::words::Mode::ReadOnly);
-        reply.json.key("server_stats").object();
-        reply.number("packets_sent", srvr.sent);
-        reply.number("packets_received", srvr.received);
-        reply.number("fsync_threshold_exceed_count", SLOW_LOG_WRITES.load(Ordering::Relaxed));
-        put_sizes(&mut reply.json, "client_response_stats", "client_response");
-        reply.number("provider_null", false);
-        reply.string("server_state", srvr.mode.text());
-        reply.number("uptime", number_in(&lines, "uptime"));
-        reply.number("outstanding_requests", srvr.outstanding);
-        reply.number("min_latency", srvr.latency.min);
-        reply.json.key("avg_latency").float(srvr.latency.avg);
-        reply.number("max_latency", srvr.latency.max);
-        reply.number("data_dir_size", facts.data_bytes);
-        reply.number("log_dir_size", facts.log_bytes);
-        reply.number("last_processed_zxid", srvr.zxid);
-        reply.number("num_alive_client_connections", srvr.connections);
-        reply.number("auth_failed_count", number_in(&lines, "auth_failed_count"));
-        reply.number("non_mtlsremote_conn_count", number_in(&lines, "non_mtls_remote_conn_count"));
-        reply.number("non_mtlslocal_conn_count", number_in(&lines, "non_mtls_local_conn_count"));
-        reply.json.end();
-        put_sizes(&mut reply.json, "client_response", "client_response");
-        if srvr.proposal_sizes.is_some() {
-            put_sizes(&mut reply.json, "proposal_stats", "proposal");
-        }
-        reply.number("node_count", srvr.node_count);
-        Ok(())
+        let sizes = |of: &str| {
+            let size = |part| (format!("{part}_buffer_size"), metric(&format!("{part}_{of}_size")));
+            Json::object(["last", "min", "max"].map(size))
+        };
+        let stats = fields![
+            "packets_sent" => srvr.sent,
+            "packets_received" => srvr.received,
+            "fsync_threshold_exceed_count" => SLOW_LOG_WRITES.load(Ordering::Relaxed),
+            "client_response_stats" => sizes("client_response"),
+            "provider_null" => false,
+            "server_state" => srvr.mode.text(),
+            "uptime" => metric("uptime"),
+            "outstanding_requests" => srvr.outstanding,
+            "min_latency" => srvr.latency.min,
+            "avg_latency" => srvr.latency.avg,
+            "max_latency" => srvr.latency.max,
+            "data_dir_size" => facts.data_bytes,
+            "log_dir_size" => facts.log_bytes,
+            "last_processed_zxid" => srvr.zxid,
+            "num_alive_client_connections" => srvr.connections,
+            "auth_failed_count" => metric("auth_failed_count"),
+            "non_mtlsremote_conn_count" => metric("non_mtls_remote_conn_count"),
+            "non_mtlslocal_conn_count" => metric("non_mtls_local_conn_count"),
+        ];
+        let mut reply = fields![
+            "version" => srvr.version,
+            "read_only" => srvr.mode == Mode::ReadOnly,
+            "server_stats" => Json::object(stats),
+            "client_response" => sizes("client_response"),
+        ];
+        reply.extend(srvr.proposal_sizes.map(|_| ("proposal_stats".to_owned(), sizes("proposal"))));
+        reply.extend(fields!["node_count" => srvr.node_count]);
+        Ok(reply)
     }
 
-    fn stats(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        self.server_stats(reply)?;
-        self.put_connections(reply, false)
+    fn stats(&self) -> Reply {
+        Ok(self.server_stats()?.into_iter().chain(self.connections(false)).collect())
     }
 
-    fn watch_summary(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
+    fn watch_summary(&self) -> Reply {
         let all =
             Listing::of(Word::Wchs).map_or(Ok(String::new()), |listing| self.inspector.list(listing))?;
         let numbers = all.split(|c: char| !c.is_ascii_digit()).filter(|number| !number.is_empty());
-        for (key, number) in ["num_connections", "num_paths", "num_total_watches"].into_iter().zip(numbers) {
-            reply.number(key, number);
-        }
-        Ok(())
+        let keys = ["num_connections", "num_paths", "num_total_watches"].map(str::to_owned);
+        Ok(keys.into_iter().zip(numbers.map(Json::guess)).collect())
     }
 
-    fn put_watches(&self, reply: &mut Reply<'_, '_>, key: &str, word: Word) -> io::Result<()> {
-        reply.json.key(key).object();
-        if let Some(listing) = Listing::of(word) {
-            self.put_groups(reply, listing)?;
-        }
-        reply.json.end();
-        Ok(())
-    }
-
-    fn watches(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        self.put_watches(reply, "session_id_to_watched_paths", Word::Wchc)
-    }
-
-    fn watches_by_path(&self, reply: &mut Reply<'_, '_>) -> io::Result<()> {
-        self.put_watches(reply, "path_to_session_ids", Word::Wchp)
+    fn watches(&self, key: &str, word: Word) -> Reply {
+        Ok(fields![key => Listing::of(word).map_or_else(|| Json::object([]), |first| self.groups(first))])
     }
 }
 
-/// A number in the answer to `mntr`; -1 if it is not there.
-fn number_in<'a>(lines: &'a str, name: &str) -> &'a str {
-    let value = |line: &'a str| line.strip_prefix("zk_")?.strip_prefix(name)?.strip_prefix('\t');
-    lines.lines().find_map(value).unwrap_or("-1")
+/// The items of a list that is fetched slice by slice, as they are needed. If a slice fails, the last item is `None`.
+fn sliced<C, T, F>(first: C, mut slice: F) -> impl Iterator<Item = Option<T>>
+where
+    F: FnMut(C) -> io::Result<(Vec<T>, Option<C>)>,
+{
+    let mut next = Some(first);
+    iter::from_fn(move || {
+        let Ok((items, after)) = slice(next.take()?) else { return Some(vec![None]) };
+        next = after;
+        Some(items.into_iter().map(Some).collect())
+    })
+    .flatten()
 }
 
-/// Writes a value as a number if it is one.
-fn put_value(json: &mut Json, key: &str, value: &str) {
-    let json = json.key(key);
-    if value.parse::<f64>().is_ok_and(f64::is_finite) { json.plain(value) } else { json.string(value) }
+/// Each line without a tab is a key, and the lines with a tab that follow are its list. Session ids become decimal.
+fn groups(lines: impl Iterator<Item = Option<String>> + 'static) -> Json {
+    fn session(text: &str) -> Option<i64> {
+        u64::from_str_radix(text.strip_prefix("0x")?.trim_end_matches(':'), 16).ok().map(|id| id as i64)
+    }
+    let lines = Rc::new(RefCell::new(lines.peekable()));
+    Json::object(iter::from_fn(move || {
+        let Some(key) = lines.borrow_mut().next()? else { return Some((String::new(), Json::TimedOut)) };
+        let lines = Rc::clone(&lines);
+        let members = iter::from_fn(move || {
+            let line = lines.borrow_mut().next_if(|l| l.as_ref().is_some_and(|l| l.starts_with('\t')))??;
+            Some(session(&line[1..]).map_or_else(|| line[1..].into(), Json::from))
+        });
+        Some((session(&key).map_or(key, |id| id.to_string()), Json::list(members)))
+    }))
 }
 
-fn put_connection(json: &mut Json, line: &ClientLine, in_full: bool) {
-    json.object();
-    json.key("remote_socket_address").string(&line.peer.to_string());
-    let mut number = |key: &str, value: i64| json.key(key).plain(value);
-    number("interest_ops", line.interest.into());
-    number("outstanding_requests", line.queued);
-    number("packets_received", line.received);
-    number("packets_sent", line.sent);
+fn connection(line: &ClientLine, in_full: bool) -> Json {
+    let mut all = fields![
+        "remote_socket_address" => line.peer.to_string(),
+        "interest_ops" => line.interest,
+        "outstanding_requests" => line.queued,
+        "packets_received" => line.received,
+        "packets_sent" => line.sent,
+    ];
     if let Some(session) = line.session.filter(|_| in_full) {
-        number("session_id", session.session);
-        json.key("last_operation").string(session.last_operation);
-        let mut number = |key: &str, value: i64| json.key(key).plain(value);
-        number("established", session.established);
-        number("session_timeout", session.timeout.into());
-        number("last_cxid", session.last_cxid.map_or(-1, i64::from));
-        number("last_zxid", session.last_zxid);
-        number("last_response_time", session.last_response as i64);
-        number("last_latency", session.last_latency as i64);
         let [min, avg, max] = session.latencies;
-        number("min_latency", min);
-        number("avg_latency", avg);
-        number("max_latency", max);
+        all.extend(fields![
+            "session_id" => session.session,
+            "last_operation" => session.last_operation,
+            "established" => session.established,
+            "session_timeout" => session.timeout,
+            "last_cxid" => session.last_cxid.unwrap_or(-1),
+            "last_zxid" => session.last_zxid,
+            "last_response_time" => session.last_response,
+            "last_latency" => session.last_latency,
+            "min_latency" => min,
+            "avg_latency" => avg,
+            "max_latency" => max,
+        ]);
     }
-    json.end();
+    Json::object(all)
 }
 
 impl Site for AdminServer {
@@ -463,31 +393,40 @@ impl Site for AdminServer {
         }
         answer.kind("application/json");
         let found = COMMANDS.iter().find(|command| command.names.contains(&name));
-        let is_refused = REFUSED.contains(&name);
-        let error = match found {
+        let mut reply = match found {
             Some(command) if command.needs_service && self.srvr()?.is_none() => {
-                Some(NOT_SERVING.trim_end().to_owned())
+                fields!["error" => NOT_SERVING.trim_end()]
             }
-            Some(_) => None,
-            None if is_refused => Some(format!(
-                "{name} changes the server, and the admin server does not know who asks: use `zkctl words` or `zkctl snapshot`"
-            )),
-            None => Some(format!("Unknown command: {name}")),
+            Some(command) => (command.run)(self)?,
+            None if REFUSED.contains(&name) => {
+                answer.status("403 Forbidden");
+                fields!["error" => format!(
+                    "{name} changes the server, and the admin server does not know who asks: use `zkctl words` or `zkctl snapshot`"
+                )]
+            }
+            None => fields!["error" => format!("Unknown command: {name}")],
         };
-        if is_refused {
-            answer.status("403 Forbidden");
-        }
-        let mut reply = Reply { json: Json::default(), error, answer };
-        reply.json.object();
-        if let (None, Some(command)) = (&reply.error, found) {
-            (command.run)(self, &mut reply)?;
-        }
-        reply.string("command", found.map_or(name, |command| command.names[0]));
-        match reply.error.take() {
-            Some(error) => reply.string("error", &error),
-            None => reply.number("error", "null"),
-        }
-        reply.json.end();
-        reply.send()
+        let error = reply.pop_if(|(key, _)| key == "error").map_or(().into(), |(_, error)| error);
+        reply.extend(fields!["command" => found.map_or(name, |command| command.names[0]), "error" => error]);
+        Json::object(reply).write(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_may_span_slices_and_a_failed_slice_fails_the_answer() {
+        const SLICES: [&[&str]; 3] = [&["0x10:", "\t/a"], &["\t/b", "/empty"], &["/c", "\t0x11"]];
+        let write = |fails_at: usize| {
+            let slice = move |at: usize| match SLICES[at].iter().map(|line| line.to_string()) {
+                _ if at == fails_at => Err(io::ErrorKind::TimedOut.into()),
+                lines => Ok((lines.collect(), (at < 2).then_some(at + 1))),
+            };
+            serde_json::to_string(&groups(sliced(0, slice))).ok()
+        };
+        assert_eq!(write(3).unwrap(), r#"{"16":["/a","/b"],"/empty":[],"/c":[17]}"#);
+        assert_eq!([0, 1, 2].map(write), [None, None, None]);
     }
 }

@@ -1,109 +1,103 @@
-//! JSON, laid out as the original's admin server does it, since scripts search its answers with `grep`.
+//! JSON of the admin server. Fields keep their order and have the layout of Apache ZooKeeper, because scripts search the
+//! answers with `grep`. Objects and lists are iterators, so a long answer is never in memory as a whole.
 
-use std::fmt::{Display, Write};
+use serde::ser::{Error as _, Serialize, Serializer};
+use serde_json::ser::Formatter;
+use serde_json::{Number, Value};
+use std::cell::RefCell;
+use std::io::{self, Write};
 
-/// A text that grows from its beginning to its end.
-#[derive(Debug, Default)]
-pub(super) struct Json {
-    text: String,
-    /// For each object and list that is open: its closing bracket, and whether it has an entry.
-    open: Vec<(char, bool)>,
-    /// A key was written, and its value was not.
-    has_key: bool,
+/// A value that can be written once.
+pub(super) enum Json {
+    Value(Value),
+    Object(RefCell<Box<dyn Iterator<Item = Field>>>),
+    List(RefCell<Box<dyn Iterator<Item = Json>>>),
+    /// The main loop did not deliver this part in time. Writing fails here.
+    TimedOut,
+}
+
+pub(super) type Field = (String, Json);
+
+/// Fields from `"key" => value` pairs.
+macro_rules! fields {
+    ($($key:expr => $value:expr),* $(,)?) => { vec![$(($key.to_string(), Json::from($value))),*] };
+}
+pub(super) use fields;
+
+impl<T: Into<Value>> From<T> for Json {
+    fn from(value: T) -> Json {
+        Json::Value(value.into())
+    }
 }
 
 impl Json {
-    fn put(&mut self, text: std::fmt::Arguments<'_>) {
-        // Writing to a String cannot fail.
-        let _ = self.text.write_fmt(text);
+    pub(super) fn object(fields: impl IntoIterator<Item = Field> + 'static) -> Json {
+        Json::Object(RefCell::new(Box::new(fields.into_iter())))
     }
 
-    fn new_line(&mut self) {
-        let depth = self.open.iter().filter(|(close, _)| *close == '}').count();
-        self.put(format_args!("\n{:1$}", "", 2 * depth));
+    pub(super) fn list(items: impl IntoIterator<Item = Json> + 'static) -> Json {
+        Json::List(RefCell::new(Box::new(items.into_iter())))
     }
 
-    /// Writes what is between this entry and the one before it.
-    fn separate(&mut self) {
-        if std::mem::take(&mut self.has_key) {
-            return;
+    /// A number if the text is one, else a string.
+    pub(super) fn guess(text: &str) -> Json {
+        text.parse::<Number>().map_or_else(|_| text.into(), Json::from)
+    }
+
+    pub(super) fn write(&self, to: impl Write) -> io::Result<()> {
+        let written = self.serialize(&mut serde_json::Serializer::with_formatter(to, Jackson::default()));
+        written.map_err(|e| if e.is_io() { e.into() } else { io::ErrorKind::TimedOut.into() })
+    }
+}
+
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Json::Value(value) => value.serialize(serializer),
+            Json::Object(fields) => serializer.collect_map(&mut *fields.borrow_mut()),
+            Json::List(items) => serializer.collect_seq(&mut *items.borrow_mut()),
+            Json::TimedOut => Err(S::Error::custom("timed out")),
         }
-        let Some((close, has_entry)) = self.open.last_mut() else { return };
-        let (close, has_entry) = (*close, std::mem::replace(has_entry, true));
-        if has_entry {
-            self.text.push(',');
-        }
-        if close == '}' { self.new_line() } else { self.text.push(' ') }
+    }
+}
+
+/// The layout of Jackson's default pretty printer: a line for each field, and lists on one line.
+#[derive(Default)]
+struct Jackson {
+    depth: usize,
+    has_field: bool,
+}
+
+impl Formatter for Jackson {
+    fn begin_array_value<W: ?Sized + Write>(&mut self, to: &mut W, first: bool) -> io::Result<()> {
+        to.write_all(if first { b" " } else { b", " })
     }
 
-    /// Begins an entry of an object. Its value must follow.
-    pub(super) fn key(&mut self, key: &str) -> &mut Json {
-        self.separate();
-        self.quote(key);
-        self.text.push_str(" : ");
-        self.has_key = true;
-        self
+    fn end_array<W: ?Sized + Write>(&mut self, to: &mut W) -> io::Result<()> {
+        to.write_all(b" ]")
     }
 
-    fn begin(&mut self, bracket: char, close: char) {
-        self.separate();
-        self.text.push(bracket);
-        self.open.push((close, false));
+    fn begin_object<W: ?Sized + Write>(&mut self, to: &mut W) -> io::Result<()> {
+        (self.depth, self.has_field) = (self.depth + 1, false);
+        to.write_all(b"{")
     }
 
-    pub(super) fn object(&mut self) {
-        self.begin('{', '}');
+    fn begin_object_key<W: ?Sized + Write>(&mut self, to: &mut W, first: bool) -> io::Result<()> {
+        write!(to, "{}\n{:2$}", if first { "" } else { "," }, "", 2 * self.depth)
     }
 
-    pub(super) fn list(&mut self) {
-        self.begin('[', ']');
+    fn begin_object_value<W: ?Sized + Write>(&mut self, to: &mut W) -> io::Result<()> {
+        to.write_all(b" : ")
     }
 
-    /// Ends the innermost object or list.
-    pub(super) fn end(&mut self) {
-        let Some((close, has_entry)) = self.open.pop() else { return };
-        if close == '}' && has_entry {
-            self.new_line()
-        } else {
-            self.text.push(' ')
-        }
-        self.text.push(close);
+    fn end_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.has_field = true;
+        Ok(())
     }
 
-    /// Writes a number, `true`, `false` or `null`.
-    pub(super) fn plain(&mut self, value: impl Display) {
-        self.separate();
-        self.put(format_args!("{value}"));
-    }
-
-    pub(super) fn string(&mut self, value: &str) {
-        self.separate();
-        self.quote(value);
-    }
-
-    /// Writes a number with its decimals; what is no number becomes a string, as in the original.
-    pub(super) fn float(&mut self, value: f64) {
-        if value.is_finite() { self.plain(format_args!("{value:?}")) } else { self.string("NaN") }
-    }
-
-    fn quote(&mut self, text: &str) {
-        self.text.push('"');
-        for c in text.chars() {
-            match c {
-                '"' | '\\' => self.put(format_args!("\\{c}")),
-                '\n' => self.text.push_str("\\n"),
-                '\r' => self.text.push_str("\\r"),
-                '\t' => self.text.push_str("\\t"),
-                c if c < ' ' => self.put(format_args!("\\u{:04X}", c as u32)),
-                c => self.text.push(c),
-            }
-        }
-        self.text.push('"');
-    }
-
-    /// What was written since the last call.
-    pub(super) fn take(&mut self) -> String {
-        std::mem::take(&mut self.text)
+    fn end_object<W: ?Sized + Write>(&mut self, to: &mut W) -> io::Result<()> {
+        self.depth -= 1;
+        if self.has_field { write!(to, "\n{:1$}}}", "", 2 * self.depth) } else { to.write_all(b" }") }
     }
 }
 
@@ -112,7 +106,7 @@ mod tests {
     use super::*;
 
     /// As Apache ZooKeeper 3.9 lays it out.
-    const ORIGINAL: &str = r#"{
+    const APACHE: &str = r#"{
   "connections" : [ {
     "session_id" : 5,
     "avg_latency" : 0.5
@@ -127,29 +121,22 @@ mod tests {
 
     #[test]
     fn the_layout_is_the_originals() {
-        let mut json = Json::default();
-        json.object();
-        json.key("connections").list();
-        json.object();
-        json.key("session_id").plain(5);
-        json.key("avg_latency").float(0.5);
-        json.end();
-        json.object();
-        json.key("last").string("P\"\n\\");
-        json.end();
-        json.end();
-        let first = json.take();
-        json.key("secure_connections").list();
-        json.end();
-        json.key("watched").list();
-        json.string("/a");
-        json.plain(3);
-        json.end();
-        json.key("config").object();
-        json.end();
-        json.key("error").plain("null");
-        json.end();
-        assert_eq!(first + &json.take(), ORIGINAL);
-        assert!(serde_json::from_str::<serde_json::Value>(ORIGINAL).is_ok());
+        let connections = [fields!["session_id" => 5, "avg_latency" => 0.5], fields!["last" => "P\"\n\\"]];
+        let json = Json::object(fields![
+            "connections" => Json::list(connections.map(Json::object)),
+            "secure_connections" => Json::list([]),
+            "watched" => Json::list(["/a", "3"].map(Json::guess)),
+            "config" => Json::object([]),
+            "error" => (),
+        ]);
+        let mut text = Vec::new();
+        json.write(&mut text).unwrap();
+        assert_eq!(String::from_utf8(text).unwrap(), APACHE);
+    }
+
+    #[test]
+    fn a_missing_part_fails_the_answer() {
+        let failed = Json::list([1.into(), Json::TimedOut]).write(io::sink());
+        assert_eq!(failed.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 }

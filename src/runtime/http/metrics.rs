@@ -5,7 +5,7 @@ use super::{Request, Site, start};
 use crate::facts;
 use crate::fs_disk::Directories;
 use crate::inspector::Inspector;
-use std::io;
+use std::io::{self, Write as _};
 use zkctl_proto::config::Observation;
 use zkctl_proto::wire::measure::{Measure, PROMETHEUS_TYPE, Value, prometheus};
 
@@ -54,6 +54,6 @@ impl Site for MetricsPage {
             ]);
         }
         answer.kind(PROMETHEUS_TYPE);
-        answer.write(&prometheus(&measures))
+        answer.write_all(prometheus(&measures).as_bytes())
     }
 }

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -139,7 +139,7 @@ impl EnsemblePage {
         answer.fields(HEADERS);
         if let Some(file) = file {
             answer.kind(file.kind);
-            return answer.write(file.text).map(|()| true);
+            return answer.write_all(file.text.as_bytes()).map(|()| true);
         }
         answer.kind("application/json");
         let value = match self.ask(path.trim_start_matches("/api/"), query) {
@@ -150,7 +150,7 @@ impl EnsemblePage {
                 json!({ "error": why })
             }
         };
-        answer.write(&value.to_string()).map(|()| true)
+        write!(answer, "{value}").map(|()| true)
     }
 
     fn ask(&self, what: &str, query: &str) -> Reply {
