@@ -1,7 +1,8 @@
 //! Reads the file with the users that log in by SASL (`java.security.auth.login.config`): clients, and other servers.
 
+use super::failure::{ServeFailure, exit_code};
 use super::logging;
-use super::startup::{ServeFailure, exit_code, read_text};
+use super::startup::read_text;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -129,7 +129,7 @@ const DESCRIPTOR_WAIT: Duration = Duration::from_millis(20);
 fn opened<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
     loop {
         match open() {
-            Err(e) if super::is_out_of_files(&e) => thread::sleep(DESCRIPTOR_WAIT),
+            Err(e) if crate::listeners::is_out_of_files(&e) => thread::sleep(DESCRIPTOR_WAIT),
             other => return other,
         }
     }

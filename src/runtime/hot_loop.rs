@@ -10,18 +10,17 @@ pub(super) use encryption::Encryption;
 
 use super::addresses;
 use super::audit_log;
-use super::exit_code;
+use super::control_socket::ControlSocket;
 use super::facts::{self, Facts};
+use super::failure::exit_code;
 use super::fronts::{Fronts, Report};
 use super::inspector::Look;
+use super::listeners::{ListenAddress, Listeners};
 use super::logging;
 use super::member_files::MemberFiles;
-use super::order_socket::OrderSocket;
-use super::places::{Listeners, Place};
 use super::relocation::Relocation;
 use super::sockets::{self, Stream};
 use super::streams::{Brought, FIRST_STREAM, News, READ_BYTES, Streams};
-use super::threads::DiskChannels;
 use super::tls::{self, Session};
 use clients::{Held, Load, Socket};
 use foldhash::fast::FixedState;
@@ -104,7 +103,7 @@ pub(super) struct HotLoop {
     /// The log batch to execute when the turn ends.
     log_batch: Option<Batch>,
     /// Listening sockets, each with what connects there and its place. Those for learners have no place.
-    listeners: Vec<(Token, Option<Place>, TcpListener)>,
+    listeners: Vec<(Token, Option<ListenAddress>, TcpListener)>,
     /// The ports at which connections may still wait. mio reports each connection once.
     connecting: BTreeSet<Token>,
     quorum_addresses: Vec<SocketAddr>,
@@ -148,13 +147,22 @@ pub(super) struct HotLoop {
     /// `None` during the start: then this server listens where zoo.cfg says.
     relocation: Option<Relocation>,
     oracle: Receiver<bool>,
-    orders: OrderSocket,
+    orders: ControlSocket,
     encryption: Encryption,
     looks: Receiver<Look>,
     exit: Option<Exit>,
     /// What the server wants done; empty between turns.
     actions: Vec<Action>,
     buffer: Vec<u8>,
+}
+
+/// The hot loop's ends of the channels to the disk.
+#[derive(Debug)]
+pub(super) struct DiskChannels {
+    /// Takes batches of the bulk lane.
+    pub(super) bulk: Sender<Batch>,
+    /// Batches that were executed in another thread than the hot loop's.
+    pub(super) done: Receiver<BatchDone>,
 }
 
 /// What the loop is made from.
@@ -172,7 +180,7 @@ pub(super) struct Parts {
     pub(super) member_files: Arc<MemberFiles>,
     pub(super) relocation: Relocation,
     pub(super) oracle: Receiver<bool>,
-    pub(super) orders: OrderSocket,
+    pub(super) orders: ControlSocket,
     pub(super) encryption: Encryption,
     pub(super) looks: Receiver<Look>,
     /// How many threads read and write the sockets of clients, besides this one. `None`: as many as the machine suggests, once they
@@ -431,14 +439,14 @@ impl HotLoop {
         }
     }
 
-    fn listen_with(&mut self, token: Token, place: Option<Place>, mut listener: TcpListener) {
+    fn listen_with(&mut self, token: Token, place: Option<ListenAddress>, mut listener: TcpListener) {
         match self.streams.registry().register(&mut listener, token, Interest::READABLE) {
             Ok(()) => self.listeners.push((token, place, listener)),
             Err(e) => logging::warn(&format!("a port stays closed: its socket cannot be watched: {e}")),
         }
     }
 
-    fn close_listeners(&mut self, closes: impl Fn(Token, Option<&Place>) -> bool) {
+    fn close_listeners(&mut self, closes: impl Fn(Token, Option<&ListenAddress>) -> bool) {
         self.listeners.retain(|(token, place, _)| !closes(*token, place.as_ref()));
     }
 
@@ -700,9 +708,9 @@ impl HotLoop {
         }
         let several = addresses.len() > 1;
         for address in addresses {
-            match super::listen(address, limits::LISTEN_BACKLOG, several) {
+            match crate::listeners::listen(address, limits::LISTEN_BACKLOG, several) {
                 Ok(listener) => self.listen_with(QUORUM, None, TcpListener::from_std(listener)),
-                Err(e) if super::is_out_of_files(&e) => {
+                Err(e) if crate::listeners::is_out_of_files(&e) => {
                     self.accept_later(QUORUM, &format!("the quorum port {address} is not open: {e}"));
                 }
                 Err(e) if observers.is_some() => logging::warn(&format!(

@@ -3,7 +3,7 @@
 //!
 //! This server itself goes by what is in its database directory. So a failure is only reported.
 
-use super::{Record, logging};
+use super::logging;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -12,6 +12,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use zkctl_proto::config::{Draft, MemberList, MyId, names_members, text_of, without};
 use zkctl_proto::ids::Sid;
+
+/// Where it is recorded, for the operator's side, that this server runs.
+pub trait Record: Send + Sync {
+    /// The directories are locked, and no file of the database has been read yet.
+    ///
+    /// # Errors
+    /// Why the server must not start.
+    fn begin(&self) -> Result<(), String>;
+
+    /// A reconfig has changed the members. This is server `me`.
+    ///
+    /// # Errors
+    /// Why that is not recorded.
+    fn members(&self, me: Sid, list: &MemberList) -> Result<(), String>;
+}
 
 pub(super) struct MemberFiles {
     me: Sid,

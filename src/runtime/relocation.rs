@@ -2,8 +2,8 @@
 //!
 //! A reconfig may name an address that this server cannot use. It then goes on at its old one, and tries the new one again.
 
+use super::listeners::{ListenAddress, ListenAddresses, Listeners};
 use super::logging;
-use super::places::{Listeners, Place, Places};
 use mio::Waker;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -25,10 +25,10 @@ pub(super) struct Relocation {
     me: Option<Sid>,
     on_all_ips: bool,
     /// Where this server should listen.
-    wanted: Places,
+    wanted: ListenAddresses,
     /// The thread that opens ports; it begins with the first move.
     opener: Opener,
-    moves: Option<Sender<Places>>,
+    moves: Option<Sender<ListenAddresses>>,
     opened: Receiver<Listeners>,
 }
 
@@ -83,7 +83,7 @@ impl Relocation {
 #[derive(Clone, Debug)]
 struct Opener {
     /// Where this server listens.
-    places: Places,
+    places: ListenAddresses,
     quorum: Vec<SocketAddr>,
     backlog: i32,
     opened: Sender<Listeners>,
@@ -91,8 +91,8 @@ struct Opener {
 }
 
 impl Opener {
-    fn run(mut self, moves: &Receiver<Places>) {
-        let mut unfinished: Option<Places> = None;
+    fn run(mut self, moves: &Receiver<ListenAddresses>) {
+        let mut unfinished: Option<ListenAddresses> = None;
         loop {
             let (wanted, is_new) = match &unfinished {
                 None => (moves.recv().ok(), true),
@@ -109,7 +109,7 @@ impl Opener {
 
     /// Opens the ports that are missing. Returns whether this server now listens at all wanted places. Reports a place that cannot
     /// be used only if the move is new.
-    fn open(&mut self, wanted: &Places, is_new: bool) -> bool {
+    fn open(&mut self, wanted: &ListenAddresses, is_new: bool) -> bool {
         let client = open("client", &self.places.client, &wanted.client, self.backlog, is_new);
         let secure = open("secure client", &self.places.secure, &wanted.secure, self.backlog, is_new);
         let backlog = limits::LISTEN_BACKLOG;
@@ -133,13 +133,13 @@ impl Opener {
 /// Opens sockets for the wanted places that the present ones do not serve.
 fn open(
     what: &str,
-    present: &[Place],
-    wanted: &[Place],
+    present: &[ListenAddress],
+    wanted: &[ListenAddress],
     backlog: i32,
     is_new: bool,
-) -> Vec<(Place, TcpListener)> {
+) -> Vec<(ListenAddress, TcpListener)> {
     let missing = wanted.iter().filter(|new| !present.iter().any(|old| old.serves(new)));
-    let listen = |new: &Place| match new.listen(backlog, wanted.len() > 1) {
+    let listen = |new: &ListenAddress| match new.listen(backlog, wanted.len() > 1) {
         Ok(listener) => {
             logging::log(Level::Info, &format!("the {what} port is now {new}"));
             Some((new.clone(), listener))
@@ -153,7 +153,11 @@ fn open(
 }
 
 /// Adds the places of the sockets that are new. If every wanted place has one, the others are given up. Returns whether that is so.
-fn settle(present: &mut Vec<Place>, wanted: &[Place], new: &[(Place, TcpListener)]) -> bool {
+fn settle(
+    present: &mut Vec<ListenAddress>,
+    wanted: &[ListenAddress],
+    new: &[(ListenAddress, TcpListener)],
+) -> bool {
     present.extend(new.iter().map(|(place, _)| place.clone()));
     let is_complete = wanted.iter().all(|place| present.iter().any(|old| old.serves(place)));
     if is_complete {
@@ -164,8 +168,8 @@ fn settle(present: &mut Vec<Place>, wanted: &[Place], new: &[(Place, TcpListener
 
 /// The addresses of the wanted quorum ports, if all of them can be used. They are bound only while this server leads: a new one is
 /// tried here, and closed again.
-fn usable(present: &[Place], wanted: &[Place], is_new: bool) -> Option<Vec<SocketAddr>> {
-    let address = |place: &Place| -> io::Result<SocketAddr> {
+fn usable(present: &[ListenAddress], wanted: &[ListenAddress], is_new: bool) -> Option<Vec<SocketAddr>> {
+    let address = |place: &ListenAddress| -> io::Result<SocketAddr> {
         if !present.iter().any(|old| old.serves(place)) {
             place.listen(1, wanted.len() > 1)?;
         }
@@ -175,7 +179,7 @@ fn usable(present: &[Place], wanted: &[Place], is_new: bool) -> Option<Vec<Socke
     wanted.iter().map(checked).collect()
 }
 
-fn warn_unusable(what: &str, place: &Place, error: &io::Error, is_new: bool) {
+fn warn_unusable(what: &str, place: &ListenAddress, error: &io::Error, is_new: bool) {
     if is_new {
         logging::warn(&format!(
             "a reconfig has given this server the {what} port {place}, and it cannot be bound: {error}. This server goes on at its \

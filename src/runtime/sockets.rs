@@ -1,6 +1,6 @@
 //! A non-blocking TCP connection, encrypted or not, with the bytes that are not sent yet.
 
-use super::tls::Session;
+use super::tls::{Received, Session};
 use mio::net::TcpStream;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
@@ -47,19 +47,6 @@ pub(super) enum Wrote {
     Waits,
     /// The connection is broken.
     Broken,
-}
-
-/// Result of a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Got {
-    /// This number of bytes was read. More may be available.
-    Bytes(usize),
-    /// This number of bytes was read. More bytes bring an event.
-    Last(usize),
-    /// No bytes are available now.
-    Nothing,
-    /// The peer has closed the connection, or it is broken.
-    End,
 }
 
 /// A TCP connection.
@@ -196,28 +183,28 @@ impl Stream {
         Wrote::All
     }
 
-    pub(super) fn read(&mut self, buffer: &mut [u8]) -> Got {
+    pub(super) fn read(&mut self, buffer: &mut [u8]) -> Received {
         if let Some(tls) = &mut self.tls {
             let got = tls.read(&mut self.tcp, buffer);
-            self.unused &= matches!(got, Got::Nothing | Got::End);
+            self.unused &= matches!(got, Received::Nothing | Received::End);
             // The protocol itself may have something to answer. What waits already takes it along.
             let waits = !self.unsent.is_empty();
             let is_broken = tls.take_output(&mut self.unsent).is_err();
             if is_broken || !waits && self.go_on() == Wrote::Broken {
-                return Got::End;
+                return Received::End;
             }
             return got;
         }
         loop {
             match self.tcp.read(buffer) {
-                Ok(0) => return Got::End,
+                Ok(0) => return Received::End,
                 Ok(n) => {
                     self.unused = false;
-                    return if n < buffer.len() { Got::Last(n) } else { Got::Bytes(n) };
+                    return if n < buffer.len() { Received::Last(n) } else { Received::Bytes(n) };
                 }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Got::Nothing,
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Received::Nothing,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(_) => return Got::End,
+                Err(_) => return Received::End,
             }
         }
     }

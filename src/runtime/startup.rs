@@ -1,11 +1,11 @@
 //! Prepares a server: reads the configuration, creates and locks the directories, recovers the database, and opens the
 //! ports. Each failure is one message with an exit code.
 
-use super::ServeOptions;
 use super::accounts;
+use super::failure::{ServeFailure, exit_code};
 use super::fs_disk::{Directories, FsDisk};
+use super::listeners::{ListenAddress, ListenAddresses, Listeners};
 use super::logging;
-use super::places::{Listeners, Place, Places};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -29,37 +29,17 @@ use zkctl_proto::limits;
 use zkctl_proto::time::build_date;
 use zkctl_proto::zxid::Zxid;
 
-/// Exit codes of `zkctl serve`. Those below 64 are the same as in Apache ZooKeeper.
-pub mod exit_code {
-    /// Any failure without a code of its own.
-    pub const ERROR: u8 = 1;
-    /// The configuration is missing or invalid.
-    pub const CONFIG: u8 = 2;
-    /// The data directory or log directory cannot be used.
-    pub const DATA_DIR: u8 = 3;
-    /// The election or quorum port cannot be bound.
-    pub const PEER_PORT: u8 = 14;
-    /// The client port cannot be bound.
-    pub const CLIENT_PORT: u8 = 64;
-    /// The database is damaged.
-    pub const DAMAGED: u8 = 65;
-    /// Another server uses the data directory or the log directory.
-    pub const IN_USE: u8 = 66;
-}
-
-/// Why the server could not start, or stopped without being asked to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServeFailure {
-    /// Exit code of the process.
-    pub code: u8,
-    /// What failed, where, why, and what to do.
-    pub message: String,
-}
-
-impl ServeFailure {
-    pub(super) fn new(code: u8, message: impl Into<String>) -> ServeFailure {
-        ServeFailure { code, message: message.into() }
-    }
+/// Command-line options of `zkctl serve`.
+#[derive(Clone, Debug, Default)]
+pub struct ServeOptions {
+    /// Path of zoo.cfg. `None`: `conf/zoo.cfg` in the working directory or beside the program's directory.
+    pub config: Option<PathBuf>,
+    /// Directory for log files. `None`: log to stderr.
+    pub log_dir: Option<PathBuf>,
+    /// Properties given as `-D name=value`.
+    pub defines: Vec<(String, String)>,
+    /// Directory for the socket on which the server takes orders. `None`: it takes none.
+    pub run_dir: Option<PathBuf>,
 }
 
 type Result<T> = std::result::Result<T, ServeFailure>;
@@ -261,7 +241,7 @@ pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Reco
 
 /// Opens a port; if another process has it, tries again every second, this many times (0: for ever).
 fn listen_patiently(
-    place: &Place,
+    place: &ListenAddress,
     backlog: i32,
     is_one_of_several: bool,
     retries: Option<u32>,
@@ -281,7 +261,7 @@ fn listen_patiently(
 
 /// Replaces addresses that the machine does not have by all addresses of the machine. A reconfig may have given them to this server
 /// by mistake, and may have corrected them since: it can learn that only if it starts, and the others find it.
-fn replace_foreign(places: &mut Places) {
+fn replace_foreign(places: &mut ListenAddresses) {
     for all in [&mut places.client, &mut places.secure, &mut places.election, &mut places.quorum] {
         // Of several, one may come later (`listen`).
         if let [place] = &mut all[..]
@@ -300,7 +280,7 @@ fn replace_foreign(places: &mut Places) {
 /// Opens the client port and the election ports. Quorum ports are opened only while this server leads; their addresses are
 /// determined here.
 pub(super) fn listen_all(config: &ServerConfig) -> Result<Listeners> {
-    let cannot = |what: &str, place: &Place, code: u8, e: std::io::Error| {
+    let cannot = |what: &str, place: &ListenAddress, code: u8, e: std::io::Error| {
         let hint = match e.kind() {
             ErrorKind::AddrInUse => " (another process has it)",
             ErrorKind::AddrNotAvailable => " (the address is not this machine's)",
@@ -309,20 +289,21 @@ pub(super) fn listen_all(config: &ServerConfig) -> Result<Listeners> {
         };
         ServeFailure::new(code, format!("cannot bind the {what} {place}: {e}{hint}"))
     };
-    let mut places = Places::of(config);
+    let mut places = ListenAddresses::of(config);
     if config.members.is_from_reconfig() {
         replace_foreign(&mut places);
     }
     // The message names myid: with a wrong id in it, these are the ports of another server.
     let sid = config.my_sid.unwrap_or(Sid(0));
     let port_of = |port: &str| format!("{port} port of server.{sid}, which myid says this is,");
-    let open = |places: &[Place], what: &str, backlog, code, retries: Option<u32>| -> Result<Vec<_>> {
-        let listen = |place: &Place| {
-            let listener = listen_patiently(place, backlog, places.len() > 1, retries);
-            Ok((place.clone(), listener.map_err(|e| cannot(what, place, code, e))?))
+    let open =
+        |places: &[ListenAddress], what: &str, backlog, code, retries: Option<u32>| -> Result<Vec<_>> {
+            let listen = |place: &ListenAddress| {
+                let listener = listen_patiently(place, backlog, places.len() > 1, retries);
+                Ok((place.clone(), listener.map_err(|e| cannot(what, place, code, e))?))
+            };
+            places.iter().map(listen).collect()
         };
-        places.iter().map(listen).collect()
-    };
     let client = open(&places.client, "client port", config.backlog(), exit_code::CLIENT_PORT, None)?;
     let secure = open(&places.secure, "secure client port", config.backlog(), exit_code::CLIENT_PORT, None)?;
     let election = open(
@@ -332,7 +313,7 @@ pub(super) fn listen_all(config: &ServerConfig) -> Result<Listeners> {
         exit_code::PEER_PORT,
         config.election_bind_retry,
     )?;
-    let resolve = |place: &Place| {
+    let resolve = |place: &ListenAddress| {
         place.address().map_err(|e| cannot(&port_of("quorum"), place, exit_code::PEER_PORT, e))
     };
     let quorum = places.quorum.iter().map(resolve).collect::<Result<_>>()?;

@@ -4,7 +4,8 @@
 //! the bytes mean.
 
 use super::logging;
-use super::sockets::{Got, Stream, Wrote};
+use super::sockets::{Stream, Wrote};
+use super::tls::Received;
 use foldhash::fast::FixedState;
 use mio::event::Event;
 use mio::{Events, Interest, Poll, Registry, Token};
@@ -200,30 +201,30 @@ impl<W: Copy> Streams<W> {
         }
         let got = stream.read(buffer);
         match got {
-            Got::Bytes(len) | Got::Last(len) => {
+            Received::Bytes(len) | Received::Last(len) => {
                 // TLS can make few bytes of many, by padding. Such a peer must not keep the turn.
-                *taken += if got == Got::Bytes(len) { len.max(READ_BYTES / 2) } else { len };
+                *taken += if got == Received::Bytes(len) { len.max(READ_BYTES / 2) } else { len };
                 if stream.closing {
                     return Brought::Leftovers;
                 }
                 // An end that came along with the last bytes brings no event.
-                let is_last = matches!(got, Got::Last(_)) && !stream.ended;
+                let is_last = matches!(got, Received::Last(_)) && !stream.ended;
                 Brought::Bytes { who: *who, len, is_last }
             }
-            Got::Nothing => Brought::Nothing,
+            Received::Nothing => Brought::Nothing,
             // A request that came right before the end (`echo ruok | nc -N`) is answered first.
-            Got::End if *taken > 0 => {
+            Received::End if *taken > 0 => {
                 self.mark_readable(token, true);
                 Brought::Nothing
             }
-            Got::End if stream.closing => {
+            Received::End if stream.closing => {
                 // The peer may still read. The stream is read again when everything is sent.
                 if stream.backlog() == 0 {
                     self.remove(token);
                 }
                 Brought::Nothing
             }
-            Got::End => Brought::End(*who),
+            Received::End => Brought::End(*who),
         }
     }
 

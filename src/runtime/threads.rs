@@ -9,7 +9,7 @@
 //! Snapshots, new segments and purges (the bulk lane) have a third thread.
 
 use super::fs_disk::FsDisk;
-use super::hot_loop::{Exit, HotLoop};
+use super::hot_loop::{DiskChannels, Exit, HotLoop};
 use super::logging;
 use mio::{Events, Waker};
 use rustix::time::{
@@ -18,7 +18,7 @@ use rustix::time::{
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -190,15 +190,6 @@ impl Drop for PanicReport {
             let _ = self.0.send(Err(io::Error::other(format!("thread {name} ended unexpectedly"))));
         }
     }
-}
-
-/// The hot loop's ends of the channels to the disk.
-#[derive(Debug)]
-pub(super) struct DiskChannels {
-    /// Takes batches of the bulk lane.
-    pub(super) bulk: Sender<Batch>,
-    /// Batches that were executed in another thread than the hot loop's.
-    pub(super) done: Receiver<BatchDone>,
 }
 
 /// Runs a server, made by `make`, until it exits. Other threads may still wait for a hanging disk then.

@@ -1,7 +1,7 @@
 //! Where the sockets of clients are: in the main loop, or with a front when the main loop has too much to do.
 
 use super::{Exit, HotLoop, STREAMS_PER_TURN, Who};
-use crate::exit_code;
+use crate::failure::exit_code;
 use crate::fronts::{Arrival, Happened, Moved, Order, Report};
 use crate::streams::{News, READ_BYTES};
 use std::fmt;

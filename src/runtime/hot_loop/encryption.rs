@@ -1,8 +1,8 @@
 //! Which connections are encrypted, and their way through the handshake threads.
 
 use super::{CLIENTS, ELECTION, Exit, HotLoop, QUORUM, SECURE, Who};
+use crate::failure::{ServeFailure, exit_code};
 use crate::logging;
-use crate::startup::{ServeFailure, exit_code};
 use crate::tls::{Ask, Handshakes, Keys, Outcome, Secured};
 use mio::net::TcpStream;
 use mio::{Token, Waker};

@@ -3,9 +3,10 @@
 //! Deliberately absent: commands that change something. The admin server does not authenticate its clients.
 
 use super::answer::Answer;
+use super::connection::Https;
 use super::json::{Field, Json, fields};
-use super::page::EnsemblePage;
-use super::{Https, Request, Site, start};
+use super::server::{Request, Site, start};
+use super::web_ui::WebUi;
 use crate::facts;
 use crate::fs_disk::Directories;
 use crate::inspector::Inspector;
@@ -36,7 +37,7 @@ pub(crate) struct AdminServer {
     dirs: Directories,
     /// The text of zoo.cfg at the start, without secrets.
     zoo_cfg: String,
-    page: EnsemblePage,
+    page: WebUi,
     /// Where the port is open.
     host: String,
 }
@@ -109,7 +110,7 @@ impl AdminServer {
         dirs: &Directories,
         zoo_cfg: &Path,
         https: Option<Https>,
-        page: EnsemblePage,
+        page: WebUi,
     ) -> io::Result<()> {
         let Some(place) = observation.admin() else { return Ok(()) };
         let server = AdminServer {

@@ -1,14 +1,18 @@
 //! One connection to a port for monitoring, encrypted or not.
 
-use super::{HEAD_WAIT, WRITE_WAIT};
-use crate::startup::ServeFailure;
+use crate::failure::ServeFailure;
 use crate::tls::{HANDSHAKE, Keys};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use zkctl_proto::config::ServerConfig;
+
+/// How long to wait for a whole request.
+const HEAD_WAIT: Duration = Duration::from_secs(5);
+/// How long to wait until the client reads more of an answer.
+const WRITE_WAIT: Duration = Duration::from_secs(10);
 
 /// How a port speaks TLS.
 #[derive(Clone, Debug)]

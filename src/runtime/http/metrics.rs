@@ -1,7 +1,7 @@
 //! The page `/metrics` for Prometheus.
 
 use super::answer::Answer;
-use super::{Request, Site, start};
+use super::server::{Request, Site, start};
 use crate::facts;
 use crate::fs_disk::Directories;
 use crate::inspector::Inspector;

@@ -1,7 +1,7 @@
 //! Keys and certificates of one kind of connections. When their files change, they are read again.
 
+use crate::failure::{ServeFailure, exit_code};
 use crate::logging;
-use crate::startup::{ServeFailure, exit_code};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, ServerConnection};
 use std::collections::BTreeMap;

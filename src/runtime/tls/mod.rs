@@ -13,4 +13,4 @@ mod session;
 
 pub(super) use handshakes::{Ask, HANDSHAKE, Handshakes, Outcome, Secured, pending};
 pub(super) use keys::{Keys, certificate_left_s};
-pub(super) use session::Session;
+pub(super) use session::{Received, Session};

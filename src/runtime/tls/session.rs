@@ -1,6 +1,5 @@
 //! One encrypted connection after its handshake: bytes of the socket to bytes of the server, and back.
 
-use crate::sockets::Got;
 use mio::net::TcpStream;
 use rustls::Connection;
 use std::io::{self, ErrorKind, Read, Write};
@@ -8,6 +7,19 @@ use std::io::{self, ErrorKind, Read, Write};
 /// How much is read from the socket at once. What it decrypts to must fit into the buffer of the main loop, together with a record
 /// that was left over.
 const READ: usize = 32 << 10;
+
+/// Result of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Received {
+    /// This number of bytes was read. More may be available.
+    Bytes(usize),
+    /// This number of bytes was read. More bytes bring an event.
+    Last(usize),
+    /// No bytes are available now.
+    Nothing,
+    /// The peer has closed the connection, or it is broken.
+    End,
+}
 
 #[derive(Debug)]
 pub(crate) struct Session(Box<Connection>);
@@ -40,44 +52,44 @@ impl Session {
     }
 
     /// Reads from the socket and decrypts into `buffer`, which is larger than `READ` by more than a record.
-    pub(crate) fn read(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> Got {
+    pub(crate) fn read(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> Received {
         let mut taken = match self.decrypted(buffer) {
-            Ok(0) => return Got::End,
+            Ok(0) => return Received::End,
             Ok(n) => n,
             Err(e) if e.kind() == ErrorKind::WouldBlock => 0,
-            Err(_) => return Got::End,
+            Err(_) => return Received::End,
         };
         let mut wire = [0; READ];
         let read = loop {
             match tcp.read(&mut wire) {
-                Ok(0) if taken == 0 => return Got::End,
+                Ok(0) if taken == 0 => return Received::End,
                 Ok(n) => break n,
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(e) if e.kind() == ErrorKind::WouldBlock && taken == 0 => return Got::Nothing,
-                Err(e) if e.kind() == ErrorKind::WouldBlock => return Got::Last(taken),
-                Err(_) => return Got::End,
+                Err(e) if e.kind() == ErrorKind::WouldBlock && taken == 0 => return Received::Nothing,
+                Err(e) if e.kind() == ErrorKind::WouldBlock => return Received::Last(taken),
+                Err(_) => return Received::End,
             }
         };
         let mut rest = &wire[..read];
         while !rest.is_empty() {
             let Ok(Ok(state)) = self.0.read_tls(&mut rest).map(|_| self.0.process_new_packets()) else {
-                return Got::End;
+                return Received::End;
             };
             match self.decrypted(&mut buffer[taken..]) {
                 Ok(n) => taken += n,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {}
-                Err(_) => return Got::End,
+                Err(_) => return Received::End,
             }
             // rustls takes no bytes after close_notify. The next call reports the end.
             if state.peer_has_closed() {
-                return Got::Bytes(taken);
+                return Received::Bytes(taken);
             }
         }
         // It may have been a part of a record only.
         match (taken, read < READ) {
-            (0, true) => Got::Nothing,
-            (n, true) => Got::Last(n),
-            (n, false) => Got::Bytes(n),
+            (0, true) => Received::Nothing,
+            (n, true) => Received::Last(n),
+            (n, false) => Received::Bytes(n),
         }
     }
 

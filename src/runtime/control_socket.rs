@@ -30,20 +30,20 @@ type Ordered = (Order, Sender<Outcome>);
 
 /// The hot loop's end.
 #[derive(Debug)]
-pub(super) struct OrderSocket {
+pub(super) struct ControlSocket {
     orders: Receiver<Ordered>,
     unanswered: HashMap<u64, Sender<Outcome>>,
     next: u64,
 }
 
-impl OrderSocket {
+impl ControlSocket {
     /// Opens the socket in `dir`; without one no orders ever arrive. `waker` is called for each order that is the hot loop's.
     pub(super) fn start(
         dir: Option<&Path>,
         waker: &Arc<Waker>,
         inspector: &Inspector,
         history: History,
-    ) -> OrderSocket {
+    ) -> ControlSocket {
         let (send, orders) = channel();
         let start = |dir| {
             let views = Views { inspector: inspector.clone(), history };
@@ -57,7 +57,7 @@ impl OrderSocket {
                 dir.join(SOCKET).display()
             ));
         }
-        OrderSocket { orders, unanswered: HashMap::new(), next: 0 }
+        ControlSocket { orders, unanswered: HashMap::new(), next: 0 }
     }
 
     /// The next order, if there is one.

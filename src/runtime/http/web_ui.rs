@@ -81,7 +81,7 @@ impl<T> Recent<T> {
     }
 }
 
-pub(crate) struct EnsemblePage {
+pub(crate) struct WebUi {
     inspector: Inspector,
     history: History,
     rules: AuthRules,
@@ -109,16 +109,16 @@ struct HistoryWanted {
     after: u64,
 }
 
-impl EnsemblePage {
+impl WebUi {
     pub(crate) fn new(
         config: &ServerConfig,
         inspector: &Inspector,
         history: &History,
         log: PathBuf,
         keys: Option<Arc<Keys>>,
-    ) -> EnsemblePage {
+    ) -> WebUi {
         let is_plain = config.client.is_some();
-        EnsemblePage {
+        WebUi {
             inspector: inspector.clone(),
             history: history.clone(),
             rules: auth_rules(config),

@@ -1,0 +1,106 @@
+//! Reads the configuration, recovers the database, opens the ports, and runs the main loop until the server exits.
+
+use crate::audit_log::AuditLog;
+use crate::control_socket::ControlSocket;
+use crate::facts::Facts;
+use crate::failure::{ServeFailure, exit_code};
+use crate::fs_disk::FsDisk;
+use crate::history::History;
+use crate::hot_loop::{Encryption, Exit, HotLoop, Parts};
+use crate::http::Https;
+use crate::inspector::Inspector;
+use crate::member_files::{MemberFiles, Record};
+use crate::relocation::Relocation;
+use crate::startup::{self, ServeOptions, raise_file_limit};
+use crate::{hot_loop, http, logging, oracle, signals, threads};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+use zkctl_core::server::Server;
+use zkctl_proto::ids::Sid;
+
+/// Runs a server until it exits; `Ok` if it was stopped as requested.
+///
+/// # Errors
+/// Why the server could not start or go on, with the exit code of the process.
+pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailure> {
+    let _writers = logging::start(options.log_dir.as_deref())
+        .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write logs: {e}")))?;
+    run(options, record).inspect_err(|failure| {
+        // The caller prints the reason to stderr. It must also be in the log files.
+        if options.log_dir.is_some() {
+            tracing::error!("{}", failure.message);
+        }
+    })
+}
+
+fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailure> {
+    let zoo_cfg = startup::find_config(options)?;
+    let config = startup::load(&zoo_cfg, options)?;
+    let audit = AuditLog::start(config.audit, startup::user_name(), options.log_dir.as_deref())
+        .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write the audit log: {e}")))?;
+    raise_file_limit();
+    let io = |e: std::io::Error| ServeFailure::new(exit_code::ERROR, e.to_string());
+    let (poll, waker) = hot_loop::poll_and_waker().map_err(io)?;
+    // Wrong certificates are reported before a large database is read.
+    let encryption = Encryption::start(&config, &waker)?;
+    let https = Https::load(&config)?;
+    let dirs = startup::directories(&config)?;
+    let _locks = startup::lock(&dirs)?;
+    record.begin().map_err(|message| ServeFailure::new(exit_code::ERROR, message))?;
+    let loading = Instant::now();
+    let (recovered, seed) = startup::recover(&config, &dirs)?;
+    let (loaded_in, txns) = (loading.elapsed().as_millis() as u64, recovered.replayed.txns);
+    for note in &recovered.notes {
+        logging::warn(note);
+    }
+    let listeners = startup::listen_all(&config)?;
+    let began = Instant::now();
+    let stop = Arc::new(AtomicBool::new(false));
+    signals::stop_on_signals(&stop, &waker).map_err(io)?;
+    let dial_timeouts =
+        [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
+    let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
+    let server = Server::new(parts).with_disk_space_marks(startup::disk_space_marks(&config));
+    let server = server.loaded_in(loaded_in, txns);
+    let (inspector, looks) = Inspector::new(&waker);
+    let is_asked = config.observation.admin().is_some() || options.run_dir.is_some();
+    let history = History::start(&inspector, is_asked).map_err(io)?;
+    let keys = encryption.client_keys();
+    http::start_all(&config, &inspector, &history, &dirs, &zoo_cfg, https, keys).map_err(io)?;
+    let member_files = MemberFiles::new(config.my_sid.unwrap_or(Sid(0)), zoo_cfg, record);
+    let relocation = Relocation::new(&config, &listeners, &waker);
+    let half_tick = Duration::from_millis(u64::from(config.tick_ms).div_ceil(2));
+    let oracle = oracle::ask(config.oracle_path.as_deref(), half_tick, &waker).map_err(io)?;
+    let orders = ControlSocket::start(options.run_dir.as_deref(), &waker, &inspector, history);
+    let make = |disk| {
+        let facts = Facts::start(dirs.clone(), Arc::clone(&waker))?;
+        let waker = Arc::clone(&waker);
+        HotLoop::new(Parts {
+            poll,
+            waker,
+            server,
+            disk,
+            listeners,
+            began,
+            stop,
+            dial_timeouts,
+            facts,
+            member_files,
+            relocation,
+            oracle,
+            orders,
+            encryption,
+            looks,
+            fronts: config.zkctl.fronts.map(|fronts| fronts as usize),
+        })
+    };
+    let warning_after = Duration::from_millis(config.fsync_warning_ms);
+    // Direct IO only makes syncs faster. Without syncs the page cache is faster.
+    let disk = || FsDisk::new(dirs.clone(), config.force_sync);
+    audit.iter().for_each(AuditLog::started);
+    match threads::run(disk(), disk(), warning_after, &waker, make).map_err(io)? {
+        Exit { code: 0, .. } => Ok(()),
+        Exit { code, reason } => Err(ServeFailure::new(code, reason)),
+    }
+}
