@@ -15,6 +15,7 @@ check:
 
 test: deps
 	cargo test --locked
+	cargo test --locked --test system
 	cargo test --locked --features mutants --test sim mutants
 
 # A tarball and a Debian package in target/dist, for hosts with glibc 2.17 or later.
@@ -29,8 +30,8 @@ bench:
 # rolling restarts.
 bench-operator:
 	./tests/install-deps soak
-	cargo test --release --locked --test hosts beside -- --ignored --nocapture --test-threads 1
-	cargo test --release --locked --test operate beside -- --ignored --nocapture
+	cargo test --release --locked --test system hosts::benchmark -- --ignored --nocapture --test-threads 1
+	cargo test --release --locked --test system migrations_beside -- --ignored --nocapture
 
 # Looks for the seeds that kill the mutants; all MUTANT* settings (tests/sim/mutants.rs) can be given.
 mutants:
@@ -58,8 +59,8 @@ soak-clients:
 	./tests/install-deps soak
 	cargo build --release --locked
 	./tests/soak/kazoo
-	cargo test --locked --test processes kafka -- --ignored --nocapture
-	cargo test --locked --test operate migrations -- --ignored --nocapture --test-threads 1
+	cargo test --locked --test system processes::kafka -- --ignored --nocapture
+	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 
 # One million acknowledged writes while fifty servers are killed; then three hundred power cuts, a thousand flipped bytes
 # and failing disks; then half an hour of histories; then five million operations beside Apache; then a hundred thousand
@@ -69,14 +70,14 @@ soak-clients:
 # other.
 soak: soak-clients
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
-		cargo test --locked --test processes -- --nocapture kills words
+		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words
 	POWER_CUTS=$${POWER_CUTS:-300} CORRUPTION_FLIPS=$${CORRUPTION_FLIPS:-1000} \
-		DISK_FAULT_ROUNDS=$${DISK_FAULT_ROUNDS:-20} cargo test --locked --test torture -- --nocapture
+		DISK_FAULT_ROUNDS=$${DISK_FAULT_ROUNDS:-20} cargo test --locked --test system torture -- --nocapture
 	HISTORY_SECONDS=$${HISTORY_SECONDS:-1800} \
-		cargo test --locked --test torture -- --ignored --nocapture histories_of_all_sizes
-	[ -z "$$ZKCTL_BEFORE" ] || cargo test --locked --test mixed releases -- --ignored --nocapture
+		cargo test --locked --test system -- --ignored --nocapture histories_of_all_sizes
+	[ -z "$$ZKCTL_BEFORE" ] || cargo test --locked --test system mixed::releases -- --ignored --nocapture
 	DIFFERENTIAL_OPS=$${DIFFERENTIAL_OPS:-5000000} DIFFERENTIAL_SEED=$${DIFFERENTIAL_SEED:-$$(date +%s)} \
-		cargo test --locked --test differential -- --nocapture
+		cargo test --locked --test system differential -- --nocapture
 	FUZZ_RUNS=$${FUZZ_RUNS:-100000} FUZZ_SEED=$${FUZZ_SEED:-$$(date +%s)} \
 		cargo test --locked --release --test fuzz -- --nocapture
 	SIM_SEEDS=$${SIM_SEEDS:-0..100000} \

@@ -1,27 +1,50 @@
-//! `zkctl shell` and `zkCli.sh` against real servers: beside the original's shell, typed, and when servers go.
+//! Tests that need root, or what tests/install-deps installs: Apache ZooKeeper, clients in other languages, hosts with
+//! sshd or systemd, loop devices, a browser.
 //!
-//! The original's jars are those of tests/install-deps. The helpers are those of `tests/processes`.
+//! Plain `cargo test` does not run them; `make test` and `cargo test --test system` do. A test fails if what it needs is
+//! missing. `local.rs` declares the other files of `operate`, `processes` and `shell`.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stderr, reason = "a failing test tells its story")]
-#![allow(dead_code, reason = "helpers shared with tests/processes, of which not all are needed here")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
 
-#[path = "../processes/client.rs"]
-mod client;
-#[path = "../processes/ensemble.rs"]
-mod ensemble;
-#[path = "../common/framed.rs"]
-mod framed;
-#[path = "../processes/leftovers.rs"]
-mod leftovers;
-#[path = "../processes/program.rs"]
-mod program;
-#[path = "../processes/server.rs"]
-mod server;
-#[path = "../processes/state.rs"]
-mod state;
+mod differential;
+mod hosts;
+mod mixed;
+mod packaging;
+mod systemd;
+mod torture;
+mod ui;
 
-mod commands;
-mod lasting;
-mod original;
-mod typed;
+mod operate {
+    mod apache_adoption;
+    mod apache_install;
+    mod apache_reconfig;
+    mod backup;
+    mod migrations;
+    mod service_user;
+    mod tls;
+    mod writer;
+}
+
+mod processes {
+    mod advisories;
+    mod alerts;
+    mod client_tls;
+    mod clients;
+    mod containers;
+    mod curator;
+    mod four_letter_parity;
+    mod four_letter_words;
+    mod kafka;
+    mod kazoo;
+    mod local_sessions;
+    mod monitoring;
+    mod port_scans;
+    mod reconnect_storm;
+    mod sasl;
+    mod unauthenticated_peers;
+}
+
+mod shell {
+    mod zkcli_parity;
+}

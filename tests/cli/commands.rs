@@ -1,43 +1,10 @@
 //! The command line as people and programs meet it: help, errors, exit codes, rendered files, lint.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-
+use harness::paths::shipped;
+use harness::project::Project;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Output};
-
-/// A directory of its own per test, removed with its value.
-struct Place(PathBuf);
-
-impl Place {
-    fn new(name: &str) -> Place {
-        let path = std::env::temp_dir().join(format!("zkctl-cli-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).unwrap();
-        Place(path)
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        let path = self.0.join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-
-    fn run(&self, arguments: &[&str]) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_zkctl"))
-            .args(arguments)
-            .current_dir(&self.0)
-            .env_remove("ZKCTL_INVENTORY")
-            .output()
-            .unwrap()
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 fn code(output: &Output) -> i32 {
     output.status.code().unwrap()
@@ -51,48 +18,44 @@ fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-fn shipped(name: &str) -> String {
-    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories").join(name)).unwrap()
-}
-
 #[test]
 fn versions_and_help() {
-    let place = Place::new("help");
-    let output = place.run(&["--version"]);
+    let project = Project::empty("help");
+    let output = project.run_args(&["--version"]);
     assert_eq!(code(&output), 0);
     let text = stdout(&output);
     assert!(text.starts_with(&format!("zkctl {}\n", env!("CARGO_PKG_VERSION"))), "{text}");
     assert!(text.contains("client protocol 0, quorum protocol 0x10000"), "{text}");
     for arguments in [&["--help"][..], &["help", "deploy"], &["status", "--help"], &["shell", "-h"]] {
-        let output = place.run(arguments);
+        let output = project.run_args(arguments);
         assert_eq!(code(&output), 0, "{arguments:?}");
         assert!(stdout(&output).contains("Examples\n"), "{arguments:?}");
         assert!(stdout(&output).lines().all(|l| l.chars().count() <= 80), "{arguments:?}");
     }
-    let output = place.run(&["statsu"]);
+    let output = project.run_args(&["statsu"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("'status'"), "{}", stderr(&output));
-    assert_eq!(code(&place.run(&[])), 2);
+    assert_eq!(code(&project.run_args(&[])), 2);
 }
 
 #[test]
 fn completions_and_man_pages_are_made_of_the_command_line() {
-    let place = Place::new("generated");
+    let project = Project::empty("generated");
     for shell in ["bash", "zsh", "fish"] {
-        let output = place.run(&["completions", shell]);
+        let output = project.run_args(&["completions", shell]);
         assert!(code(&output) == 0 && stdout(&output).contains("ZKCTL_COMPLETE"), "{shell}");
     }
-    assert_eq!(code(&place.run(&["man", "pages"])), 0);
-    let page = fs::read_to_string(place.0.join("pages/zkctl-deploy.1")).unwrap();
+    assert_eq!(code(&project.run_args(&["man", "pages"])), 0);
+    let page = fs::read_to_string(project.path.join("pages/zkctl-deploy.1")).unwrap();
     assert!(page.contains("inventory"), "{page}");
 }
 
 /// Asks bash itself, with the script that it would load.
 #[test]
 fn bash_completes_verbs_nodes_and_inventories() {
-    let place = Place::new("complete");
-    place.write("inventories/prod.yaml", &shipped("prod.yaml"));
-    place.write("notes.txt", "");
+    let project = Project::empty("complete");
+    project.write("inventories/prod.yaml", &shipped("prod.yaml"));
+    project.write("notes.txt", "");
     let program = Path::new(env!("CARGO_BIN_EXE_zkctl")).parent().unwrap();
     let script = r#"
         PATH=$1:$PATH; shift
@@ -105,7 +68,7 @@ fn bash_completes_verbs_nodes_and_inventories() {
             .args(["-c", script, "bash"])
             .arg(program)
             .args(line.split(' '))
-            .current_dir(&place.0)
+            .current_dir(&project.path)
             .output()
             .unwrap();
         stdout(&output).split_whitespace().map(str::to_owned).collect::<Vec<_>>().join(" ")
@@ -126,51 +89,51 @@ fn bash_completes_verbs_nodes_and_inventories() {
 
 #[test]
 fn which_inventory() {
-    let place = Place::new("which");
-    let output = place.run(&["status"]);
+    let project = Project::empty("which");
+    let output = project.run_args(&["status"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("no inventory: name one with -i FILE"), "{}", stderr(&output));
-    place.write("inventories/a.yaml", "cluster: a\n");
-    let output = place.run(&["render"]);
+    project.write("inventories/a.yaml", "cluster: a\n");
+    let output = project.run_args(&["render"]);
     assert_eq!(code(&output), 3);
     let text = stderr(&output);
     assert!(text.contains("inventory: inventories/a.yaml (the only one in inventories/)"), "{text}");
     assert!(text.contains("there are no nodes"), "{text}");
-    place.write("inventories/b.yaml", "cluster: b\n");
-    let output = place.run(&["render"]);
+    project.write("inventories/b.yaml", "cluster: b\n");
+    let output = project.run_args(&["render"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("inventories/a.yaml, inventories/b.yaml"), "{}", stderr(&output));
-    let output = place.run(&["render", "inventories/a.yaml", "-i", "inventories/b.yaml"]);
+    let output = project.run_args(&["render", "inventories/a.yaml", "-i", "inventories/b.yaml"]);
     assert!(stderr(&output).contains("two inventories are named"), "{}", stderr(&output));
 }
 
 #[test]
 fn a_new_inventory_is_written_once_and_can_be_deployed() {
-    let place = Place::new("init");
-    let output = place.run(&["init", "prod"]);
+    let project = Project::empty("init");
+    let output = project.run_args(&["init", "prod"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("Give --hosts HOST,HOST,HOST, or --local"), "{}", stderr(&output));
     let made = ["init", "prod", "--hosts", "zk1.example,zk2.example,zk3.example", "--user", "ops", "--sudo"];
-    let output = place.run(&made);
+    let output = project.run_args(&made);
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     assert!(stdout(&output).contains("zkctl deploy inventories/prod.yaml"), "{}", stdout(&output));
-    let output = place.run(&["render"]);
+    let output = project.run_args(&["render"]);
     assert!(stdout(&output).contains("server.3=zk3.example:2182:2183"), "{}", stderr(&output));
-    let before = fs::read_to_string(place.0.join("inventories/prod.yaml")).unwrap();
-    let output = place.run(&["init", "prod", "--local"]);
+    let before = fs::read_to_string(project.path.join("inventories/prod.yaml")).unwrap();
+    let output = project.run_args(&["init", "prod", "--local"]);
     assert_eq!(code(&output), 1);
     assert!(stderr(&output).contains("it exists"), "{}", stderr(&output));
-    assert_eq!(fs::read_to_string(place.0.join("inventories/prod.yaml")).unwrap(), before);
-    let output = place.run(&["init", "twice", "--hosts", "a,a"]);
+    assert_eq!(fs::read_to_string(project.path.join("inventories/prod.yaml")).unwrap(), before);
+    let output = project.run_args(&["init", "twice", "--hosts", "a,a"]);
     assert_eq!(code(&output), 3);
-    assert!(!place.0.join("inventories/twice.yaml").exists());
+    assert!(!project.path.join("inventories/twice.yaml").exists());
 }
 
 #[test]
 fn a_wrong_inventory_is_shown_with_every_problem() {
-    let place = Place::new("wrong");
-    place.write("inv.yaml", "cluster: c\nnods: []\nnodes:\n  - { name: zk1, id: 1, hots: h }\n");
-    let output = place.run(&["deploy", "inv.yaml", "--yes"]);
+    let project = Project::empty("wrong");
+    project.write("inv.yaml", "cluster: c\nnods: []\nnodes:\n  - { name: zk1, id: 1, hots: h }\n");
+    let output = project.run_args(&["deploy", "inv.yaml", "--yes"]);
     assert_eq!(code(&output), 3);
     let text = stderr(&output);
     for part in [
@@ -184,7 +147,7 @@ fn a_wrong_inventory_is_shown_with_every_problem() {
     ] {
         assert!(text.contains(part), "{part} in\n{text}");
     }
-    let output = place.run(&["-o", "json", "status", "-i", "inv.yaml"]);
+    let output = project.run_args(&["-o", "json", "status", "-i", "inv.yaml"]);
     assert_eq!(code(&output), 3);
     let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((json["schema"].as_i64(), json["error"]["exit"].as_i64()), (Some(1), Some(3)));
@@ -192,102 +155,40 @@ fn a_wrong_inventory_is_shown_with_every_problem() {
 
 #[test]
 fn rendered_files_are_written_and_pass_lint() {
-    let place = Place::new("render");
-    place.write("inventories/prod.yaml", &shipped("prod.yaml"));
-    let output = place.run(&["render", "--to", "files"]);
+    let project = Project::empty("render");
+    project.write("inventories/prod.yaml", &shipped("prod.yaml"));
+    let output = project.run_args(&["render", "--to", "files"]);
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     let written = stdout(&output);
     let names: Vec<&str> = written.lines().collect();
     assert_eq!(names.len(), 9);
     assert_eq!(names[..2], ["files/zk1/zoo.cfg", "files/zk1/myid"]);
-    assert_eq!(fs::read_to_string(place.0.join("files/zk3/myid")).unwrap(), "3\n");
-    let output = place.run(&["lint", "files/zk1/zoo.cfg", "files/zk2/zoo.cfg", "files/zk3/zoo.cfg"]);
+    assert_eq!(fs::read_to_string(project.path.join("files/zk3/myid")).unwrap(), "3\n");
+    let output = project.run_args(&["lint", "files/zk1/zoo.cfg", "files/zk2/zoo.cfg", "files/zk3/zoo.cfg"]);
     assert_eq!((code(&output), stdout(&output).as_str()), (0, "3 files: 0 errors, 0 warnings\n"));
-    let shown = stdout(&place.run(&["render"]));
+    let shown = stdout(&project.run_args(&["render"]));
     assert!(shown.contains("==> zk2/zoo.cfg <==") && shown.contains("server.2=192.168.10.127:2182:2183"));
-}
-
-/// Runs `systemd-analyze` on the unit that was rendered for a node; what it says.
-fn verified(place: &Place, scope: &str, base: &str) -> String {
-    let inventory = shipped("prod.yaml")
-        .replace("base: /data/server", &format!("base: \"{base}\""))
-        .replace("cluster: prod", &format!("cluster: prod\nservice: {{ {scope} }}"));
-    place.write("inventories/prod.yaml", &inventory);
-    let done = place.run(&["render", "--to", "files"]);
-    assert_eq!(code(&done), 0, "{}", stderr(&done));
-    // The program is where the unit expects it, so that there is nothing to complain about.
-    let program = Path::new(base).join("zk1/bin/zkctl");
-    fs::create_dir_all(program.parent().unwrap()).unwrap();
-    fs::copy(env!("CARGO_BIN_EXE_zkctl"), program).unwrap();
-    let output = Command::new("systemd-analyze")
-        .args(["verify", "--recursive-errors=no", "files/zk1/zkctl-prod-zk1.service"])
-        .current_dir(&place.0)
-        .output()
-        .unwrap_or_else(|e| panic!("systemd-analyze: {e}; run tests/install-deps as root"));
-    let said = format!("{}{}", stdout(&output), stderr(&output));
-    assert!(output.status.success() && said.is_empty(), "{}: {said}", output.status);
-    fs::read_to_string(place.0.join("files/zk1/zkctl-prod-zk1.service")).unwrap()
-}
-
-#[test]
-fn the_unit_is_what_systemd_takes() {
-    let place = Place::new("unit");
-    let base = place.0.join("server").display().to_string();
-    let unit = verified(&place, "user: daemon", &base);
-    for directive in [
-        "User=daemon",
-        "KillSignal=SIGTERM",
-        "Restart=on-failure",
-        "LimitNOFILE=1048576",
-        "NoNewPrivileges=yes",
-        // The node is below /tmp.
-        "PrivateTmp=no",
-        "PrivateDevices=yes",
-        "ProtectSystem=strict",
-        "ProtectHome=read-only",
-        "ProtectKernelTunables=yes",
-        "ProtectKernelModules=yes",
-        "ProtectKernelLogs=yes",
-        "ProtectControlGroups=yes",
-        "ProtectClock=yes",
-        "ProtectHostname=yes",
-        "RestrictNamespaces=yes",
-        "RestrictSUIDSGID=yes",
-        "RestrictRealtime=yes",
-        "RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX",
-        "LockPersonality=yes",
-        "MemoryDenyWriteExecute=yes",
-        "SystemCallArchitectures=native",
-        "WantedBy=multi-user.target",
-    ] {
-        assert!(unit.lines().any(|l| l == directive), "{directive} in\n{unit}");
-    }
-    let writable = unit.lines().find_map(|l| l.strip_prefix("ReadWritePaths=")).unwrap();
-    assert!(writable.split(' ').all(|path| path.starts_with(&base)), "{writable}");
-    // What systemd reads otherwise than it is written.
-    let odd = place.0.join("a b%h$HOME").display().to_string();
-    verified(&place, "scope: system", &odd);
 }
 
 #[test]
 fn lint_finds_what_a_file_and_what_an_ensemble_has_wrong() {
-    let place = Place::new("lint");
+    let project = Project::empty("lint");
     let base = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nclientPort=2181\n";
-    place.write(
+    project.write(
         "1.cfg",
         &format!("{base}dataDir=/d/1\nserver.1=a:2182:2183\nserver.2=b:2182:2183\nserver.3=c:2182:2183\n"),
     );
-    place.write(
+    project.write(
         "2.cfg",
         &format!("{base}dataDir=/d/2\nserver.1=a:2182:2183\nserver.2=b:2182:2183\nserver.n:c:2182:2183\n"),
     );
-    place.write(
+    project.write(
         "3.cfg",
         &format!("{base}dataDir=/d/3\nserver.1=a:2182:2183\nserver.2=b:2282:2183\nserver.3=c:2182:2183\n"),
     );
-    let output = place.run(&["lint", "1.cfg"]);
+    let output = project.run_args(&["lint", "1.cfg"]);
     assert_eq!((code(&output), stdout(&output).as_str()), (0, "1 file: 0 errors, 0 warnings\n"));
-    let output = place.run(&["lint", "1.cfg", "2.cfg", "3.cfg"]);
+    let output = project.run_args(&["lint", "1.cfg", "2.cfg", "3.cfg"]);
     assert_eq!(code(&output), 3);
     let text = stdout(&output);
     assert!(text.contains("error: 2.cfg:8: server.n: `n` is no server id"), "{text}");
@@ -295,61 +196,61 @@ fn lint_finds_what_a_file_and_what_an_ensemble_has_wrong() {
         text.contains("error: 3.cfg: server.2: is `b:2282:2183:participant` here, but `b:2182"),
         "{text}"
     );
-    assert_eq!(code(&place.run(&["lint", "missing.cfg"])), 2);
+    assert_eq!(code(&project.run_args(&["lint", "missing.cfg"])), 2);
 
     // Inventories are no zoo.cfg files.
-    place.write("prod.yaml", &shipped("prod.yaml").replace("syncLimit: 5", "syncLimit: 5\n  snapcount: 7"));
-    let output = place.run(&["lint", "prod.yaml"]);
+    project.write("prod.yaml", &shipped("prod.yaml").replace("syncLimit: 5", "syncLimit: 5\n  snapcount: 7"));
+    let output = project.run_args(&["lint", "prod.yaml"]);
     assert_eq!(code(&output), 0);
     assert!(stdout(&output).contains("warning: config: snapcount"), "{}", stdout(&output));
-    place.write("prod.yaml", &shipped("prod.yaml").replace("id: 2", "id: 1"));
-    let output = place.run(&["lint", "prod.yaml", "1.cfg"]);
+    project.write("prod.yaml", &shipped("prod.yaml").replace("id: 2", "id: 1"));
+    let output = project.run_args(&["lint", "prod.yaml", "1.cfg"]);
     let text = stdout(&output);
     assert!(code(&output) == 3 && text.contains("error: prod.yaml:") && text.contains("2 files: "), "{text}");
 }
 
 #[test]
 fn a_plan_changes_nothing_and_nothing_prompts_without_a_terminal() {
-    let place = Place::new("plan");
+    let project = Project::empty("plan");
     let text = "cluster: t\nconnection: local\nservice: { manager: process }\npaths: { base: ../run }\nnodes:\n\
         - { name: zk1, id: 1, client_port: 41181, quorum_port: 41182, election_port: 41183 }\n";
-    place.write("inventories/t.yaml", text);
-    let output = place.run(&["deploy", "--dry-run", "--exit-code"]);
+    project.write("inventories/t.yaml", text);
+    let output = project.run_args(&["deploy", "--dry-run", "--exit-code"]);
     assert_eq!(code(&output), 7, "{}", stderr(&output));
     let plan = stdout(&output);
     assert!(plan.contains("zk1: start (not deployed yet)"), "{plan}");
     assert!(plan.contains("steps:\n  1. copy zkctl to zk1\n  2. start zk1\n"), "{plan}");
-    let output = place.run(&["deploy", "--dry-run", "-o", "json"]);
+    let output = project.run_args(&["deploy", "--dry-run", "-o", "json"]);
     let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(json["plan"]["steps"][1]["action"], "start");
     assert_eq!(json["done"], false);
     assert!(stderr(&output).ends_with("dry run: nothing was changed\n"), "{}", stderr(&output));
-    let output = place.run(&["deploy", "-o", "json"]);
+    let output = project.run_args(&["deploy", "-o", "json"]);
     assert_eq!(code(&output), 9);
     assert!(stderr(&output).contains("steps:\n  1. copy"), "{}", stderr(&output));
-    let output = place.run(&["deploy"]);
+    let output = project.run_args(&["deploy"]);
     assert_eq!(code(&output), 9);
     assert!(stderr(&output).contains("pass --yes"), "{}", stderr(&output));
-    assert!(!place.0.join("run").exists());
+    assert!(!project.path.join("run").exists());
     assert!(!stderr(&output).contains('\x1b'));
 }
 
 #[test]
 fn a_refused_plan_is_shown_and_in_json() {
-    let place = Place::new("refused");
+    let project = Project::empty("refused");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let text = format!(
         "cluster: t\nconnection: local\nservice: {{ manager: process }}\npaths: {{ base: ../run }}\nnodes:\n\
          - {{ name: zk1, id: 1, client_port: {port}, quorum_port: 41185, election_port: 41186 }}\n"
     );
-    place.write("inventories/t.yaml", &text);
-    let output = place.run(&["deploy", "--dry-run"]);
+    project.write("inventories/t.yaml", &text);
+    let output = project.run_args(&["deploy", "--dry-run"]);
     assert_eq!(code(&output), 8, "{}", stderr(&output));
     assert!(stdout(&output).contains("zk1: start (not deployed yet)"), "{}", stdout(&output));
     assert!(stderr(&output).contains(&format!("port {port}")), "{}", stderr(&output));
     for verb in ["deploy", "start"] {
-        let output = place.run(&[verb, "--dry-run", "-o", "json"]);
+        let output = project.run_args(&[verb, "--dry-run", "-o", "json"]);
         let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         assert_eq!((code(&output), json["error"]["exit"].as_i64()), (8, Some(8)), "{json}");
         assert_eq!(json["plan"]["refusals"][0]["exit"], 8, "{json}");
@@ -358,40 +259,40 @@ fn a_refused_plan_is_shown_and_in_json() {
 
 #[test]
 fn render_and_lint_keep_the_form_that_was_asked_for() {
-    let place = Place::new("forms");
-    place.write("inventories/prod.yaml", &shipped("prod.yaml"));
+    let project = Project::empty("forms");
+    project.write("inventories/prod.yaml", &shipped("prod.yaml"));
     let of = |arguments: &[&str]| -> serde_json::Value {
-        serde_json::from_slice(&place.run(arguments).stdout).unwrap()
+        serde_json::from_slice(&project.run_args(arguments).stdout).unwrap()
     };
     let json = of(&["render", "-o", "json"]);
     assert_eq!(json["files"].as_array().unwrap().len(), 9);
     assert!(json["files"][0]["content"].as_str().unwrap().contains("server.1="), "{json}");
-    place.write("zoo.cfg", "tickTime=0\n");
+    project.write("zoo.cfg", "tickTime=0\n");
     let json = of(&["lint", "zoo.cfg", "-o", "json"]);
     assert!(!json["errors"].as_array().unwrap().is_empty() && json["schema"] == 1, "{json}");
 }
 
 #[test]
 fn unknown_nodes_come_with_a_suggestion() {
-    let place = Place::new("nodes");
-    place.write("inventories/prod.yaml", &shipped("prod.yaml"));
+    let project = Project::empty("nodes");
+    project.write("inventories/prod.yaml", &shipped("prod.yaml"));
     for arguments in [&["stop", "kz2", "--yes"][..], &["promote", "kz2"], &["add-observer", "kz2"]] {
-        let output = place.run(arguments);
+        let output = project.run_args(arguments);
         assert_eq!(code(&output), 2, "{arguments:?}");
         assert!(stderr(&output).contains("did you mean zk2?"), "{}", stderr(&output));
     }
     // Another number is no slip: it is a node that is not there yet.
-    let said = stderr(&place.run(&["add-observer", "zk4"]));
+    let said = stderr(&project.run_args(&["add-observer", "zk4"]));
     assert!(said.contains("nodes: zk1, zk2, zk3; to add it: zkctl add-observer zk4 --host HOST"), "{said}");
     assert!(!said.contains("did you mean"), "{said}");
-    let said = stderr(&place.run(&["promote", "zk4"]));
+    let said = stderr(&project.run_args(&["promote", "zk4"]));
     assert!(said.contains("nodes: zk1, zk2, zk3; to add it: zkctl add zk4 --host HOST"), "{said}");
 }
 
 #[test]
 fn the_shell_asks_the_inventory_s_nodes_unless_others_are_named() {
-    let place = Place::new("shell");
-    let output = place.run(&["shell", "ls", "/"]);
+    let project = Project::empty("shell");
+    let output = project.run_args(&["shell", "ls", "/"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("zkctl shell --server HOST:PORT"), "{}", stderr(&output));
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -401,8 +302,8 @@ fn the_shell_asks_the_inventory_s_nodes_unless_others_are_named() {
         "cluster: t\nconnection: local\nnodes:\n  - {{ name: zk1, id: 1, client_port: {port}, quorum_port: 41185, \
          election_port: 41186 }}\n"
     );
-    place.write("inventories/t.yaml", &text);
-    let output = place.run(&["shell", "ls", "/"]);
+    project.write("inventories/t.yaml", &text);
+    let output = project.run_args(&["shell", "ls", "/"]);
     assert_eq!(code(&output), 4, "{}", stderr(&output));
     assert!(
         stderr(&output).contains(&format!("127.0.0.1:{port}: no server listens there")),
@@ -410,36 +311,36 @@ fn the_shell_asks_the_inventory_s_nodes_unless_others_are_named() {
         stderr(&output)
     );
     // What asks no server needs no inventory.
-    let nowhere = Place::new("shell-nowhere");
-    let output = nowhere.run(&["shell", "help", "create"]);
+    let nowhere = Project::empty("shell-nowhere");
+    let output = nowhere.run_args(&["shell", "help", "create"]);
     assert!(
         stdout(&output).starts_with("create [-s] [-e] [-c] [-t ttl] path [data] [acl]\n"),
         "{}",
         stdout(&output)
     );
-    let output = nowhere.run(&["shell", "--server", "a:b", "ls", "/"]);
+    let output = nowhere.run_args(&["shell", "--server", "a:b", "ls", "/"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("`a:b`: `b` is not a port number"), "{}", stderr(&output));
 }
 
 #[test]
 fn serve_says_what_is_missing() {
-    let place = Place::new("serve");
-    let output = place.run(&["serve", "none.cfg"]);
+    let project = Project::empty("serve");
+    let output = project.run_args(&["serve", "none.cfg"]);
     assert_ne!(code(&output), 0);
     assert!(stderr(&output).contains("none.cfg"), "{}", stderr(&output));
-    let output = place.run(&["serve", "-D", "novalue"]);
+    let output = project.run_args(&["serve", "-D", "novalue"]);
     assert_eq!(code(&output), 2);
 }
 
 /// A user who may not read what a server says of itself was told that it is stopped.
 #[test]
 fn a_server_of_which_nothing_can_be_read_is_not_called_stopped() {
-    let place = Place::new("unknown");
-    place.write("inventories/local.yaml", &shipped("local.yaml"));
+    let project = Project::empty("unknown");
+    project.write("inventories/local.yaml", &shipped("local.yaml"));
     // A file where the directory belongs keeps root out too.
-    place.write(".zkctl/local/zk1/run", "");
-    let text = stdout(&place.run(&["status"]));
+    project.write(".zkctl/local/zk1/run", "");
+    let text = stdout(&project.run_args(&["status"]));
     let row = text.lines().find(|line| line.starts_with("zk1 ")).unwrap();
     assert!(!row.contains("stopped") && !row.contains("not deployed"), "{text}");
     assert!(text.contains("zk1: whether a server runs is not known: reading "), "{text}");
@@ -451,9 +352,9 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
     let golden = |name: &str| format!("{}/tests/golden/{name}", env!("CARGO_MANIFEST_DIR"));
     let (old, new, log) =
         (golden("snapshot.100000035"), golden("snapshot.200000008"), golden("log.100000001"));
-    let place = Place::new("files");
+    let project = Project::empty("files");
     let said = |arguments: &[&str], expected: i32| {
-        let output = place.run(arguments);
+        let output = project.run_args(arguments);
         assert_eq!(code(&output), expected, "{}", stderr(&output));
         stdout(&output)
     };
@@ -488,7 +389,7 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
         (&["txnlog", "verify", &new], "is no log file"),
         (&["txnlog", "repair", &log], "is whole: there is nothing to repair; nothing was changed"),
     ] {
-        let refused = place.run(arguments);
+        let refused = project.run_args(arguments);
         assert!(code(&refused) == 1 && stderr(&refused).contains(why), "{}", stderr(&refused));
     }
 }
@@ -498,9 +399,9 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
 fn snapshots_are_shown_as_json_and_logs_refuse_it() {
     let golden = |name: &str| format!("{}/tests/golden/{name}", env!("CARGO_MANIFEST_DIR"));
     let (old, new) = (golden("snapshot.100000035"), golden("snapshot.200000008"));
-    let place = Place::new("files-json");
+    let project = Project::empty("files-json");
     let said = |arguments: &[&str]| -> serde_json::Value {
-        serde_json::from_slice(&place.run(arguments).stdout).unwrap()
+        serde_json::from_slice(&project.run_args(arguments).stdout).unwrap()
     };
     let summary = said(&["snapshot", "summary", &new, "/a", "-n", "0", "-o", "json"]);
     assert_eq!((summary["znodes"].as_u64(), summary["zxid"].as_str()), (Some(23), Some("0x200000008")));
@@ -519,23 +420,23 @@ fn snapshots_are_shown_as_json_and_logs_refuse_it() {
         (diff["paths"][0]["path"].as_str(), diff["paths"][0]["differs"].as_str()),
         (Some("/"), Some("stat"))
     );
-    let refused = place.run(&["txnlog", "verify", &golden("log.100000001"), "-o", "json"]);
+    let refused = project.run_args(&["txnlog", "verify", &golden("log.100000001"), "-o", "json"]);
     assert!(code(&refused) == 2 && stderr(&refused).contains("prints text only"), "{}", stderr(&refused));
 }
 
 /// Settings that were given to the JVM, in java.env or the environment, must not get lost.
 #[test]
 fn zk_server_sh_keeps_the_settings_among_the_jvm_s_flags() {
-    let place = Place::new("jvmflags");
-    place.write("conf/zoo.cfg", "");
-    place
+    let project = Project::empty("jvmflags");
+    project.write("conf/zoo.cfg", "");
+    project
         .write("conf/java.env", "SERVER_JVMFLAGS='-Xmx1g -Djute.maxbuffer=4194304 -Dzookeeper.log.dir=/x'\n");
-    place.write("bin/zkctl", "#!/bin/sh\necho \"$@\"\n");
-    assert_eq!(code(&place.run(&["host", "scripts", "bin"])), 0);
+    project.write("bin/zkctl", "#!/bin/sh\necho \"$@\"\n");
+    assert_eq!(code(&project.run_args(&["host", "scripts", "bin"])), 0);
     let run = |verb: &str| {
         let script = "chmod +x bin/zkctl && bash bin/zkServer.sh --config conf";
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("{script} {verb}")]).current_dir(&place.0);
+        command.args(["-c", &format!("{script} {verb}")]).current_dir(&project.path);
         command.env("JVMFLAGS", "-Dzookeeper.snapCount=7").output().unwrap()
     };
     let settings = "-Djute.maxbuffer=4194304 -Dzookeeper.snapCount=7";

@@ -1,6 +1,6 @@
 //! The audit log: both servers write the same lines for the same operations.
 
-use crate::pair::{Pair, Request};
+use crate::differential::pair::{Pair, Request};
 use std::collections::BTreeMap;
 use zkctl::wire::acl::{AclBuf, AclEntry, AclList};
 use zkctl::wire::opcode::OpCode;

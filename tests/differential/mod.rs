@@ -4,34 +4,14 @@
 //! Several sessions take turns, each with a few requests under way at once. `DIFFERENTIAL_OPS` and `DIFFERENTIAL_SEED`
 //! ask for more or others. A difference is mended, or it is a row of docs/compatibility.md and stands in `known`.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stderr, reason = "a failing test tells its story")]
-#![allow(dead_code, reason = "helpers shared with tests/processes, of which not all are needed here")]
-
-#[path = "../processes/client.rs"]
-mod client;
-#[path = "../fuzz/targets/draw.rs"]
-mod draw;
-#[path = "../processes/ensemble.rs"]
-mod ensemble;
-#[path = "../common/framed.rs"]
-mod framed;
-#[path = "../processes/leftovers.rs"]
-mod leftovers;
-#[path = "../processes/program.rs"]
-mod program;
-#[path = "../processes/server.rs"]
-mod server;
-#[path = "../processes/state.rs"]
-mod state;
-
 mod audit;
-mod logins;
 mod pair;
 mod quotas;
+mod sasl;
 
-use crate::pair::{Pair, Request};
-use crate::state::setting;
+use crate::differential::pair::{Pair, Request};
+use harness::generate;
+use harness::wait::setting;
 use zkctl::prng::Prng;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
@@ -66,7 +46,7 @@ fn known(op: OpCode) -> bool {
 fn multi(prng: &mut Prng, body: &mut Vec<u8>) {
     for _ in 0..prng.below(5) {
         let op = loop {
-            match draw::multi_op(prng, false) {
+            match generate::multi_op(prng, false) {
                 MultiOp::Create(_, create) if create.acl == AclList::NULL => {}
                 op => break op,
             }
@@ -78,14 +58,14 @@ fn multi(prng: &mut Prng, body: &mut Vec<u8>) {
 
 fn request(prng: &mut Prng) -> Request {
     loop {
-        let op = draw::op(prng);
+        let op = generate::op(prng);
         if known(op) || (op == OpCode::CloseSession && !prng.chance(1, 20)) {
             continue;
         }
         let mut body = Vec::new();
         match op {
             OpCode::Multi => multi(prng, &mut body),
-            _ => draw::body(prng, op, &mut body),
+            _ => generate::body(prng, op, &mut body),
         }
         return Request { op, body };
     }
@@ -99,13 +79,13 @@ fn apache_and_zkctl_answer_alike() {
 /// A request of a client that has been away and sets its watches again, among others that change znodes. Every client may read
 /// every znode: of hidden changes only Apache tells.
 fn request_of_a_returning_client(prng: &mut Prng, zxid: i64) -> Request {
-    let op = draw::of(
+    let op = generate::of(
         prng,
         &[OpCode::SetWatches, OpCode::SetWatches2, OpCode::Create, OpCode::SetData, OpCode::Delete],
     );
     loop {
         let mut body = Vec::new();
-        draw::body(prng, op, &mut body);
+        generate::body(prng, op, &mut body);
         match op {
             OpCode::SetWatches | OpCode::SetWatches2 => {
                 let seen = zxid - prng.below(30) as i64;

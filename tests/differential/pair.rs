@@ -1,10 +1,11 @@
 //! Apache's server and ours, and the sessions that ask both the same.
 
-use crate::ensemble::COMMON;
-use crate::framed::Framed;
-use crate::leftovers::fresh_dir;
-use crate::program::Program;
-use crate::server::{Server, free_port};
+use harness::engine::Engine;
+use harness::ensemble::COMMON;
+use harness::framed::Framed;
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use zkctl::jute::{self, Reader};
@@ -106,11 +107,11 @@ pub(crate) fn attach(server: &Server) -> (Framed, i64) {
 }
 
 impl Side {
-    fn start(program: Program, name: &str, lines: &str, sessions: usize) -> Side {
+    fn start(engine: Engine, name: &str, lines: &str, sessions: usize) -> Side {
         let began_ms = now_ms();
         let dir = fresh_dir(name);
         let mut server = Server::new(dir, free_port(), &format!("{COMMON}{LINES}{lines}"));
-        server.program = program;
+        server.engine = engine;
         server.start();
         server.wait_serving();
         let mut side = Side { server, sessions: Vec::new(), numbers: HashMap::new(), began_ms };
@@ -186,8 +187,8 @@ impl Pair {
     /// `lines` are added to both zoo.cfg files.
     pub(crate) fn start(name: &str, lines: &str, sessions: usize) -> Pair {
         Pair {
-            apache: Side::start(Program::Apache39, &format!("differential-{name}-apache"), lines, sessions),
-            ours: Side::start(Program::Zkctl, &format!("differential-{name}-zkctl"), lines, sessions),
+            apache: Side::start(Engine::Apache39, &format!("differential-{name}-apache"), lines, sessions),
+            ours: Side::start(Engine::Zkctl, &format!("differential-{name}-zkctl"), lines, sessions),
             next_xid: 1,
             compared: 0,
             zxid: 0,
@@ -210,7 +211,7 @@ impl Pair {
     pub(crate) fn stop(mut self) -> [String; 2] {
         [&mut self.apache, &mut self.ours].map(|side| {
             side.server.stop();
-            side.server.said()
+            side.server.log()
         })
     }
 

@@ -1,10 +1,11 @@
 //! Quotas: what both servers show as usage, after every kind of write and after a restart, and which writes they refuse.
 
-use crate::client::{Client, create_body, ephemeral_body, get_body, set_body};
-use crate::ensemble::COMMON;
-use crate::leftovers::fresh_dir;
-use crate::program::Program::{self, Apache39, Zkctl};
-use crate::server::{Server, free_port};
+use harness::client::{Client, create_body, ephemeral_body, get_body, set_body};
+use harness::engine::Engine::{self, Apache39, Zkctl};
+use harness::ensemble::COMMON;
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use zkctl::jute::Reader;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -53,9 +54,9 @@ fn writes(client: &mut Client) -> Vec<(ErrorCode, String)> {
 }
 
 /// What a server shows and refuses, and the usage after its restart.
-fn run(program: Program, name: &str) -> (Vec<(ErrorCode, String)>, [String; 2]) {
+fn run(engine: Engine, name: &str) -> (Vec<(ErrorCode, String)>, [String; 2]) {
     let mut server = Server::new(fresh_dir(name), free_port(), &format!("{COMMON}enforceQuota=true\n"));
-    server.program = program;
+    server.engine = engine;
     server.start();
     server.wait_serving();
     let mut client = Client::of(server.address());

@@ -1,11 +1,12 @@
 //! Logins by SASL: what both servers answer at each step, and what the users may do then.
 
-use crate::ensemble::COMMON;
-use crate::framed::Framed;
-use crate::leftovers::fresh_dir;
-use crate::pair::{Pair, Request, attach};
-use crate::program::Program::{self, Apache39, Zkctl};
-use crate::server::{Server, free_port};
+use crate::differential::pair::{Pair, Request, attach};
+use harness::engine::Engine::{self, Apache39, Zkctl};
+use harness::ensemble::COMMON;
+use harness::framed::Framed;
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use std::fs;
 use zkctl::auth::digest_md5::{CLIENTS, respond};
 use zkctl::jute::{self, Reader};
@@ -116,8 +117,8 @@ impl<'a> Asker<'a> {
 }
 
 /// What a server with these settings answers to all kinds of clients.
-fn answers(program: Program, name: &str, lines: &str, users: Option<&str>) -> Vec<String> {
-    let dir = fresh_dir(&format!("logins-{name}-{program:?}"));
+fn answers(engine: Engine, name: &str, lines: &str, users: Option<&str>) -> Vec<String> {
+    let dir = fresh_dir(&format!("logins-{name}-{engine:?}"));
     let file = dir.join("jaas.conf");
     let mut lines = format!("{COMMON}superUser.1=root\n{lines}");
     if let Some(users) = users {
@@ -125,7 +126,7 @@ fn answers(program: Program, name: &str, lines: &str, users: Option<&str>) -> Ve
         lines += &format!("java.security.auth.login.config={}\n", file.display());
     }
     let mut server = Server::new(dir, free_port(), &lines);
-    server.program = program;
+    server.engine = engine;
     server.start();
     server.wait_serving();
     let mut told = Vec::new();

@@ -7,11 +7,8 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::print_stderr, reason = "a run tells its speed, and a failure how to replay it")]
 
-#[path = "../common/ledger.rs"]
-mod ledger;
-
-mod harness;
 mod mutate;
+mod runner;
 mod targets;
 
 use std::fs;
@@ -22,17 +19,18 @@ macro_rules! tests {
     ($($name:ident)*) => {
         const ALL: &[&Target] = &[$(&targets::$name::TARGET,)*];
         $(mod $name {
-            use super::{harness, targets};
+            use super::runner;
+use super::targets;
 
             #[test]
             fn seeded() {
-                harness::run(&targets::$name::TARGET);
+                runner::run(&targets::$name::TARGET);
             }
 
             #[test]
             #[ignore = "replays FUZZ_INPUT"]
             fn one_input() {
-                harness::one_input(&targets::$name::TARGET);
+                runner::one_input(&targets::$name::TARGET);
             }
         })*
     };
@@ -69,7 +67,7 @@ fn regressions() {
         let target = ALL.iter().find(|t| name.split('.').next() == Some(t.name));
         let target = target.unwrap_or_else(|| panic!("{name} names no target"));
         eprintln!("{name}");
-        harness::execute(target, &harness::bytes_of(&fs::read_to_string(&path).unwrap()));
+        runner::execute(target, &runner::bytes_of(&fs::read_to_string(&path).unwrap()));
         found += 1;
     }
     assert!(found > 0, "no regression was found");
@@ -89,5 +87,5 @@ fn corpus() {
             fs::write(dir.join(format!("sample{n}")), bytes).unwrap();
         }
     }
-    fs::write(Path::new(&root).join("src"), ledger::src_hash()).unwrap();
+    fs::write(Path::new(&root).join("src"), harness::ledger::src_hash(false)).unwrap();
 }

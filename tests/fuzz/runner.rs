@@ -1,8 +1,8 @@
 //! Runs a target over seeded inputs, and tells how to replay the one that failed.
 
-use crate::ledger;
 use crate::mutate;
 use crate::targets::Target;
+use harness::ledger;
 use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Instant;

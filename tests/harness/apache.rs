@@ -35,9 +35,9 @@ make 3.9.6 $(ls "$originals"/zookeeper-3.9/*.jar | grep -v -e slf4j -e boringssl
 "#;
 
 /// Writes the archives of 3.8.0 and 3.9.6 into a directory.
-pub(crate) fn archives(directory: &Path) -> [PathBuf; 2] {
+pub fn archives(directory: &Path) -> [PathBuf; 2] {
     let mut command = Command::new("sh");
-    command.args(["-c", SCRIPT, "sh"]).args([directory, Path::new(env!("CARGO_MANIFEST_DIR"))]);
+    command.args(["-c", SCRIPT, "sh"]).args([directory, crate::paths::root()]);
     let made = command.output().unwrap();
     assert!(made.status.success(), "tests/install-deps installs what is missing: {made:?}");
     ["3.8.0", "3.9.6"].map(|version| directory.join(format!("apache-zookeeper-{version}-bin.tar.gz")))

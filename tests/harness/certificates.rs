@@ -1,13 +1,13 @@
 //! Certificates of an authority of the test's own, as OpenSSL and Java's keytool write them.
 
-use crate::leftovers::fresh_dir;
+use crate::run_dir::fresh_dir;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
 /// The password of every store.
-pub(crate) const PASSWORD: &str = "secret";
+pub const PASSWORD: &str = "secret";
 
 const SCRIPT: &str = r#"
 set -e
@@ -31,7 +31,7 @@ keytool -importcert -file ca.pem -alias ca -keystore trust.p12 -storetype PKCS12
 
 /// The directory with the files: `server`, `elsewhere` and `client`, each as `.pem`, `.p12` and `.jks`; `trust` and `ca.pem`. A
 /// server's certificate names 127.0.0.1; that of `elsewhere` names another host. All tests of a run have the same authority.
-pub(crate) fn make(directory: &Path) -> PathBuf {
+pub fn make(directory: &Path) -> PathBuf {
     static MADE: OnceLock<PathBuf> = OnceLock::new();
     let all = MADE.get_or_init(|| with_own_authority(&fresh_dir("certificates")));
     let made = directory.join("certificates");
@@ -43,15 +43,14 @@ pub(crate) fn make(directory: &Path) -> PathBuf {
 }
 
 /// The same of another authority, which takes seconds.
-pub(crate) fn with_own_authority(directory: &Path) -> PathBuf {
+pub fn with_own_authority(directory: &Path) -> PathBuf {
     let done = Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(directory).output().unwrap();
     assert!(done.status.success(), "tests/install-deps installs what is missing: {done:?}");
     directory.to_owned()
 }
 
 /// One more certificate of the same authority, as `NAME.pem`, for these alternative names.
-#[allow(dead_code, reason = "only tests/processes needs more")]
-pub(crate) fn add(made: &Path, name: &str, alternatives: &str) {
+pub fn add(made: &Path, name: &str, alternatives: &str) {
     const SCRIPT: &str = r#"
 set -e
 cd "$1"
@@ -65,8 +64,7 @@ cat $2.key $2.crt ca.pem >$2.pem
 }
 
 /// A connection from this address with the certificate of this name. It stays open until it is killed or the server closes it.
-#[allow(dead_code, reason = "only tests/processes connects by itself")]
-pub(crate) fn connect(made: &Path, name: &str, port: u16, from: &str) -> Child {
+pub fn connect(made: &Path, name: &str, port: u16, from: &str) -> Child {
     Command::new("openssl")
         .args(["s_client", "-quiet", "-CAfile", "ca.pem", "-connect", &format!("127.0.0.1:{port}")])
         .args([
@@ -86,7 +84,7 @@ pub(crate) fn connect(made: &Path, name: &str, port: u16, from: &str) -> Child {
 }
 
 /// The lines of zoo.cfg with which `prefix` (`ssl.` or `ssl.quorum.`) gets the certificate of this name, and trusts the authority.
-pub(crate) fn lines(made: &Path, prefix: &str, name: &str, kind: &str) -> String {
+pub fn lines(made: &Path, prefix: &str, name: &str, kind: &str) -> String {
     let trust = if kind == "pem" { "ca.pem".to_owned() } else { format!("trust.{kind}") };
     let file = |name: &str| made.join(name).display().to_string();
     format!(

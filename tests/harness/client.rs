@@ -4,14 +4,14 @@ use crate::framed::Framed;
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use zkctl::jute::{self, Reader};
-use zkctl::wire::acl::AclList;
-use zkctl::wire::connect::ConnectRequest;
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::frame;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::{ReplyHeader, Stat};
-use zkctl::wire::request::{CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::connect::ConnectRequest;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::{ReplyHeader, Stat};
+use zkctl_proto::wire::request::{CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
 
 /// How long an answer may take before the connection counts as lost.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -20,14 +20,14 @@ const SESSION: Duration = Duration::from_secs(30);
 
 /// One answer.
 #[derive(Debug)]
-pub(crate) struct Reply {
-    pub(crate) err: ErrorCode,
-    pub(crate) body: Vec<u8>,
+pub struct Reply {
+    pub err: ErrorCode,
+    pub body: Vec<u8>,
 }
 
 /// A client; `None` as stream means that it is between two connections.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub struct Client {
     servers: Vec<SocketAddr>,
     next_server: usize,
     stream: Option<Framed>,
@@ -37,20 +37,19 @@ pub(crate) struct Client {
     next_xid: i32,
     timeout: Duration,
     /// Sessions that the servers no longer knew.
-    pub(crate) expired: u64,
+    pub expired: u64,
 }
 
 impl Client {
     /// A client of these servers, beginning with the `first` of them, in session.
     #[track_caller]
-    pub(crate) fn connect(servers: &[SocketAddr], first: usize) -> Client {
+    pub fn connect(servers: &[SocketAddr], first: usize) -> Client {
         Client::begin(servers, first, SESSION)
     }
 
     /// A client of these servers with a session of this length.
-    #[allow(dead_code, reason = "not every test program asks for a length")]
     #[track_caller]
-    pub(crate) fn with_session(servers: &[SocketAddr], timeout: Duration) -> Client {
+    pub fn with_session(servers: &[SocketAddr], timeout: Duration) -> Client {
         Client::begin(servers, 0, timeout)
     }
 
@@ -67,13 +66,13 @@ impl Client {
             timeout,
             expired: 0,
         };
-        crate::state::until("a session is opened", || client.attach().ok());
+        crate::wait::until("a session is opened", || client.attach().ok());
         client
     }
 
     /// A client of one server alone.
     #[track_caller]
-    pub(crate) fn of(server: SocketAddr) -> Client {
+    pub fn of(server: SocketAddr) -> Client {
         Client::connect(&[server], 0)
     }
 
@@ -130,7 +129,7 @@ impl Client {
 
     /// Sends all of these at once and reads their answers. An error is a lost connection: which of them
     /// were done is unknown.
-    pub(crate) fn pipeline(&mut self, requests: &[(OpCode, Vec<u8>)]) -> io::Result<Vec<Reply>> {
+    pub fn pipeline(&mut self, requests: &[(OpCode, Vec<u8>)]) -> io::Result<Vec<Reply>> {
         let done = self.attach().and_then(|()| self.exchange(requests));
         if done.is_err() {
             self.stream = None;
@@ -153,34 +152,34 @@ impl Client {
     }
 
     /// One request, once.
-    pub(crate) fn call(&mut self, op: OpCode, body: Vec<u8>) -> io::Result<Reply> {
+    pub fn call(&mut self, op: OpCode, body: Vec<u8>) -> io::Result<Reply> {
         let mut replies = self.pipeline(&[(op, body)])?;
         Ok(replies.remove(0))
     }
 
     /// One request, until it is answered. Whoever sends a write this way must not mind doing it twice.
     #[track_caller]
-    pub(crate) fn insist(&mut self, op: OpCode, body: &[u8]) -> Reply {
-        crate::state::until(op.name(), || self.call(op, body.to_vec()).ok())
+    pub fn insist(&mut self, op: OpCode, body: &[u8]) -> Reply {
+        crate::wait::until(op.name(), || self.call(op, body.to_vec()).ok())
     }
 
     /// Makes a znode, or finds that it is there.
     #[track_caller]
-    pub(crate) fn create(&mut self, path: &str, data: &[u8]) {
+    pub fn create(&mut self, path: &str, data: &[u8]) {
         let reply = self.insist(OpCode::Create, &create_body(path, data));
         assert!(reply.err.is_ok() || reply.err == ErrorCode::NODEEXISTS, "create {path}: {}", reply.err);
     }
 
     /// Sets a znode's data.
     #[track_caller]
-    pub(crate) fn set(&mut self, path: &str, data: &[u8]) {
+    pub fn set(&mut self, path: &str, data: &[u8]) {
         let reply = self.insist(OpCode::SetData, &set_body(path, data));
         assert!(reply.err.is_ok(), "set {path}: {}", reply.err);
     }
 
     /// A znode's data and stat.
     #[track_caller]
-    pub(crate) fn get(&mut self, path: &str) -> (Vec<u8>, Stat) {
+    pub fn get(&mut self, path: &str) -> (Vec<u8>, Stat) {
         let reply = self.insist(OpCode::GetData, &get_body(path));
         assert!(reply.err.is_ok(), "get {path}: {}", reply.err);
         let mut reader = Reader::new(&reply.body);
@@ -190,20 +189,20 @@ impl Client {
 
     /// Makes the server catch up with the leader.
     #[track_caller]
-    pub(crate) fn sync(&mut self) {
+    pub fn sync(&mut self) {
         let mut body = Vec::new();
         jute::put_string(&mut body, "/");
         assert!(self.insist(OpCode::Sync, &body).err.is_ok());
     }
 
     /// Ends the session.
-    pub(crate) fn close(mut self) {
+    pub fn close(mut self) {
         let _ = self.call(OpCode::CloseSession, Vec::new());
     }
 
     /// Writes as fast as the pipeline goes, every write acknowledged: `count` sets of `data`.
     #[track_caller]
-    pub(crate) fn set_many(&mut self, path: &str, data: &[u8], count: usize) {
+    pub fn set_many(&mut self, path: &str, data: &[u8], count: usize) {
         let began = Instant::now();
         let mut left = count;
         while left > 0 {
@@ -212,35 +211,34 @@ impl Client {
                 assert!(replies.iter().all(|r| r.err.is_ok()));
                 left -= batch.len();
             }
-            assert!(began.elapsed() < 4 * crate::state::DEADLINE, "{left} of {count} sets are left");
+            assert!(began.elapsed() < 4 * crate::wait::DEADLINE, "{left} of {count} sets are left");
         }
     }
 }
 
 /// create's body: persistent, open to all.
-pub(crate) fn create_body(path: &str, data: &[u8]) -> Vec<u8> {
+pub fn create_body(path: &str, data: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     CreateRequest { path, data: Some(data), acl: AclList::OPEN, flags: 0, ttl_ms: None }.encode(&mut body);
     body
 }
 
 /// create's body: ephemeral, open to all, without data.
-#[allow(dead_code, reason = "not every test program makes ephemerals")]
-pub(crate) fn ephemeral_body(path: &str) -> Vec<u8> {
+pub fn ephemeral_body(path: &str) -> Vec<u8> {
     let mut body = Vec::new();
     CreateRequest { path, data: None, acl: AclList::OPEN, flags: 1, ttl_ms: None }.encode(&mut body);
     body
 }
 
 /// setData's body, any version.
-pub(crate) fn set_body(path: &str, data: &[u8]) -> Vec<u8> {
+pub fn set_body(path: &str, data: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     SetDataRequest { path, data: Some(data), version: -1 }.encode(&mut body);
     body
 }
 
 /// The body of getData and getChildren2, without a watch.
-pub(crate) fn get_body(path: &str) -> Vec<u8> {
+pub fn get_body(path: &str) -> Vec<u8> {
     let mut body = Vec::new();
     WatchedRequest { path, watch: false }.encode(&mut body);
     body

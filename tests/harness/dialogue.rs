@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 /// Runs a program to its end; fails unless all its checks hold. `happens` gets each line, and says whether it asked for something.
 /// All other lines are shown.
 #[track_caller]
-pub(crate) fn run(mut program: Command, mut happens: impl FnMut(&str) -> bool) {
+pub fn run(mut program: Command, mut happens: impl FnMut(&str) -> bool) {
     let name = format!("{program:?}");
     let started = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut child = started.unwrap_or_else(|e| panic!("{name}: {e}; run tests/install-deps"));

@@ -1,14 +1,14 @@
 //! What a server process runs: ours, or one of Apache's releases.
 
+use crate::paths::{apache_jars, installed};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-/// A program that serves a zoo.cfg.
+/// An implementation that serves a zoo.cfg.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(dead_code, reason = "not every test program starts Apache's servers")]
-pub(crate) enum Program {
-    /// The program under test.
+pub enum Engine {
+    /// The binary under test.
     Zkctl,
     /// An earlier release of it, which `ZKCTL_BEFORE` names.
     Before,
@@ -16,13 +16,6 @@ pub(crate) enum Program {
     Apache38,
     /// The newest 3.9, as tests/originals/pom.xml names it.
     Apache39,
-}
-
-/// A file of tests/install-deps; a test without it fails.
-#[track_caller]
-pub(crate) fn installed(path: PathBuf) -> PathBuf {
-    assert!(path.exists(), "{} is missing: run tests/install-deps", path.display());
-    path
 }
 
 /// The lines of our zoo.cfg that Apache takes as properties only.
@@ -40,32 +33,29 @@ fn properties(zoo_cfg: &Path) -> Vec<String> {
     text.lines().filter_map(property).collect()
 }
 
-impl Program {
+impl Engine {
     /// The command that runs a server over this zoo.cfg.
     #[track_caller]
-    pub(crate) fn command(self, zoo_cfg: &Path) -> Command {
+    pub fn command(self, zoo_cfg: &Path) -> Command {
         let jars = match self {
-            Program::Zkctl => {
-                let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
+            Engine::Zkctl => {
+                let mut command = Command::new(crate::paths::zkctl());
                 command.arg("serve").arg(zoo_cfg);
                 return command;
             }
-            Program::Before => {
+            Engine::Before => {
                 let program =
                     std::env::var_os("ZKCTL_BEFORE").expect("ZKCTL_BEFORE names an earlier release");
                 let mut command = Command::new(program);
                 command.arg("serve").arg(zoo_cfg);
                 return command;
             }
-            Program::Apache38 => {
+            Engine::Apache38 => {
                 let java = Path::new("/usr/share/java");
                 let jars = ["zookeeper.jar", "slf4j-simple.jar"].map(|j| installed(java.join(j)));
                 jars.map(|j| j.display().to_string()).join(":")
             }
-            Program::Apache39 => {
-                let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-                format!("{}/*", installed(root.join("target/originals/zookeeper-3.9")).display())
-            }
+            Engine::Apache39 => format!("{}/*", apache_jars().display()),
         };
         let mut command = Command::new("java");
         command

@@ -1,45 +1,47 @@
 //! Servers that belong together: one alone, or three voters. With `KEEP_DIRS` set their files stay.
 
-use crate::leftovers::fresh_dir;
-use crate::server::{Server, free_port};
-use crate::state::until;
+use crate::ports::free_port;
+use crate::run_dir::fresh_dir;
+use crate::server::Server;
+use crate::wait::until;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use zkctl::wire::words::Mode;
+use zkctl_proto::wire::words::Mode;
 
 /// What every zoo.cfg says here: quick to start, all words allowed.
-pub(crate) const COMMON: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\n\
+pub const COMMON: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\n\
                                  preAllocSize=1024\n4lw.commands.whitelist=*\n";
 /// How often other ports are tried when one was taken between choosing and binding it.
 const CLASHES_MAX: usize = 5;
-const CLIENT_PORT_TAKEN: i32 = zkctl::runtime::exit_code::CLIENT_PORT as i32;
-const PEER_PORT_TAKEN: i32 = zkctl::runtime::exit_code::PEER_PORT as i32;
+/// Exit codes of `zkctl serve`.
+const CLIENT_PORT_TAKEN: i32 = 64;
+const PEER_PORT_TAKEN: i32 = 14;
 
 /// A running ensemble; a standalone server is one of size 1. Its directory goes with it, unless a test
 /// failed.
 #[derive(Debug)]
-pub(crate) struct Ensemble {
+pub struct Ensemble {
     dir: PathBuf,
-    pub(crate) servers: Vec<Server>,
+    pub servers: Vec<Server>,
 }
 
 impl Ensemble {
     /// Starts a server that belongs to none.
-    pub(crate) fn standalone(name: &str, lines: &str) -> Ensemble {
+    pub fn standalone(name: &str, lines: &str) -> Ensemble {
         Ensemble::start(name, |dir| {
             vec![Server::new(dir.join("1"), free_port(), &format!("{COMMON}{lines}"))]
         })
     }
 
     /// Starts three voters, and waits until all serve.
-    pub(crate) fn three(name: &str, lines: &str) -> Ensemble {
+    pub fn three(name: &str, lines: &str) -> Ensemble {
         Ensemble::start(name, |dir| three_servers(dir, lines))
     }
 
     /// Starts what `make` makes in a directory, elsewhere again when a port was taken, and waits until all serve.
     #[track_caller]
-    pub(crate) fn start(name: &str, make: impl Fn(&PathBuf) -> Vec<Server>) -> Ensemble {
+    pub fn start(name: &str, make: impl Fn(&PathBuf) -> Vec<Server>) -> Ensemble {
         for _ in 0..CLASHES_MAX {
             let dir = fresh_dir(name);
             let mut servers = make(&dir);
@@ -53,13 +55,12 @@ impl Ensemble {
     }
 
     /// Servers that were made and started by hand in `dir`.
-    #[allow(dead_code, reason = "only tests/mixed chooses who starts first")]
-    pub(crate) fn of(dir: PathBuf, servers: Vec<Server>) -> Ensemble {
+    pub fn of(dir: PathBuf, servers: Vec<Server>) -> Ensemble {
         Ensemble { dir, servers }
     }
 
     /// Starts one more server, which its own member list names and the others' do not; returns its index.
-    pub(crate) fn join_unlisted(&mut self, role: &str) -> usize {
+    pub fn join_unlisted(&mut self, role: &str) -> usize {
         let sid = self.servers.len() + 1;
         let known = fs::read_to_string(self.dir.join("1/zoo.cfg")).unwrap();
         let is_shared = |line: &&str| !line.starts_with("clientPort=") && !line.starts_with("dataDir=");
@@ -80,7 +81,7 @@ impl Ensemble {
                 match server.ended().map(|status| status.code()) {
                     None => {}
                     Some(Some(CLIENT_PORT_TAKEN | PEER_PORT_TAKEN)) => return Some(false),
-                    Some(code) => panic!("a server ended with {code:?}: {}", server.said()),
+                    Some(code) => panic!("a server ended with {code:?}: {}", server.log()),
                 }
             }
             self.all_serve().then_some(true)
@@ -88,7 +89,7 @@ impl Ensemble {
     }
 
     /// Whether every running server serves, one of them as leader.
-    pub(crate) fn all_serve(&self) -> bool {
+    pub fn all_serve(&self) -> bool {
         let running = self.servers.iter().filter(|s| s.is_running());
         let modes: Vec<_> = running.map(Server::mode).collect();
         let leads = |m: &&Option<Mode>| matches!(m, Some(Mode::Leader | Mode::Standalone));
@@ -97,35 +98,40 @@ impl Ensemble {
 
     /// Waits until every running server serves.
     #[track_caller]
-    pub(crate) fn wait_serving(&self) {
+    pub fn wait_serving(&self) {
         until("all running servers serve, one of them as leader", || self.all_serve().then_some(()));
     }
 
     /// Where each server takes clients.
-    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+    pub fn addresses(&self) -> Vec<SocketAddr> {
         self.servers.iter().map(Server::address).collect()
     }
 
     /// The same as a connect string.
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         self.addresses().iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
     }
 
     /// Which server leads.
     #[track_caller]
-    pub(crate) fn leader(&self) -> usize {
+    pub fn leader(&self) -> usize {
         until("a server leads", || self.servers.iter().position(|s| s.mode() == Some(Mode::Leader)))
+    }
+
+    /// Which server leads, or the only one.
+    pub fn leader_or_alone(&self) -> usize {
+        if self.servers.len() == 1 { 0 } else { self.leader() }
     }
 
     /// A server that follows.
     #[track_caller]
-    pub(crate) fn follower(&self) -> usize {
+    pub fn follower(&self) -> usize {
         until("a server follows", || self.servers.iter().position(|s| s.mode() == Some(Mode::Follower)))
     }
 }
 
 /// Three voters in `dir`, not started.
-pub(crate) fn three_servers(dir: &std::path::Path, lines: &str) -> Vec<Server> {
+pub fn three_servers(dir: &std::path::Path, lines: &str) -> Vec<Server> {
     let ports: Vec<_> = (0..3).map(|_| (free_port(), free_port(), free_port())).collect();
     let members: String = (1..)
         .zip(&ports)

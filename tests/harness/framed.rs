@@ -3,22 +3,22 @@
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
-use zkctl::jute;
-use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
-use zkctl::wire::frame;
+use zkctl_proto::jute;
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
+use zkctl_proto::wire::frame;
 
 /// The largest frame that is read.
 const FRAME_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
-pub(crate) struct Framed {
+pub struct Framed {
     stream: TcpStream,
     inbound: Vec<u8>,
 }
 
 impl Framed {
     /// Dials; reads and writes may take as long as `patience`.
-    pub(crate) fn dial(address: SocketAddr, dial: Duration, patience: Duration) -> io::Result<Framed> {
+    pub fn dial(address: SocketAddr, dial: Duration, patience: Duration) -> io::Result<Framed> {
         let stream = TcpStream::connect_timeout(&address, dial)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(patience))?;
@@ -27,7 +27,7 @@ impl Framed {
     }
 
     /// The session handshake; the answer's timeout (0 or less: the session is over), session and password.
-    pub(crate) fn shake(&mut self, request: &ConnectRequest<'_>) -> io::Result<(i32, i64, [u8; 16])> {
+    pub fn shake(&mut self, request: &ConnectRequest<'_>) -> io::Result<(i32, i64, [u8; 16])> {
         let mut out = Vec::new();
         let open = frame::begin(&mut out);
         request.encode(&mut out);
@@ -38,12 +38,12 @@ impl Framed {
         Ok((response.timeout_ms, response.session, response.password))
     }
 
-    pub(crate) fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)
     }
 
     /// The next frame's payload.
-    pub(crate) fn frame(&mut self) -> io::Result<Vec<u8>> {
+    pub fn frame(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = [0; 64 << 10];
         loop {
             match frame::next(&self.inbound, FRAME_MAX) {

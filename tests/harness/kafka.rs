@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const START: Duration = Duration::from_secs(300);
 
 /// Brokers that end with the test.
-pub(crate) struct Brokers {
+pub struct Brokers {
     jars: PathBuf,
     children: Vec<Child>,
     addresses: Vec<String>,
@@ -18,8 +18,8 @@ pub(crate) struct Brokers {
 
 impl Brokers {
     /// Starts them below `dir`, and waits until all listen. `servers` are those of ZooKeeper.
-    pub(crate) fn start(dir: &Path, servers: &str) -> Brokers {
-        let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/kafka-3.9");
+    pub fn start(dir: &Path, servers: &str) -> Brokers {
+        let jars = crate::paths::root().join("target/originals/kafka-3.9");
         assert!(jars.exists(), "run tests/install-deps soak");
         let mut brokers = Brokers { jars, children: Vec::new(), addresses: Vec::new() };
         for id in 1..=3 {
@@ -55,8 +55,8 @@ impl Brokers {
     }
 
     /// The load, for `dialogue::run`.
-    pub(crate) fn load(&self, rounds: u64) -> Command {
-        let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/KafkaLoad.java");
+    pub fn load(&self, rounds: u64) -> Command {
+        let program = crate::paths::root().join("tests/processes/KafkaLoad.java");
         let mut load = Command::new("java");
         load.args(["-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp"]);
         load.arg(self.jars.join("*")).arg(program).arg(self.addresses.join(",")).arg(rounds.to_string());

@@ -13,33 +13,31 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Writes a run down: its kind (`simulation`, `mutant`, `kills` ...), what it was a run of (a mutant, a workload,
 /// a fuzz target; may be empty), and counts that add up over runs. A count of a fault is named `fault: KIND`.
-pub(crate) fn record<'a>(kind: &str, of: &str, counts: impl IntoIterator<Item = (&'a str, u64)>) {
+pub fn record<'a>(kind: &str, of: &str, counts: impl IntoIterator<Item = (&'a str, u64)>) {
     let Some(path) = std::env::var_os("PROOF_LEDGER") else { return };
     let counts: Map<String, Value> = counts.into_iter().map(|(k, n)| (k.to_owned(), json!(n))).collect();
     let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let line = json!({ "at": at, "kind": kind, "of": of, "src": src_hash(), "counts": counts });
+    let line = json!({ "at": at, "kind": kind, "of": of, "src": src_hash(SIMULATED.contains(&kind)), "counts": counts });
     let mut file = fs::OpenOptions::new().create(true).append(true).open(path).unwrap();
     // One write: runs beside each other do not mix their lines.
     file.write_all(format!("{line}\n").as_bytes()).unwrap();
 }
 
-/// Modules of `src` that `zkctl serve` does without.
-const NOT_SERVED: [&str; 4] = ["cli", "client", "ops", "tools"];
+/// The kinds of runs in which the simulator takes the runtime's place.
+const SIMULATED: [&str; 2] = ["simulation", "mutant"];
 
-/// The first twelve digits of a SHA-256 over the names and contents of the files that `zkctl serve` is built from, as
-/// they were when this was first asked.
-pub(crate) fn src_hash() -> &'static str {
-    static HASH: OnceLock<String> = OnceLock::new();
-    HASH.get_or_init(hash_sources)
+/// The first twelve digits of a SHA-256 over the names and contents of the files that the server is built from, as they
+/// were at the first call. A `simulated` server has only the crates without I/O.
+pub fn src_hash(simulated: bool) -> &'static str {
+    static HASHES: OnceLock<[String; 2]> = OnceLock::new();
+    let served = ["proto", "core", "security", "runtime", "web/assets"];
+    &HASHES.get_or_init(|| [hash_sources(&served), hash_sources(&served[..2])])[usize::from(simulated)]
 }
 
-fn hash_sources() -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+fn hash_sources(crates: &[&str]) -> String {
+    let root = crate::paths::root().join("src");
     let mut files = Vec::new();
-    collect(&root, &mut files);
-    files.retain(|file| NOT_SERVED.iter().all(|module| !file.starts_with(root.join(module))));
-    // The simulator takes the runtime's place.
-    files.retain(|file| env!("CARGO_CRATE_NAME") != "sim" || !file.starts_with(root.join("runtime")));
+    crates.iter().for_each(|name| collect(&root.join(name), &mut files));
     files.sort();
     let mut sum = Sha256::new();
     for file in files {
@@ -49,7 +47,7 @@ fn hash_sources() -> String {
         sum.update((bytes.len() as u64).to_be_bytes());
         sum.update(bytes);
     }
-    sum.finalize().iter().take(6).map(|b| format!("{b:02x}")).collect()
+    hex::encode(&sum.finalize()[..6])
 }
 
 fn collect(dir: &Path, files: &mut Vec<PathBuf>) {

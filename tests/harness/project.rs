@@ -1,96 +1,141 @@
-//! Three servers on this machine without ssh, and zkctl as an operator runs it there.
+//! A directory with an inventory, and zkctl as an operator runs it there.
 
+use crate::ports::free_block;
+use crate::run_dir::{fresh_dir, kill_processes_in};
+use crate::{paths, wait};
+use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::sync::Once;
 
-const PREFIX: &str = "zkctl-place-";
+/// The inventory of a project with servers.
+pub const INVENTORY: &str = "inventories/local.yaml";
 
-/// A directory of this run. What runs that are over left behind is ended first.
-pub(crate) fn fresh_dir(name: &str) -> PathBuf {
-    static SWEPT: Once = Once::new();
-    SWEPT.call_once(sweep);
-    let path = std::env::temp_dir().join(format!("{PREFIX}{}-{name}", std::process::id()));
-    let _ = fs::remove_dir_all(&path);
-    fs::create_dir_all(path.join("inventories")).unwrap();
-    path
+/// A project directory. Dropping it kills its servers, and removes it unless the test failed.
+pub struct Project {
+    pub path: PathBuf,
+    /// The client ports of three servers, ten apart. The `ports::BLOCK` ports from the first are this project's.
+    pub ports: [u16; 3],
 }
 
-/// Kills every process whose command line names a directory of an earlier run, and removes those directories.
-fn sweep() {
-    let executable = |pid: &str| fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
-    let me = executable("self");
-    for entry in fs::read_dir(std::env::temp_dir()).unwrap().flatten() {
-        let name = entry.file_name().into_string().unwrap_or_default();
-        let Some((runner, _)) = name.strip_prefix(PREFIX).and_then(|rest| rest.split_once('-')) else {
-            continue;
-        };
-        if executable(runner).parent() == me.parent() {
-            continue;
-        }
-        let dir = format!("{}/", entry.path().display());
-        for process in fs::read_dir("/proc").unwrap().flatten() {
-            let line = fs::read(process.path().join("cmdline")).unwrap_or_default();
-            if String::from_utf8_lossy(&line).contains(&dir) {
-                let pid = process.file_name();
-                let _ = Command::new("kill").arg("-KILL").arg(pid).stderr(Stdio::null()).status();
-            }
-        }
-        let _ = fs::remove_dir_all(Path::new(&dir));
+impl Project {
+    /// A directory without an inventory.
+    pub fn empty(name: &str) -> Project {
+        Project::at(fresh_dir(name), free_block())
     }
-}
 
-/// A directory with an inventory; what runs below it is stopped and removed with the value.
-pub(crate) struct Place {
-    pub(crate) path: PathBuf,
-    pub(crate) ports: [u16; 3],
-}
+    /// The same in a given directory, with ports from `base`.
+    pub fn at(path: PathBuf, base: u16) -> Project {
+        Project { path, ports: [base, base + 10, base + 20] }
+    }
 
-impl Place {
-    /// Three servers whose ports begin at `base`; the shipped inventory has the well-known ones, which
-    /// something else may use while tests run. `base` is below the ports that outgoing connections get.
-    pub(crate) fn new(name: &str, base: u16, service: &str) -> Place {
-        let path = fresh_dir(name);
-        let shipped = include_str!("../../inventories/local.yaml");
-        let mut text = shipped.replace("manager: process", service);
-        for (i, from) in [2181u16, 2281, 2381].iter().enumerate() {
+    /// A project with three servers on this machine, not yet deployed.
+    pub fn new(name: &str) -> Project {
+        Project::empty(name).with_local_inventory()
+    }
+
+    /// Writes the shipped local inventory, with this project's ports.
+    pub fn with_local_inventory(self) -> Project {
+        let mut text = paths::shipped("local.yaml");
+        // `@` keeps a new port, such as 22810, from being taken for a shipped one.
+        for (shipped, own) in [2181, 2281, 2381].into_iter().zip(self.ports) {
             for offset in 0..3 {
-                let to = base + (i as u16) * 10 + offset;
-                text = text.replace(&format!("_port: {}", from + offset), &format!("_port: {to}"));
+                text = text
+                    .replace(&format!("_port: {}", shipped + offset), &format!("_port: @{}", own + offset));
             }
         }
-        fs::write(path.join("inventories/local.yaml"), text).unwrap();
-        Place { path, ports: [base, base + 10, base + 20] }
+        self.write(INVENTORY, &text.replace("_port: @", "_port: "));
+        self
     }
 
-    pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
-        command
-            .args(line.split(' '))
-            .current_dir(&self.path)
-            .env_remove("ZKCTL_INVENTORY")
-            .stdin(Stdio::null());
+    /// Writes a file below the directory.
+    pub fn write(&self, name: &str, text: &str) {
+        let path = self.path.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    /// Replaces a text in the inventory, which must hold it.
+    #[track_caller]
+    pub fn edit(&self, from: &str, to: &str) {
+        let text = fs::read_to_string(self.path.join(INVENTORY)).unwrap();
+        assert!(text.contains(from), "{from} in\n{text}");
+        self.write(INVENTORY, &text.replace(from, to));
+    }
+
+    /// Hosts and client ports of the three servers.
+    pub fn servers(&self) -> Vec<(String, u16)> {
+        self.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect()
+    }
+
+    /// The directory of a deployed node.
+    pub fn node(&self, name: &str) -> PathBuf {
+        self.path.join(".zkctl/local").join(name)
+    }
+
+    fn zkctl(&self) -> Command {
+        let mut command = Command::new(paths::zkctl());
+        command.current_dir(&self.path).env_remove("ZKCTL_INVENTORY").stdin(Stdio::null());
         command
     }
 
-    pub(crate) fn run(&self, line: &str) -> Output {
+    /// `zkctl` with the words of a line.
+    pub fn command(&self, line: &str) -> Command {
+        let mut command = self.zkctl();
+        command.args(line.split(' '));
+        command
+    }
+
+    /// Runs `zkctl` with the words of a line.
+    pub fn run(&self, line: &str) -> Output {
         self.command(line).output().unwrap()
     }
 
+    /// Runs `zkctl` with these arguments.
+    pub fn run_args(&self, arguments: &[&str]) -> Output {
+        self.zkctl().args(arguments).output().unwrap()
+    }
+
+    /// Runs a command, which must exit with `code`; returns its stdout and stderr.
     #[track_caller]
-    pub(crate) fn expect(&self, line: &str, code: i32) -> String {
+    pub fn expect(&self, line: &str, code: i32) -> String {
         let output = self.run(line);
         let said =
             format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert_eq!(output.status.code(), Some(code), "zkctl {line}\n{said}");
         said
     }
+
+    /// What a command prints with `-o json`.
+    #[track_caller]
+    pub fn json(&self, line: &str) -> Value {
+        let output = self.run(&format!("{line} -o json"));
+        let said = String::from_utf8_lossy(&output.stderr);
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("zkctl {line}: {e}\n{said}"))
+    }
+
+    /// The name of the node that leads.
+    #[track_caller]
+    pub fn leader(&self) -> String {
+        let status = self.json("status");
+        let leads = |node: &&Value| node["mode"] == "leader";
+        status["nodes"].as_array().unwrap().iter().find(leads).unwrap()["node"].as_str().unwrap().to_owned()
+    }
+
+    /// Waits until `status` exits with 0.
+    #[track_caller]
+    pub fn wait_until_healthy(&self) {
+        if wait::within(wait::DEADLINE, || self.run("status").status.success().then_some(())).is_none() {
+            self.expect("status", 0);
+        }
+    }
 }
 
-impl Drop for Place {
+impl Drop for Project {
     fn drop(&mut self) {
-        let _ = self.run("stop --yes --force -i inventories/local.yaml");
-        let _ = fs::remove_dir_all(&self.path);
+        kill_processes_in(&self.path);
+        if !std::thread::panicking() {
+            let _ = fs::remove_dir_all(&self.path);
+        }
     }
 }

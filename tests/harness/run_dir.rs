@@ -1,107 +1,68 @@
-//! Where a run keeps its files, and how what earlier runs left behind is ended.
+//! The directory in which a test process keeps its files, and the cleanup after earlier runs.
 //!
-//! A run's directory holds the pid of the test process and, per server, the server's. A process is
-//! signalled only when its executable is the one it was started from and its command line names this
-//! very directory: a pid may long belong to somebody else.
+//! The directory is named after the process. The next run removes it, and first kills every process whose command line
+//! names it, so a run that was aborted leaves nothing behind for long.
 
-use crate::state::until;
+use crate::wait::{DEADLINE, until, within};
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::{fs, io};
+use std::{env, fs, io};
 
-const RUNNER: &str = "runner.pid";
-/// The file that holds a server's pid, beside its zoo.cfg.
-pub(crate) const SERVER_PID: &str = "server.pid";
+const PREFIX: &str = "zkctl-test-";
 
-/// All runs' directories.
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join("processes")
-}
-
-/// A fresh directory of this run.
-pub(crate) fn fresh_dir(name: &str) -> PathBuf {
+/// A new, empty directory of this run.
+pub fn fresh_dir(name: &str) -> PathBuf {
     static RUN: OnceLock<PathBuf> = OnceLock::new();
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let run = RUN.get_or_init(|| {
-        reap();
-        let dir = root().join(format!("run-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
-        fs::write(dir.join(RUNNER), std::process::id().to_string()).unwrap();
-        dir
+        remove_earlier_runs();
+        env::temp_dir().join(format!("{PREFIX}{}", std::process::id()))
     });
     let dir = run.join(format!("{name}-{}", COUNT.fetch_add(1, Ordering::Relaxed)));
     fs::create_dir_all(&dir).unwrap();
     dir
 }
 
-/// Ends what runs that are over left behind.
-fn reap() {
-    for run in entries(&root()) {
-        let runner = read_pid(&run.join(RUNNER));
-        let me = std::env::current_exe().unwrap();
-        if runner.is_some_and(|pid| executable(pid).is_some_and(|exe| exe.parent() == me.parent())) {
+fn remove_earlier_runs() {
+    for run in fs::read_dir(env::temp_dir()).unwrap().flatten() {
+        let name = run.file_name().into_string().unwrap_or_default();
+        let Some(runner) = name.strip_prefix(PREFIX).and_then(|pid| pid.parse::<u32>().ok()) else {
             continue;
+        };
+        if runner == std::process::id() || !Path::new(&format!("/proc/{runner}")).exists() {
+            kill_processes_in(&run.path());
+            let _ = fs::remove_dir_all(run.path());
         }
-        for test in entries(&run) {
-            for server in entries(&test) {
-                end(&server);
-            }
-        }
-        unmount_below(&run);
-        let _ = fs::remove_dir_all(&run);
     }
 }
 
-/// Unmounts what a run mounted in its directory. A loop device goes with its last mount.
-fn unmount_below(run: &Path) {
-    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let places = mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(Path::new);
-    for place in places.filter(|place| place.starts_with(run)) {
-        let _ = Command::new("umount").arg("-l").arg(place).stderr(Stdio::null()).status();
-    }
-}
-
-/// Kills the server of `dir`, if it is still the one whose pid was written there.
-fn end(dir: &Path) {
-    let Some(pid) = read_pid(&dir.join(SERVER_PID)) else { return };
-    let ours = Path::new(env!("CARGO_BIN_EXE_zkctl"));
-    let same_program =
-        executable(pid).is_some_and(|exe| exe == ours || exe.ends_with("java") || exe.ends_with("zkctl"));
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let names_dir = String::from_utf8_lossy(&line).contains(&dir.display().to_string());
-    if same_program && names_dir {
-        signal(pid, Signal::KILL);
-    }
+/// Kills the servers whose command line names a file below `dir`. An editor or pager on a failed run's log is spared.
+pub fn kill_processes_in(dir: &Path) {
+    let below = format!("{}/", dir.display());
+    let server = |process: fs::DirEntry| {
+        let pid = process.file_name().to_str()?.parse().ok()?;
+        let read = |file: &str| fs::read(process.path().join(file)).unwrap_or_default();
+        let is_server = matches!(&read("comm")[..], b"zkctl\n" | b"java\n");
+        Pid::from_raw(pid).filter(|_| is_server && String::from_utf8_lossy(&read("cmdline")).contains(&below))
+    };
+    // A server may have been restarted meanwhile. Those of another user cannot be killed, and do not count.
+    within(DEADLINE, || {
+        let servers = fs::read_dir("/proc").unwrap().flatten().filter_map(server);
+        (servers.filter(|&pid| kill_process(pid, Signal::KILL).is_ok()).count() == 0).then_some(())
+    });
 }
 
 /// Signals one process.
-pub(crate) fn signal(pid: u32, signal: Signal) {
+pub fn signal(pid: u32, signal: Signal) {
     if let Some(pid) = Pid::from_raw(pid as i32) {
         let _ = kill_process(pid, signal);
     }
 }
 
-fn entries(dir: &Path) -> Vec<PathBuf> {
-    fs::read_dir(dir).into_iter().flatten().filter_map(|e| Some(e.ok()?.path())).collect()
-}
-
-fn read_pid(file: &Path) -> Option<u32> {
-    fs::read_to_string(file).ok()?.trim().parse().ok()
-}
-
-/// What a process runs, a file that has been built anew since included.
-fn executable(pid: u32) -> Option<PathBuf> {
-    let exe = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
-    let text = exe.to_str()?;
-    Some(text.strip_suffix(" (deleted)").unwrap_or(text).into())
-}
-
-/// Stops a process. All its threads stand still when this returns.
-pub(crate) fn freeze(pid: u32) {
+/// Stops a process. All its threads have stopped when this returns.
+pub fn freeze(pid: u32) {
     signal(pid, Signal::STOP);
     let is_still = |thread: io::Result<fs::DirEntry>| {
         let stat = fs::read_to_string(thread.unwrap().path().join("stat")).unwrap_or_default();

@@ -11,7 +11,7 @@ use std::process::Command;
 
 /// Runs a program to its end; fails unless all its checks hold.
 #[track_caller]
-pub(crate) fn run(ensemble: &mut Ensemble, program: Command) {
+pub fn run(ensemble: &mut Ensemble, program: Command) {
     dialogue::run(program, |line| {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("kill", "") => {

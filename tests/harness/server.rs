@@ -1,62 +1,44 @@
 //! One `zkctl serve` process: its directory, its configuration, its life.
 
-use crate::leftovers::{SERVER_PID, signal};
-use crate::program::Program;
-use crate::state::{until, within};
+use crate::engine::Engine;
+use crate::run_dir::signal;
+use crate::wait::{until, within};
 use rustix::process::Signal;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::Duration;
-use zkctl::wire::order::{self, Outcome};
-use zkctl::wire::words::{Mode, ServerReport};
-
-/// The first port, and how many follow: below the range from which the system takes the ports of
-/// outgoing connections, so that a killed server finds its own again.
-const PORTS: (u32, u32) = (12_000, 20_000);
-
-/// A port that nobody has. It is free when it is given out; who binds it later may have to ask again.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let begin = std::process::id().wrapping_mul(97);
-    loop {
-        let n = begin.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = (PORTS.0 + n % PORTS.1) as u16;
-        if TcpListener::bind(("0.0.0.0", port)).is_ok() {
-            return port;
-        }
-    }
-}
+use zkctl_proto::wire::order::{self, Outcome};
+use zkctl_proto::wire::words::{Mode, ServerReport};
 
 /// A server that may or may not run.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub struct Server {
     dir: PathBuf,
-    pub(crate) port: u16,
+    pub port: u16,
     /// What its next life runs.
-    pub(crate) program: Program,
+    pub engine: Engine,
     /// Its network namespace and its address there, when it is not on this machine's loopback.
-    place: Option<(PathBuf, IpAddr)>,
+    namespace: Option<(PathBuf, IpAddr)>,
     /// Its /etc/hosts, when it is not this machine's.
     hosts: Option<PathBuf>,
-    takes_orders: bool,
+    has_control_socket: bool,
     /// More arguments of `zkctl serve`.
-    pub(crate) arguments: Vec<String>,
+    pub arguments: Vec<String>,
     /// More variables of its environment.
-    pub(crate) environment: Vec<(&'static str, PathBuf)>,
+    pub environment: Vec<(&'static str, PathBuf)>,
     child: Option<Child>,
 }
 
 /// Moves the calling thread to a network namespace: what it connects and what it starts is there.
 #[track_caller]
-pub(crate) fn enter(namespace: &Path) {
+pub fn enter(namespace: &Path) {
     let file = File::open(namespace).unwrap_or_else(|e| panic!("{}: {e}", namespace.display()));
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may do this");
 }
@@ -71,16 +53,16 @@ fn with_hosts(hosts: &Path, command: &Command) -> Command {
 
 /// What a process that ended by itself left.
 #[derive(Debug)]
-pub(crate) struct Ended {
-    pub(crate) code: Option<i32>,
+pub struct Exit {
+    pub code: Option<i32>,
     /// Everything it wrote to stderr.
-    pub(crate) said: String,
+    pub said: String,
 }
 
-impl Ended {
+impl Exit {
     /// The one line with which `serve` refuses, without the log lines before it.
     #[track_caller]
-    pub(crate) fn refusal(&self) -> &str {
+    pub fn refusal(&self) -> &str {
         match self.said.find("zkctl serve: ") {
             Some(at) => self.said[at..].trim_end(),
             None => panic!("exit code {:?} without a refusal: {}", self.code, self.said),
@@ -91,16 +73,16 @@ impl Ended {
 impl Server {
     /// A server in `dir`, which is made, with these lines in its zoo.cfg beside `dataDir`. The setting `FRONTS` gives so many fronts to
     /// all servers that have none.
-    pub(crate) fn new(dir: PathBuf, port: u16, lines: &str) -> Server {
+    pub fn new(dir: PathBuf, port: u16, lines: &str) -> Server {
         fs::create_dir_all(dir.join("data")).unwrap();
-        let program = Program::Zkctl;
+        let engine = Engine::Zkctl;
         let server = Server {
             dir,
             port,
-            program,
-            place: None,
+            engine,
+            namespace: None,
             hosts: None,
-            takes_orders: false,
+            has_control_socket: false,
             arguments: Vec::new(),
             environment: Vec::new(),
             child: None,
@@ -112,31 +94,27 @@ impl Server {
     }
 
     /// It runs in another network namespace, at this address.
-    #[allow(dead_code, reason = "tests/processes need none")]
-    pub(crate) fn move_to(&mut self, namespace: PathBuf, address: IpAddr) {
-        self.place = Some((namespace, address));
+    pub fn move_to(&mut self, namespace: PathBuf, address: IpAddr) {
+        self.namespace = Some((namespace, address));
     }
 
     /// It resolves names by this file; needs root.
-    #[allow(dead_code, reason = "only tests/mixed names hosts")]
-    pub(crate) fn knows(&mut self, hosts: PathBuf) {
+    pub fn knows(&mut self, hosts: PathBuf) {
         self.hosts = Some(hosts);
     }
 
-    /// From its next start on it has a local socket.
-    #[allow(dead_code, reason = "only tests/processes gives orders")]
-    pub(crate) fn take_orders(&mut self) {
-        self.takes_orders = true;
+    /// From its next start on it has a control socket.
+    pub fn enable_control_socket(&mut self) {
+        self.has_control_socket = true;
     }
 
     fn run_dir(&self) -> PathBuf {
         self.dir.join("run")
     }
 
-    /// Gives it an order, and returns its answer.
-    #[allow(dead_code, reason = "only tests/processes gives orders")]
+    /// Sends an admin command to its control socket, and returns the answer.
     #[track_caller]
-    pub(crate) fn order(&self, line: &str) -> Outcome {
+    pub fn admin_command(&self, line: &str) -> Outcome {
         let dir = File::open(self.run_dir()).unwrap();
         let mut stream = UnixStream::connect(order::socket_through(dir.as_raw_fd())).unwrap();
         stream.write_all(format!("{line}\n").as_bytes()).unwrap();
@@ -146,97 +124,95 @@ impl Server {
     }
 
     /// Writes zoo.cfg anew, whole.
-    pub(crate) fn configure(&self, text: &str) {
+    pub fn configure(&self, text: &str) {
         fs::write(self.dir.join("zoo.cfg"), text).unwrap();
     }
 
     /// Its zoo.cfg.
-    #[allow(dead_code, reason = "tests/torture and tests/mixed need none")]
-    pub(crate) fn configuration(&self) -> String {
+    pub fn configuration(&self) -> String {
         fs::read_to_string(self.dir.join("zoo.cfg")).unwrap()
     }
 
     /// Writes myid.
-    pub(crate) fn identify(&self, sid: usize) {
+    pub fn identify(&self, sid: usize) {
         fs::write(self.data().join("myid"), format!("{sid}\n")).unwrap();
     }
 
     /// `dataDir`.
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.dir.join("data")
     }
 
     /// Where logs and snapshots are.
-    pub(crate) fn database(&self) -> PathBuf {
+    pub fn database(&self) -> PathBuf {
         self.data().join("version-2")
     }
 
-    fn said_path(&self) -> PathBuf {
+    fn log_path(&self) -> PathBuf {
         self.dir.join("stderr")
     }
 
     /// Everything it wrote to stderr in all its lives.
-    pub(crate) fn said(&self) -> String {
-        fs::read_to_string(self.said_path()).unwrap_or_default()
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.log_path()).unwrap_or_default()
     }
 
     /// Waits until it has written this. A thread of its own writes, which may come to it only after the server serves.
     #[track_caller]
-    pub(crate) fn wait_to_say(&self, text: &str) {
-        until(&format!("it says `{text}`"), || self.said().contains(text).then_some(()));
+    pub fn wait_for_log(&self, text: &str) {
+        until(&format!("it says `{text}`"), || self.log().contains(text).then_some(()));
     }
 
     /// Starts the process and waits for nothing.
-    pub(crate) fn start(&mut self) {
+    pub fn start(&mut self) {
         assert!(self.child.is_none(), "{} runs already", self.dir.display());
-        let said = File::options().create(true).append(true).open(self.said_path()).unwrap();
-        let mut command = self.program.command(&self.dir.join("zoo.cfg"));
+        let said = File::options().create(true).append(true).open(self.log_path()).unwrap();
+        let mut command = self.engine.command(&self.dir.join("zoo.cfg"));
         command.args(&self.arguments).envs(self.environment.clone());
-        if self.takes_orders {
+        if self.has_control_socket {
             command.arg("--state-file").arg(self.run_dir().join("server.json"));
         }
         if let Some(hosts) = &self.hosts {
             command = with_hosts(hosts, &command);
         }
         command.current_dir(&self.dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(said);
-        let place = self.place.as_ref();
+        let namespace = self.namespace.as_ref();
         let there = || {
-            place.into_iter().for_each(|(namespace, _)| enter(namespace));
+            namespace.into_iter().for_each(|(namespace, _)| enter(namespace));
             command.spawn().unwrap()
         };
         let child = thread::scope(|scope| scope.spawn(there).join().unwrap());
-        fs::write(self.dir.join(SERVER_PID), child.id().to_string()).unwrap();
         self.child = Some(child);
     }
 
     /// Starts it and waits for it to end by itself.
     #[track_caller]
-    pub(crate) fn start_in_vain(&mut self) -> Ended {
-        let before = self.said().len();
+    pub fn start_and_fail(&mut self) -> Exit {
+        let before = self.log().len();
         self.start();
         let code = until("the server ends by itself", || self.ended()).code();
-        Ended { code, said: self.said()[before..].to_owned() }
+        Exit { code, said: self.log()[before..].to_owned() }
     }
 
     /// Its exit status, if it has ended.
-    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn ended(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().unwrap()?;
         self.child = None;
         Some(status)
     }
 
     /// Whether the process was started and not ended by us.
-    pub(crate) fn is_running(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
     /// Its process id.
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.as_ref().unwrap().id()
     }
 
     /// kill -9; the process is gone when this returns.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
             let _ = child.wait();
@@ -245,13 +221,13 @@ impl Server {
 
     /// SIGTERM; returns how long the process took to end, and how it ended.
     #[track_caller]
-    pub(crate) fn stop(&mut self) -> (Duration, ExitStatus) {
+    pub fn stop(&mut self) -> (Duration, ExitStatus) {
         self.stop_by(Signal::TERM)
     }
 
     /// The same by another signal.
     #[track_caller]
-    pub(crate) fn stop_by(&mut self, by: Signal) -> (Duration, ExitStatus) {
+    pub fn stop_by(&mut self, by: Signal) -> (Duration, ExitStatus) {
         let began = std::time::Instant::now();
         signal(self.pid(), by);
         let status = until("a signal ends the server", || self.ended());
@@ -259,18 +235,18 @@ impl Server {
     }
 
     /// Removes logs, snapshots and epochs, as a lost disk would.
-    pub(crate) fn wipe(&self) {
+    pub fn wipe(&self) {
         fs::remove_dir_all(self.database()).unwrap();
     }
 
     /// Where it serves clients.
-    pub(crate) fn address(&self) -> SocketAddr {
-        let ip = self.place.as_ref().map_or(IpAddr::from([127, 0, 0, 1]), |(_, ip)| *ip);
+    pub fn address(&self) -> SocketAddr {
+        let ip = self.namespace.as_ref().map_or(IpAddr::from([127, 0, 0, 1]), |(_, ip)| *ip);
         SocketAddr::new(ip, self.port)
     }
 
     /// Its answer to a word; `None` when it gives none.
-    pub(crate) fn word(&self, word: &str) -> Option<String> {
+    pub fn word(&self, word: &str) -> Option<String> {
         let limit = Duration::from_secs(5);
         let mut stream = TcpStream::connect_timeout(&self.address(), limit).ok()?;
         stream.set_read_timeout(Some(limit)).ok()?;
@@ -281,37 +257,37 @@ impl Server {
     }
 
     /// What `srvr` reports, when it serves.
-    pub(crate) fn report(&self) -> Option<ServerReport> {
+    pub fn report(&self) -> Option<ServerReport> {
         ServerReport::parse(&self.word("srvr")?).ok()
     }
 
     /// Its mode, when it serves.
-    pub(crate) fn mode(&self) -> Option<Mode> {
+    pub fn mode(&self) -> Option<Mode> {
         self.report().map(|r| r.mode)
     }
 
     /// A value of `mntr`.
-    pub(crate) fn metric(&self, key: &str) -> Option<String> {
+    pub fn metric(&self, key: &str) -> Option<String> {
         let answer = self.word("mntr")?;
         answer.lines().find_map(|l| l.strip_prefix(key)?.strip_prefix('\t')).map(str::to_owned)
     }
 
     /// Waits until it serves; fails early when it ends instead.
     #[track_caller]
-    pub(crate) fn wait_serving(&mut self) -> Mode {
-        let found = within(crate::state::DEADLINE, || match self.ended() {
+    pub fn wait_serving(&mut self) -> Mode {
+        let found = within(crate::wait::DEADLINE, || match self.ended() {
             Some(status) => Some(Err(status)),
             None => self.mode().map(Ok),
         });
         match found {
             Some(Ok(mode)) => mode,
-            Some(Err(status)) => panic!("{} ended: {status}\n{}", self.dir.display(), self.said()),
-            None => panic!("{} does not serve\n{}", self.dir.display(), self.said()),
+            Some(Err(status)) => panic!("{} ended: {status}\n{}", self.dir.display(), self.log()),
+            None => panic!("{} does not serve\n{}", self.dir.display(), self.log()),
         }
     }
 
     /// The files of the database that are named so and by a zxid, the newest last.
-    pub(crate) fn files(&self, prefix: &str) -> Vec<PathBuf> {
+    pub fn files(&self, prefix: &str) -> Vec<PathBuf> {
         let zxid = |p: &Path| {
             let name = p.file_name()?.to_string_lossy().into_owned();
             u64::from_str_radix(name.strip_prefix(prefix)?.split('.').next()?, 16).ok()
@@ -328,7 +304,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
         if thread::panicking() {
-            let said = self.said();
+            let said = self.log();
             let lines: Vec<_> = said.lines().collect();
             eprintln!("--- {}, its last words:", self.dir.display());
             for line in &lines[lines.len().saturating_sub(25)..] {

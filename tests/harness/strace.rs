@@ -1,7 +1,7 @@
 //! Faults of system calls, by strace attached to a running server.
 
-use crate::leftovers::signal;
-use crate::state::until;
+use crate::run_dir::signal;
+use crate::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 /// An attached strace; dropping it lets the server go on without faults.
 #[derive(Debug)]
-pub(crate) struct Strace {
+pub struct Strace {
     child: Child,
     log: PathBuf,
 }
@@ -33,7 +33,7 @@ fn is_traced(tid: u32) -> bool {
 impl Strace {
     /// Attaches to all threads of a process; `fault` is what strace calls an injection.
     #[track_caller]
-    pub(crate) fn of_process(pid: u32, calls: &str, fault: &str, log: &Path) -> Strace {
+    pub fn of_process(pid: u32, calls: &str, fault: &str, log: &Path) -> Strace {
         Strace::attach(&["-f"], &pid.to_string(), calls, fault, log, || {
             threads(pid).iter().all(|(tid, _)| is_traced(*tid))
         })
@@ -41,7 +41,7 @@ impl Strace {
 
     /// Attaches to both threads that serve and write the log.
     #[track_caller]
-    pub(crate) fn of_log(pid: u32, calls: &str, fault: &str, log: &Path) -> Strace {
+    pub fn of_log(pid: u32, calls: &str, fault: &str, log: &Path) -> Strace {
         // A thread gives itself its name, which may be after the server's first answer.
         let serving = until("both serving threads have their names", || {
             let mut all = threads(pid);
@@ -83,12 +83,12 @@ impl Strace {
     }
 
     /// The calls that were made to fail, as strace writes them.
-    pub(crate) fn injected(&self) -> Vec<String> {
+    pub fn injected(&self) -> Vec<String> {
         self.lines().into_iter().filter(|l| l.contains("(INJECTED)")).collect()
     }
 
     /// Every call that it saw.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         fs::read_to_string(&self.log).unwrap_or_default().lines().map(str::to_owned).collect()
     }
 }

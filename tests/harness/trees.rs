@@ -1,35 +1,35 @@
 //! What a server holds, read through its client port, and whether all hold the same.
 
 use crate::client::{Client, get_body};
+use crate::engine::Engine;
 use crate::ensemble::Ensemble;
-use crate::program::Program;
 use crate::server::Server;
 use std::collections::{BTreeMap, VecDeque};
-use zkctl::config::MemberList;
-use zkctl::jute::Reader;
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::Stat;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::Stat;
 
 /// Requests sent at once.
 const PIECE: usize = 500;
 
 /// Each server writes it for itself when it begins to serve, and its stat says when that was.
-pub(crate) const CONFIG: &str = "/zookeeper/config";
+pub const CONFIG: &str = "/zookeeper/config";
 
 /// The member list that a server shows.
 #[track_caller]
-pub(crate) fn members_of(server: &Server) -> MemberList {
+pub fn members_of(server: &Server) -> MemberList {
     let text = Client::of(server.address()).get(CONFIG).0;
     MemberList::from_dynamic_text("", std::str::from_utf8(&text).unwrap()).unwrap()
 }
 
 /// Every znode of a server: data and stat as they came.
-pub(crate) type Dump = BTreeMap<String, Vec<u8>>;
+pub type Dump = BTreeMap<String, Vec<u8>>;
 
 /// Reads a whole tree, after a sync.
 #[track_caller]
-pub(crate) fn dump(client: &mut Client) -> Dump {
+pub fn dump(client: &mut Client) -> Dump {
     client.sync();
     let mut tree = Dump::new();
     let mut unread: VecDeque<String> = ["/".to_owned()].into();
@@ -37,7 +37,7 @@ pub(crate) fn dump(client: &mut Client) -> Dump {
         let paths: Vec<_> = unread.drain(..unread.len().min(PIECE)).collect();
         let ask = |p: &String| [(OpCode::GetData, get_body(p)), (OpCode::GetChildren, get_body(p))];
         let requests: Vec<_> = paths.iter().flat_map(ask).collect();
-        let replies = crate::state::until("a piece of the tree is read", || client.pipeline(&requests).ok());
+        let replies = crate::wait::until("a piece of the tree is read", || client.pipeline(&requests).ok());
         for (path, pair) in paths.into_iter().zip(replies.chunks_exact(2)) {
             assert_eq!((pair[0].err, pair[1].err), (ErrorCode::OK, ErrorCode::OK), "{path}");
             let slash = if path == "/" { "" } else { "/" };
@@ -55,13 +55,13 @@ pub(crate) fn dump(client: &mut Client) -> Dump {
 }
 
 /// The data of a znode in a dump.
-pub(crate) fn data_of<'a>(dump: &'a Dump, path: &str) -> Option<&'a [u8]> {
+pub fn data_of<'a>(dump: &'a Dump, path: &str) -> Option<&'a [u8]> {
     Reader::new(dump.get(path)?).buffer().ok()?
 }
 
 /// Reads the trees of all running servers and fails unless they are the same; returns the tree.
 #[track_caller]
-pub(crate) fn assert_equal(ensemble: &Ensemble) -> Dump {
+pub fn assert_equal(ensemble: &Ensemble) -> Dump {
     ensemble.wait_serving();
     let running = || ensemble.servers.iter().filter(|s| s.is_running());
     let dumps: Vec<_> = running().map(|s| dump(&mut Client::of(s.address()))).collect();
@@ -69,10 +69,10 @@ pub(crate) fn assert_equal(ensemble: &Ensemble) -> Dump {
         assert_same(&format!("servers 1 and {}", index + 1), &dumps[0], other);
     }
     // Apache's servers count what they were sent while it changed, and mended with the txns that followed.
-    for server in running().filter(|s| s.program == Program::Zkctl) {
+    for server in running().filter(|s| s.engine == Engine::Zkctl) {
         let mismatches = server.metric("zk_digest_mismatches_count");
         let whose =
-            format!("{:?} at {}: digests of the log and of the tree agree", server.program, server.address());
+            format!("{:?} at {}: digests of the log and of the tree agree", server.engine, server.address());
         assert_eq!(mismatches.as_deref(), Some("0"), "{whose}");
     }
     dumps.into_iter().next().unwrap()
@@ -80,7 +80,7 @@ pub(crate) fn assert_equal(ensemble: &Ensemble) -> Dump {
 
 /// Fails with what is different.
 #[track_caller]
-pub(crate) fn assert_same(which: &str, a: &Dump, b: &Dump) {
+pub fn assert_same(which: &str, a: &Dump, b: &Dump) {
     assert!(a == b, "{which} differ: {}", difference(a, b));
 }
 

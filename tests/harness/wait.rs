@@ -1,39 +1,60 @@
 //! Waiting on state.
 
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long anything may take: generous, for a machine that does other things too.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// How long to rest between two looks.
-const REST: Duration = Duration::from_millis(5);
+/// The pause between two polls. It grows with the wait, since polls take CPU from the tests that run concurrently.
+const REST: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(50);
 
-/// Looks until there is something, or fails naming `what` was waited for.
+/// The result of one poll: `true` or `Some` ends the waiting.
+pub trait Polled {
+    type Found;
+    fn found(self) -> Option<Self::Found>;
+}
+
+impl Polled for bool {
+    type Found = ();
+    fn found(self) -> Option<()> {
+        self.then_some(())
+    }
+}
+
+impl<T> Polled for Option<T> {
+    type Found = T;
+    fn found(self) -> Option<T> {
+        self
+    }
+}
+
+/// Polls until a state is reached; fails, naming `what`, after `DEADLINE`.
 #[track_caller]
-pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    match within(DEADLINE, &mut look) {
+pub fn until<P: Polled>(what: &str, mut look: impl FnMut() -> P) -> P::Found {
+    match within(DEADLINE, || look().found()) {
         Some(found) => found,
         None => panic!("not within {DEADLINE:?}: {what}"),
     }
 }
 
 /// Looks until there is something or the time is up.
-pub(crate) fn within<T>(time: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + time;
+pub fn within<T>(time: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
+    let begun = Instant::now();
     loop {
         if let Some(found) = look() {
             return Some(found);
         }
-        if Instant::now() >= deadline {
+        if begun.elapsed() >= time {
             return None;
         }
-        std::thread::sleep(REST);
+        std::thread::sleep((begun.elapsed() / 10).clamp(*REST.start(), *REST.end()));
     }
 }
 
 /// A number from the environment, for longer runs than the default one.
-pub(crate) fn setting(name: &str, default: u64) -> u64 {
+pub fn setting(name: &str, default: u64) -> u64 {
     match std::env::var(name) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")),
         Err(_) => default,
@@ -41,8 +62,7 @@ pub(crate) fn setting(name: &str, default: u64) -> u64 {
 }
 
 /// Sets a flag when it is dropped: a test that fails must end the threads that it waits for.
-#[allow(dead_code, reason = "not every test program has such threads")]
-pub(crate) struct SetWhenDropped<'a>(pub(crate) &'a AtomicBool);
+pub struct SetWhenDropped<'a>(pub &'a AtomicBool);
 
 impl Drop for SetWhenDropped<'_> {
     fn drop(&mut self) {

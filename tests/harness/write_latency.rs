@@ -1,17 +1,17 @@
 //! How long a client waits for its writes while something happens to the servers.
 
 use crate::client::{Client, set_body};
-use crate::state::until;
+use crate::wait::until;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
 
 /// One client that writes without a pause.
-pub(crate) struct Slowest {
+pub struct WriteLatency {
     shared: Arc<Shared>,
     thread: thread::JoinHandle<()>,
 }
@@ -42,16 +42,16 @@ fn write(server: SocketAddr, shared: &Shared) {
     client.close();
 }
 
-impl Slowest {
-    pub(crate) fn watch(server: SocketAddr) -> Slowest {
+impl WriteLatency {
+    pub fn watch(server: SocketAddr) -> WriteLatency {
         let shared = Arc::new(Shared::default());
         let own = Arc::clone(&shared);
-        Slowest { shared, thread: thread::spawn(move || write(server, &own)) }
+        WriteLatency { shared, thread: thread::spawn(move || write(server, &own)) }
     }
 
     /// Waits until this many more writes are acknowledged.
     #[track_caller]
-    pub(crate) fn wait_for(&self, more: u64) {
+    pub fn wait_for(&self, more: u64) {
         let written = || self.shared.written.load(Ordering::SeqCst);
         let target = written() + more;
         until("more writes are acknowledged", || {
@@ -61,16 +61,16 @@ impl Slowest {
     }
 
     /// The longest wait since the last call.
-    pub(crate) fn take(&self) -> u64 {
+    pub fn take(&self) -> u64 {
         self.shared.longest.swap(0, Ordering::SeqCst)
     }
 
     /// How long a write takes on average, in microseconds.
-    pub(crate) fn mean(&self) -> u64 {
+    pub fn mean(&self) -> u64 {
         self.shared.waited.load(Ordering::SeqCst) / self.shared.written.load(Ordering::SeqCst).max(1)
     }
 
-    pub(crate) fn end(self) {
+    pub fn end(self) {
         self.shared.is_over.store(true, Ordering::SeqCst);
         self.thread.join().unwrap();
     }

@@ -4,15 +4,15 @@
 //! known exactly: nothing less, and nothing more.
 
 use crate::client::{Client, create_body, set_body};
-use crate::state::until;
 use crate::trees::{Dump, data_of};
+use crate::wait::until;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
 
 /// Writes that one writer has under way at once.
 const PIPELINE: u64 = 8;
@@ -23,25 +23,25 @@ const REST: Duration = Duration::from_millis(2);
 
 /// What one writer was told is done.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Written {
+pub struct Written {
     writer: u64,
     /// Znodes 0 to here.
     znodes: u64,
     /// The last value of its register.
     register: u64,
     /// Connections lost on the way.
-    pub(crate) reconnects: u64,
+    pub reconnects: u64,
     expired: u64,
 }
 
 impl Written {
     /// Acknowledged writes.
-    pub(crate) fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         self.znodes + self.register
     }
 
     /// Whether a tree lacks some of it.
-    pub(crate) fn is_missing_in(&self, tree: &Dump) -> bool {
+    pub fn is_missing_in(&self, tree: &Dump) -> bool {
         let lacks = |n| data_of(tree, &znode(self.writer, n)) != Some(value(self.writer, n).as_bytes());
         let found = data_of(tree, &register(self.writer));
         let found: Option<u64> = found.and_then(|b| std::str::from_utf8(b).ok()?.parse().ok());
@@ -50,7 +50,7 @@ impl Written {
 
     /// Fails unless a tree holds all of it.
     #[track_caller]
-    pub(crate) fn check(&self, tree: &Dump) {
+    pub fn check(&self, tree: &Dump) {
         let writer = self.writer;
         for n in 0..self.znodes {
             let path = znode(writer, n);
@@ -159,7 +159,7 @@ fn write(writer: u64, servers: &[SocketAddr], shared: &Shared) {
 
 /// Writers at work.
 #[derive(Debug)]
-pub(crate) struct Writers {
+pub struct Writers {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
     /// Writes beyond those that are waited for.
@@ -169,7 +169,7 @@ pub(crate) struct Writers {
 impl Writers {
     /// Starts `count` writers, the first servers of which are spread.
     #[track_caller]
-    pub(crate) fn start(servers: &[SocketAddr], count: u64) -> Writers {
+    pub fn start(servers: &[SocketAddr], count: u64) -> Writers {
         Client::connect(servers, 0).create("/load", b"");
         let shared = Arc::new(Shared::default());
         *shared.written.lock().unwrap() =
@@ -184,14 +184,14 @@ impl Writers {
 
     /// From now on only so many writes are made beyond those that are waited for: a server on a small disk
     /// that takes many snapshots would fill it while another starts.
-    pub(crate) fn hold_back(mut self, slack: u64) -> Writers {
+    pub fn hold_back(mut self, slack: u64) -> Writers {
         self.slack = slack;
         self.shared.allowed.store(self.acknowledged() + slack, Ordering::SeqCst);
         self
     }
 
     /// Writes acknowledged so far.
-    pub(crate) fn acknowledged(&self) -> u64 {
+    pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::SeqCst)
     }
 
@@ -201,7 +201,7 @@ impl Writers {
 
     /// Waits until this many more writes are acknowledged.
     #[track_caller]
-    pub(crate) fn wait_for(&self, more: u64) {
+    pub fn wait_for(&self, more: u64) {
         let target = self.acknowledged() + more;
         if self.slack > 0 {
             self.shared.allowed.store(target + self.slack, Ordering::SeqCst);
@@ -214,7 +214,7 @@ impl Writers {
 
     /// Waits until every writer has all its writes acknowledged and rests; returns them.
     #[track_caller]
-    pub(crate) fn pause(&self) -> Vec<Written> {
+    pub fn pause(&self) -> Vec<Written> {
         self.shared.paused.store(true, Ordering::SeqCst);
         until("every write under way is acknowledged", || {
             self.assert_alive();
@@ -225,14 +225,14 @@ impl Writers {
 
     /// Ends a pause.
     #[track_caller]
-    pub(crate) fn go_on(&self) {
+    pub fn go_on(&self) {
         self.shared.paused.store(false, Ordering::SeqCst);
         until("the writers go on", || (self.shared.parked.load(Ordering::SeqCst) == 0).then_some(()));
     }
 
     /// Ends the writers; returns what each was told.
     #[track_caller]
-    pub(crate) fn end(mut self) -> Vec<Written> {
+    pub fn end(mut self) -> Vec<Written> {
         self.shared.over.store(true, Ordering::SeqCst);
         for thread in std::mem::take(&mut self.threads) {
             thread.join().unwrap();

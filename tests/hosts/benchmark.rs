@@ -1,8 +1,12 @@
 //! zkctl beside what it replaces: a loop over ssh, and Ansible. Measured on the same hosts in one run.
 
+use crate::hosts::load::Operator;
 use std::time::Duration;
 
-use crate::world::{Done, World, program, until};
+use crate::hosts::ssh_hosts::SshHosts;
+use harness::command::Finished;
+use harness::command::program;
+use harness::wait::until;
 
 const SITE: &str = include_str!("ansible/site.yml");
 const RESTART: &str = include_str!("ansible/restart.yml");
@@ -21,7 +25,7 @@ struct Timed {
 struct Figures(Vec<Timed>);
 
 impl Figures {
-    fn add(&mut self, what: &'static str, by: &'static str, done: &Done) {
+    fn add(&mut self, what: &'static str, by: &'static str, done: &Finished) {
         match self.0.iter_mut().find(|t| (t.what, t.by) == (what, by)) {
             Some(timed) => timed.took.push(done.took),
             None => self.0.push(Timed { what, by, took: vec![done.took] }),
@@ -50,7 +54,7 @@ fn role(host: usize) -> &'static str {
     if host <= 5 { "participant" } else { "observer" }
 }
 
-fn write_files(world: &World, hosts: usize) {
+fn write_files(world: &SshHosts, hosts: usize) {
     let mut inventory = String::from(
         "cluster: many\nssh: { user: root, host_keys: accept-new }\npaths: { base: /data/server }\n\
          config: { preAllocSize: 1024 }\nnodes:\n",
@@ -71,26 +75,26 @@ fn write_files(world: &World, hosts: usize) {
     std::fs::copy(program(), world.path("ansible/zkctl")).unwrap();
 }
 
-fn playbook(world: &World, name: &str) -> Done {
+fn playbook(world: &SshHosts, name: &str) -> Finished {
     let words = ["ansible-playbook", "-i", "ansible/hosts.ini", &format!("ansible/{name}.yml")];
-    Done::of(&mut world.operator_command(&words), &words.join(" ")).expect(0)
+    Finished::of(&mut world.operator_command(&words), &words.join(" ")).expect(0)
 }
 
 /// What scripts do: one host after the other.
-fn ssh_loop(world: &World, hosts: usize) -> Done {
+fn ssh_loop(world: &SshHosts, hosts: usize) -> Finished {
     let addresses: Vec<_> = (1..=hosts).map(address).collect();
     let script = format!(
         "n=0; for h in {}; do n=$((n+1)); \
          ssh -o ConnectTimeout=5 root@$h /data/server/n$n/bin/zkServer.sh status; done",
         addresses.join(" ")
     );
-    Done::of(&mut world.operator_command(&["sh", "-c", &script]), "a loop over ssh")
+    Finished::of(&mut world.operator_command(&["sh", "-c", &script]), "a loop over ssh")
 }
 
 fn measure(hosts: usize, rounds: usize) {
     let made: Vec<_> = (1..=hosts).map(|host| (name(host), address(host))).collect();
     let made: Vec<_> = made.iter().map(|(name, address)| (name.as_str(), address.as_str(), 300)).collect();
-    let world = World::new(&made);
+    let world = SshHosts::new(&made);
     write_files(&world, hosts);
     let mut figures = Figures(Vec::new());
     for _ in 0..rounds {

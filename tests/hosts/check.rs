@@ -1,9 +1,13 @@
 //! `zkctl check` before the first deploy: nothing is on the hosts yet, and nothing is afterwards.
 
+use crate::hosts::load::Operator;
 use serde_json::Value;
 
-use crate::world::{Done, World, program, until};
-use crate::{HOSTS, json};
+use crate::hosts::ssh_hosts::SshHosts;
+use crate::hosts::{HOSTS, json};
+use harness::command::Finished;
+use harness::command::program;
+use harness::wait::until;
 
 /// The hosts call each other `one`, `two` and `three`.
 const INVENTORY: &str = "\
@@ -17,7 +21,7 @@ nodes:
 const NAMES: &str = "127.0.0.1 localhost\n192.168.10.126 one\n192.168.10.127 two\n192.168.10.128 three\n";
 
 /// Severity, nodes, and what is wrong with which fix.
-fn findings(done: &Done) -> Vec<(String, String, String)> {
+fn findings(done: &Finished) -> Vec<(String, String, String)> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let nodes = |value: &Value| value.as_array().unwrap().iter().map(text).collect::<Vec<_>>().join(",");
     let one = |f: &Value| {
@@ -28,7 +32,7 @@ fn findings(done: &Done) -> Vec<(String, String, String)> {
 
 #[test]
 fn a_check_names_the_host_and_the_fix_before_the_first_deploy() {
-    let mut world = World::new(&HOSTS);
+    let mut world = SshHosts::new(&HOSTS);
     world.write("inventories/prod.yaml", INVENTORY);
     for (name, _, _) in HOSTS {
         let file = format!("{name}.hosts");
@@ -83,7 +87,7 @@ const SLOW_DD: &str = "#!/bin/sh\nsleep 0.1\n/run/dd \"$@\" 2>/dev/null\n\
 
 #[test]
 fn a_check_finds_a_slow_disk_and_leaves_no_file_there_when_it_is_killed() {
-    let world = World::new(&HOSTS[..1]);
+    let world = SshHosts::new(&HOSTS[..1]);
     let one = INVENTORY.lines().take(4).collect::<Vec<_>>().join("\n").replace(", address: one", "");
     world.write("inventories/one.yaml", &one);
     world.write("slow-dd", SLOW_DD);

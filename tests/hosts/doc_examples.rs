@@ -1,10 +1,10 @@
 //! docs/from-the-article.md, executed: its `console` blocks are commands with their output.
 
-use crate::world::World;
+use crate::hosts::ssh_hosts::SshHosts;
 
 /// A command, without the comment after it, and the lines it must print; `…` stands for anything, a line of it alone for any
 /// lines.
-pub(crate) struct Shown {
+pub(crate) struct Example {
     pub(crate) command: String,
     pub(crate) expected: Vec<String>,
 }
@@ -19,12 +19,12 @@ pub(crate) fn blocks(text: &str) -> Vec<String> {
 }
 
 /// The commands of a block.
-pub(crate) fn commands(block: &str) -> Vec<Shown> {
-    let mut out: Vec<Shown> = Vec::new();
+pub(crate) fn commands(block: &str) -> Vec<Example> {
+    let mut out: Vec<Example> = Vec::new();
     for line in block.lines() {
         if line.starts_with("$ ") || line.starts_with("zk1$ ") {
             let command = line.split("  #").next().unwrap().trim_end();
-            out.push(Shown { command: command.into(), expected: Vec::new() });
+            out.push(Example { command: command.into(), expected: Vec::new() });
         } else if let Some(last) = out.last_mut() {
             last.expected.push(line.into());
         }
@@ -33,7 +33,7 @@ pub(crate) fn commands(block: &str) -> Vec<Shown> {
 }
 
 /// What a command prints: progress first, then results, as a terminal shows it.
-pub(crate) fn run(world: &World, command: &str) -> String {
+pub(crate) fn run(world: &SshHosts, command: &str) -> String {
     if let Some(line) = command.strip_prefix("$ zkctl ") {
         let done = world.zkctl(line);
         // Only a slow machine has to wait for longer than a second.

@@ -2,19 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use crate::by_hand::{Typed, members};
-use crate::page::{blocks, commands, fits, run};
-use crate::world::{World, until};
-use crate::{HOSTS, prod};
+use crate::hosts::doc_examples::{blocks, commands, fits, run};
+use crate::hosts::manual_apache::{ManualApache, members};
+use crate::hosts::ssh_hosts::SshHosts;
+use crate::hosts::{HOSTS, prod};
+use harness::wait::until;
 
 /// An Apache ensemble on three hosts, set up as the article tells it.
-fn typed_by_hand() -> World {
-    let world = World::new(&HOSTS);
+fn typed_by_hand() -> SshHosts {
+    let world = SshHosts::new(&HOSTS);
     let list = members(&HOSTS.map(|(_, address, _)| address));
     let start = |at: usize| {
         let (name, _, _) = HOSTS[at];
         let dir = format!("/data/server/{name}");
-        world.on(name, &Typed { id: at + 1, dir: &dir, port: 2181 }.commands(&list));
+        world.on(name, &ManualApache { id: at + 1, dir: &dir, port: 2181 }.commands(&list));
     };
     let ask = "(exec 3<>/dev/tcp/127.0.0.1/2181 && printf srvr >&3 && cat <&3) 2>/dev/null || true";
     let serves = |name: &str| until(&format!("{name} serves"), || world.on(name, ask).contains("Mode: "));
@@ -29,7 +30,7 @@ fn typed_by_hand() -> World {
 }
 
 /// All files of the hosts' own, with what is in those that a server does not write.
-fn files(world: &World) -> Vec<String> {
+fn files(world: &SshHosts) -> Vec<String> {
     let script = "find /data /run /var/lib/zkctl ! -type d 2>/dev/null | sort; \
                   find /data -path '*/conf/*' -type f | sort | xargs sha256sum";
     HOSTS.iter().map(|(name, _, _)| world.on(name, script)).collect()

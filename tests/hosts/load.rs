@@ -2,12 +2,12 @@
 //! znode after the other and, in the end, looks whether every acknowledged one is there.
 
 use std::io::Read as _;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use zkctl::client::{Client, ClientError, CreateMode, Options};
 
-use crate::world::{World, until};
+use harness::wait::until;
 
 const VARIABLE: &str = "ZKCTL_TEST_LOAD_STOP_FILE";
 const SERVERS: &[&str] = &["192.168.10.126", "192.168.10.127", "192.168.10.128"];
@@ -23,6 +23,14 @@ pub(crate) struct Writes {
 /// Gaps that are worth a line of the test's output, ms.
 const NOTICED_MS: u64 = 100;
 
+/// The operator's machine, on which the load runs.
+pub(crate) trait Operator {
+    /// A file in the operator's directory.
+    fn path(&self, name: &str) -> String;
+    /// A command on the operator's machine, in the operator's directory.
+    fn operator_command(&self, words: &[&str]) -> Command;
+}
+
 /// The running process.
 pub(crate) struct Load {
     child: Child,
@@ -30,13 +38,13 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn start(world: &World) -> Load {
+    pub(crate) fn start(world: &impl Operator) -> Load {
         let stop = world.path("load.stop");
         let begun = begun_file(&stop);
         let _ = std::fs::remove_file(&stop);
         let _ = std::fs::remove_file(&begun);
         let me = std::env::current_exe().unwrap().display().to_string();
-        let words = [me.as_str(), "load::the_load_itself", "--exact", "--ignored", "--nocapture"];
+        let words = [me.as_str(), "hosts::load::the_load_itself", "--exact", "--ignored", "--nocapture"];
         let child =
             world.operator_command(&words).env(VARIABLE, &stop).stderr(Stdio::null()).spawn().unwrap();
         until("the load's first write is acknowledged", || std::path::Path::new(&begun).exists());

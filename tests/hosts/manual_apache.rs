@@ -21,7 +21,7 @@ export SERVER_JVMFLAGS="-Xmx${ZK_SERVER_HEAP:-1000}m $SERVER_JVMFLAGS"
 const JAVA: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
 
 /// One server of the ensemble.
-pub(crate) struct Typed<'a> {
+pub(crate) struct ManualApache<'a> {
     pub(crate) id: usize,
     pub(crate) dir: &'a str,
     /// For clients; the next two are for the other servers.
@@ -34,11 +34,11 @@ pub(crate) fn members(addresses: &[&str]) -> String {
     addresses.iter().enumerate().map(line).collect()
 }
 
-impl Typed<'_> {
+impl ManualApache<'_> {
     /// What is typed on the host to set the server up and start it. `lines` are the member list and further settings.
     pub(crate) fn commands(&self, lines: &str) -> String {
-        let Typed { id, dir, port } = self;
-        let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/zookeeper-3.9");
+        let ManualApache { id, dir, port } = self;
+        let jars = harness::paths::apache_jars();
         let scripts = Path::new("/usr/share/zookeeper/bin/zkServer.sh");
         assert!(jars.exists() && scripts.exists(), "Apache ZooKeeper is missing: run tests/install-deps");
         let jars = jars.display();

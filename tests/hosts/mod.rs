@@ -1,44 +1,30 @@
 //! Operating three real hosts: network namespaces with sshd, the addresses of the shipped inventory, and
 //! the operator's commands typed as they are.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stdout, reason = "a failed test shows what was done")]
-
-#[path = "hosts/beside.rs"]
-mod beside;
-#[path = "hosts/browsed.rs"]
-mod browsed;
-#[path = "hosts/by_hand.rs"]
-mod by_hand;
-#[path = "hosts/check.rs"]
+mod benchmark;
 mod check;
-#[path = "hosts/import.rs"]
+mod doc_examples;
 mod import;
-#[path = "hosts/load.rs"]
-mod load;
-#[path = "hosts/page.rs"]
-mod page;
-#[path = "hosts/world.rs"]
-mod world;
+pub(crate) mod load;
+mod manual_apache;
+mod ssh_hosts;
+mod web_ui;
 
+use crate::hosts::load::Operator;
+use harness::paths::shipped;
 use std::fs;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
+use harness::wait::until;
 use load::Load;
-use world::{World, until};
+use ssh_hosts::SshHosts;
 
 const HOSTS: [(&str, &str, u32); 3] =
     [("zk1", "192.168.10.126", 2000), ("zk2", "192.168.10.127", 2000), ("zk3", "192.168.10.128", 2000)];
 
-fn shipped(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories").join(name);
-    fs::read_to_string(path).unwrap()
-}
-
 /// Three fresh hosts and the shipped inventory, unedited.
-fn prod() -> World {
-    let world = World::new(&HOSTS);
+fn prod() -> SshHosts {
+    let world = SshHosts::new(&HOSTS);
     world.write("inventories/prod.yaml", &shipped("prod.yaml"));
     world
 }
@@ -109,7 +95,7 @@ fn the_operator_s_day() {
     assert!(world.on("zk2", "tail -n 1 /data/server/.zkctl/audit.log").contains("zkctl start"));
 }
 
-fn status_is_what_srvr_says(world: &World) {
+fn status_is_what_srvr_says(world: &SshHosts) {
     let done = world.zkctl("status -o json").expect(0);
     let status = json(&done.stdout);
     assert_eq!(status["health"], "healthy");
@@ -197,7 +183,7 @@ fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
     let mut world = prod();
     let (head, _) =
         shipped("prod.yaml").split_once("nodes:\n").map(|(a, b)| (a.to_owned(), b.len())).unwrap();
-    let write = |world: &World, file: &str, nodes: &[(i64, &str)]| {
+    let write = |world: &SshHosts, file: &str, nodes: &[(i64, &str)]| {
         let node = |(id, role): &(i64, &str)| {
             let host = 125 + id;
             format!("  - {{ name: zk{id}, id: {id}, host: 192.168.10.{host}{role} }}\n")
@@ -232,7 +218,7 @@ fn an_interrupted_conversion_is_completed_by_the_next_run() {
     // Killed after each of its first steps in turn; the last run goes through.
     for wait_for in ["[1/3]", "[2/3]", "[1/", "[1/"] {
         use std::io::BufRead as _;
-        let program = world::program();
+        let program = harness::command::program();
         let words = [program.as_str(), "add-observer", "zk3", "--yes"];
         let mut child = world.operator_command(&words).spawn().unwrap();
         let stderr = std::io::BufReader::new(child.stderr.take().unwrap());
@@ -322,7 +308,7 @@ fn prod_with(ssh: &str, net: &str, more: &str) -> String {
 
 #[test]
 fn hosts_behind_a_jump_host_are_operated_through_it() {
-    let mut world = World::new(&[("gate", "192.168.10.5", 50)]);
+    let mut world = SshHosts::new(&[("gate", "192.168.10.5", 50)]);
     let behind = HOSTS.map(|(name, address, mb)| (name, address.replace(".10.", ".20."), mb));
     let behind: Vec<(&str, &str, u32)> = behind.iter().map(|(n, a, mb)| (*n, a.as_str(), *mb)).collect();
     world.add_hosts_behind("gate", "192.168.20.1/24", &behind);
@@ -411,7 +397,7 @@ fn an_ordinary_user_operates_with_sudo_and_servers_run_as_their_own_user() {
 fn a_taken_port_and_a_full_disk_are_named() {
     let mut hosts = HOSTS;
     hosts[1].2 = 40;
-    let mut world = World::new(&hosts);
+    let mut world = SshHosts::new(&hosts);
     world.write("inventories/prod.yaml", &shipped("prod.yaml"));
     world.start_on("zk3", "exec python3 -c 'import socket,time; s=socket.socket(); s.bind((\"\",2182)); s.listen(); time.sleep(600)'");
     until("the port is taken", || world.listens("zk3", 2182));
@@ -490,15 +476,19 @@ fn the_article_s_scripts_go_on_working() {
 
 #[test]
 fn the_page_beside_the_article_is_true() {
-    let text = include_str!("../docs/from-the-article.md");
+    let text = include_str!("../../docs/from-the-article.md");
     let (english, chinese) = text.split_once("## 中文").unwrap();
-    assert_eq!(page::blocks(english), page::blocks(chinese), "both languages show the same commands");
+    assert_eq!(
+        doc_examples::blocks(english),
+        doc_examples::blocks(chinese),
+        "both languages show the same commands"
+    );
     let world = prod();
     let mut wrong = String::new();
-    for shown in page::blocks(english).iter().flat_map(|b| page::commands(b)) {
-        let said = page::run(&world, &shown.command);
+    for shown in doc_examples::blocks(english).iter().flat_map(|b| doc_examples::commands(b)) {
+        let said = doc_examples::run(&world, &shown.command);
         let lines: Vec<&str> = said.lines().collect();
-        if !page::fits(&shown.expected, &lines) {
+        if !doc_examples::fits(&shown.expected, &lines) {
             wrong += &format!("{}\n{}\n--- but it says:\n{said}\n", shown.command, shown.expected.join("\n"));
         }
     }
@@ -511,7 +501,7 @@ fn a_plan_is_carried_out_when_ssh_has_ended_its_connections_meanwhile() {
     use std::io::{Read as _, Write as _};
 
     let world = prod();
-    let typed = format!("{} deploy inventories/prod.yaml", world::program());
+    let typed = format!("{} deploy inventories/prod.yaml", harness::command::program());
     let mut command = world.operator_command(&["script", "-qec", &typed, "/dev/null"]);
     let mut child = command.stdin(std::process::Stdio::piped()).spawn().unwrap();
     let (mut input, mut output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());

@@ -3,29 +3,31 @@
 //!
 //! Everything is named after this process, so that a later run finds and removes what a killed one left.
 
-#[path = "commands.rs"]
-mod commands;
-
+use crate::hosts::load::Operator;
+use harness::run_dir::fresh_dir;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-pub(crate) use commands::{Done, program, until};
-use commands::{must, require_root_and, run};
+use harness::command::{Finished, must, program, require_root_and, run};
+use harness::wait::until;
 
 const PREFIX: &str = "zkt";
 /// Accounts of a host's own count from here.
 const FIRST_UID: u32 = 4242;
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+static COUNT: AtomicU32 = AtomicU32::new(0);
+/// The mount points that this process had to create. They are removed with the last hosts.
+static MOUNT_POINTS: Mutex<Vec<&str>> = Mutex::new(Vec::new());
 
 /// Hosts and operator.
-pub(crate) struct World {
+pub(crate) struct SshHosts {
     pub(crate) dir: PathBuf,
     hosts: Vec<Host>,
-    made: Vec<PathBuf>,
-    _turn: MutexGuard<'static, ()>,
+    /// What the names of its namespaces begin with.
+    prefix: String,
 }
 
 struct Host {
@@ -67,30 +69,30 @@ fn sweep() {
             continue;
         };
         let gone = owner.parse::<u32>().is_ok_and(|pid| !Path::new(&format!("/proc/{pid}")).exists());
-        if gone || owner == std::process::id().to_string() {
+        if gone {
             end(namespace);
         }
     }
 }
 
-impl World {
+impl SshHosts {
     /// Hosts by name and address; `data_mb` bounds /data.
-    pub(crate) fn new(hosts: &[(&str, &str, u32)]) -> World {
+    pub(crate) fn new(hosts: &[(&str, &str, u32)]) -> SshHosts {
         require_root_and(&["ip", "ssh", "ssh-keygen", "unshare", "sshd", "sudo"]);
-        let turn = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let dir = fresh_dir("hosts");
+        fs::create_dir(dir.join("ssh")).unwrap();
+        let prefix = format!("{PREFIX}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let mut world = SshHosts { dir, hosts: Vec::new(), prefix };
+        let mut made = MOUNT_POINTS.lock().unwrap();
         sweep();
-        let dir = std::env::temp_dir().join(format!("{PREFIX}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(dir.join("ssh")).unwrap();
-        let mut made = Vec::new();
-        for place in ["/data", "/root/.ssh", "/var/lib/zkctl"] {
-            if !Path::new(place).exists() {
-                fs::create_dir_all(place).unwrap();
-                made.push(place.into());
+        for point in ["/data", "/root/.ssh", "/var/lib/zkctl"] {
+            if !Path::new(point).exists() {
+                fs::create_dir_all(point).unwrap();
+                made.push(point);
             }
         }
-        let mut world = World { dir, hosts: Vec::new(), made, _turn: turn };
         must("ip", &["netns", "add", &world.operator()]);
+        drop(made);
         world.ip(&world.operator(), &["link", "set", "lo", "up"]);
         world.add_bridge(&world.operator(), "192.168.10.1/24");
         must("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &world.path("ssh/id_ed25519")]);
@@ -104,12 +106,8 @@ impl World {
         must("ip", &[&["-n", namespace], arguments].concat());
     }
 
-    pub(crate) fn path(&self, name: &str) -> String {
-        self.dir.join(name).display().to_string()
-    }
-
     fn operator(&self) -> String {
-        format!("{PREFIX}-{}-op", std::process::id())
+        format!("{}-op", self.prefix)
     }
 
     fn host(&self, name: &str) -> &Host {
@@ -137,7 +135,7 @@ impl World {
     }
 
     fn add_host_on(&mut self, lan: String, name: &str, address: &str, data_mb: u32) {
-        let namespace = format!("{PREFIX}-{}-{name}", std::process::id());
+        let namespace = format!("{}-{name}", self.prefix);
         must("ip", &["netns", "add", &namespace]);
         must(
             "ip",
@@ -310,18 +308,6 @@ impl World {
         self.on(name, &format!("exec 3<>/dev/tcp/127.0.0.1/2181; printf {word} >&3; cat <&3"))
     }
 
-    /// A command at the operator's place, in the operator's directory.
-    pub(crate) fn operator_command(&self, words: &[&str]) -> Command {
-        let script = "mount --make-rprivate / && mount --bind \"$1\" /root/.ssh && cd \"$2\" && shift 2 && exec \"$@\"";
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.operator(), "unshare", "-m", "--", "sh", "-c", script, "sh"]);
-        command.args([&self.path("ssh"), &self.path("")]);
-        command.args(words);
-        command.env_remove("ZKCTL_INVENTORY").env("HOME", "/root").env_remove("SSH_AUTH_SOCK");
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
-    }
-
     /// Ends the processes that keep the operator's connections over ssh; answers how many there were.
     pub(crate) fn end_connections(&self) -> usize {
         let is_ssh = |pid: &u32| fs::read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == b"ssh\n");
@@ -334,10 +320,10 @@ impl World {
     }
 
     /// Runs `zkctl` as the operator types it.
-    pub(crate) fn zkctl(&self, line: &str) -> Done {
+    pub(crate) fn zkctl(&self, line: &str) -> Finished {
         let program = program();
         let words: Vec<&str> = [program.as_str()].into_iter().chain(line.split(' ')).collect();
-        Done::of(&mut self.operator_command(&words), &format!("zkctl {line}"))
+        Finished::of(&mut self.operator_command(&words), &format!("zkctl {line}"))
     }
 
     /// Puts a file into the operator's directory.
@@ -352,7 +338,24 @@ impl World {
     }
 }
 
-impl Drop for World {
+impl Operator for SshHosts {
+    fn path(&self, name: &str) -> String {
+        self.dir.join(name).display().to_string()
+    }
+
+    fn operator_command(&self, words: &[&str]) -> Command {
+        let script = "mount --make-rprivate / && mount --bind \"$1\" /root/.ssh && cd \"$2\" && shift 2 && exec \"$@\"";
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &self.operator(), "unshare", "-m", "--", "sh", "-c", script, "sh"]);
+        command.args([&self.path("ssh"), &self.path("")]);
+        command.args(words);
+        command.env_remove("ZKCTL_INVENTORY").env("HOME", "/root").env_remove("SSH_AUTH_SOCK");
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+}
+
+impl Drop for SshHosts {
     fn drop(&mut self) {
         for host in &mut self.hosts {
             end(&host.namespace);
@@ -362,10 +365,11 @@ impl Drop for World {
         }
         end(&self.operator());
         let _ = fs::remove_dir_all(&self.dir);
+        let mut made = MOUNT_POINTS.lock().unwrap();
         // Removing a directory takes away what other runs have mounted there.
         if !must("ip", &["netns", "list"]).lines().any(|l| l.starts_with(&format!("{PREFIX}-"))) {
-            for place in &self.made {
-                let _ = fs::remove_dir(place);
+            for point in made.drain(..) {
+                let _ = fs::remove_dir(point);
             }
         }
     }

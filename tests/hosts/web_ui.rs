@@ -1,13 +1,15 @@
 //! `zkctl ui` where hosts are reached over ssh, and clients must use TLS.
 
+use crate::hosts::load::Operator;
 use std::io::{BufRead as _, BufReader};
 
-use crate::world::{World, program};
-use crate::{HOSTS, json, shipped};
+use crate::hosts::ssh_hosts::SshHosts;
+use crate::hosts::{HOSTS, json, shipped};
+use harness::command::program;
 
 #[test]
 fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
-    let world = World::new(&HOSTS);
+    let world = SshHosts::new(&HOSTS);
     world
         .write("inventories/prod.yaml", &format!("{}\ntls: {{ clients: required }}\n", shipped("prod.yaml")));
     world.zkctl("deploy --yes").expect(0);

@@ -1,9 +1,9 @@
 //! Compressed snapshots: those of Apache's servers are read by zkctl, and those of zkctl by Apache's.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::program::Program::{Apache38, Apache39, Zkctl};
-use crate::state::until;
+use harness::client::Client;
+use harness::engine::Engine::{Apache38, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::wait::until;
 use std::path::Path;
 
 fn ends_with(path: &Path, ending: &str) -> bool {
@@ -18,7 +18,7 @@ fn compressed_snapshots_of_apache_are_read() {
         let server = &mut ensemble.servers[0];
         server.stop();
         server.wipe();
-        server.program = Apache39;
+        server.engine = Apache39;
         server.start();
         server.wait_serving();
         let mut client = Client::of(server.address());
@@ -36,7 +36,7 @@ fn compressed_snapshots_of_apache_are_read() {
             !snapshots.is_empty() && snapshots.iter().all(|path| ends_with(path, ending)),
             "{snapshots:?}"
         );
-        server.program = Zkctl;
+        server.engine = Zkctl;
         server.start();
         until("zkctl serves from Apache's directory", || server.mode());
         let mut client = Client::of(server.address());
@@ -63,8 +63,8 @@ fn apache_servers_start_on_compressed_snapshots_of_zkctl() {
         for path in server.files("snapshot.").iter().filter(|path| !ends_with(path, ending)) {
             std::fs::remove_file(path).unwrap();
         }
-        for program in [Apache38, Apache39, Zkctl] {
-            server.program = program;
+        for engine in [Apache38, Apache39, Zkctl] {
+            server.engine = engine;
             server.start();
             server.wait_serving();
             let mut client = Client::of(server.address());

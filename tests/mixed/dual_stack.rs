@@ -1,9 +1,9 @@
 //! Members whose host name has an IPv6 and an IPv4 address: Java listens at the latter.
 
-use crate::ensemble::{Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::program::Program::{Apache39, Zkctl};
-use crate::server::Server;
+use harness::engine::Engine::{Apache39, Zkctl};
+use harness::ensemble::{Ensemble, three_servers};
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use std::fs;
 
 #[test]
@@ -12,8 +12,8 @@ fn servers_with_two_addresses_find_each_other() {
     let hosts = dir.join("hosts");
     fs::write(&hosts, "::1 both.test\n127.0.0.1 both.test localhost\n").unwrap();
     let mut servers = three_servers(&dir, "");
-    for (server, program) in servers.iter_mut().zip([Zkctl, Apache39, Zkctl]) {
-        server.program = program;
+    for (server, engine) in servers.iter_mut().zip([Zkctl, Apache39, Zkctl]) {
+        server.engine = engine;
         let zoo_cfg = server.data().with_file_name("zoo.cfg");
         let by_address = fs::read_to_string(zoo_cfg).unwrap();
         server.configure(&by_address.replace("=127.0.0.1:", "=both.test:"));

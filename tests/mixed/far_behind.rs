@@ -1,9 +1,9 @@
 //! An Apache follower that lacks more txns than a zkctl leader has in memory.
 
-use crate::client::Client;
-use crate::mix::{RECONFIGURABLE, start};
-use crate::program::Program::{Apache38, Apache39, Zkctl};
-use crate::trees::assert_equal;
+use crate::mixed::setup::{RECONFIGURABLE, start};
+use harness::client::Client;
+use harness::engine::Engine::{Apache38, Apache39, Zkctl};
+use harness::trees::assert_equal;
 use zkctl::limits;
 
 #[test]
@@ -16,7 +16,7 @@ fn apache_followers_far_behind_get_the_log_of_a_zkctl_leader() {
         client.set_many("/1", b"1", limits::COMMITTED_WINDOW_TXNS + 20_000);
         ensemble.servers[follower].start();
         ensemble.wait_serving();
-        let said = ensemble.servers[2].said();
+        let said = ensemble.servers[2].log();
         let about = format!("server {}, ", follower + 1);
         let how = said.lines().rev().find(|line| line.contains(&about) && line.contains("is sent")).unwrap();
         assert!(how.contains("read from the log on disk"), "{how}");

@@ -1,11 +1,11 @@
 //! Local sessions: clients of every kind of server write through every kind of leader.
 
-use crate::client::{Client, create_body, ephemeral_body};
-use crate::ensemble::Ensemble;
-use crate::mix::start;
-use crate::program::Program::{self, Apache38, Apache39, Zkctl};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::start;
+use harness::client::{Client, create_body, ephemeral_body};
+use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::trees::assert_equal;
+use harness::wait::until;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 
@@ -22,28 +22,28 @@ fn global_sessions(ensemble: &Ensemble) -> Option<usize> {
 }
 
 /// All sessions write, and none can have an ephemeral.
-fn stay_local(name: &str, programs: [Program; 3]) {
-    let ensemble = start(name, programs, ON);
+fn stay_local(name: &str, engines: [Engine; 3]) {
+    let ensemble = start(name, engines, ON);
     for (at, mut client) in (0..).zip(clients(&ensemble)) {
         let reply = client.call(OpCode::Create, create_body(&format!("/by{at}"), b"1")).unwrap();
-        assert_eq!(reply.err, ErrorCode::OK, "a client of {:?}", programs[at]);
+        assert_eq!(reply.err, ErrorCode::OK, "a client of {:?}", engines[at]);
         let reply = client.call(OpCode::Create, ephemeral_body(&format!("/ephemeral{at}"))).unwrap();
-        assert_eq!(reply.err, ErrorCode::EPHEMERALONLOCALSESSION, "a client of {:?}", programs[at]);
+        assert_eq!(reply.err, ErrorCode::EPHEMERALONLOCALSESSION, "a client of {:?}", engines[at]);
         client.set(&format!("/by{at}"), b"2");
-        assert_eq!(global_sessions(&ensemble), Some(0), "the session of a client of {:?}", programs[at]);
+        assert_eq!(global_sessions(&ensemble), Some(0), "the session of a client of {:?}", engines[at]);
         client.close();
     }
     assert_equal(&ensemble);
 }
 
 /// The first ephemeral makes a session global, and goes with it.
-fn become_global(name: &str, programs: [Program; 3]) {
-    let ensemble = start(name, programs, UPGRADING);
+fn become_global(name: &str, engines: [Engine; 3]) {
+    let ensemble = start(name, engines, UPGRADING);
     for (at, mut client) in (0..).zip(clients(&ensemble)) {
-        assert_eq!(global_sessions(&ensemble), Some(0), "the session of a client of {:?}", programs[at]);
+        assert_eq!(global_sessions(&ensemble), Some(0), "the session of a client of {:?}", engines[at]);
         let path = format!("/ephemeral{at}");
         let reply = client.call(OpCode::Create, ephemeral_body(&path)).unwrap();
-        assert_eq!(reply.err, ErrorCode::OK, "a client of {:?}", programs[at]);
+        assert_eq!(reply.err, ErrorCode::OK, "a client of {:?}", engines[at]);
         assert_ne!(client.get(&path).1.ephemeral_owner, 0);
         until("the session is global", || (global_sessions(&ensemble)? == 1).then_some(()));
         client.close();

@@ -1,9 +1,9 @@
 //! Multis that hold create2, as some clients send them, on an Apache follower of a zkctl leader.
 
-use crate::client::{Client, create_body};
-use crate::mix::start;
-use crate::program::Program::{Apache38, Zkctl};
-use crate::trees::{assert_equal, data_of};
+use crate::mixed::setup::start;
+use harness::client::{Client, create_body};
+use harness::engine::Engine::{Apache38, Zkctl};
+use harness::trees::{assert_equal, data_of};
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::reply::put_multi_end;
 use zkctl::wire::request::{CreateRequest, MultiOp};

@@ -1,13 +1,14 @@
 //! Observers that learn from followers, of the same kind of server and of the other.
 
-use crate::client::{Client, ephemeral_body};
-use crate::ensemble::{COMMON, Ensemble};
-use crate::leftovers::fresh_dir;
-use crate::program::Program::{self, Apache38, Apache39, Zkctl};
-use crate::reconfigured::{SETTINGS, has_members, reconfig};
-use crate::server::{Server, free_port};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::reconfig::{SETTINGS, has_members, reconfig};
+use harness::client::{Client, ephemeral_body};
+use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::until;
 use std::fs;
 use std::time::{Duration, Instant};
 use zkctl::wire::opcode::OpCode;
@@ -20,22 +21,22 @@ const SESSION: Duration = Duration::from_secs(8);
 
 /// Three voters, the last of which leads, and an observer. Each has an address of its own, since all observer masters use one
 /// port.
-fn observed(name: &str, programs: [Program; 4], more: &str) -> Ensemble {
+fn observed(name: &str, engines: [Engine; 4], more: &str) -> Ensemble {
     let dir = fresh_dir(name);
     let line = |sid: usize| {
         let role = if sid == OBSERVER + 1 { "observer" } else { "participant" };
         format!("server.{sid}=127.0.0.{sid}:{}:{}:{role}\n", free_port(), free_port())
     };
-    let members: String = (1..=programs.len()).map(line).collect();
+    let members: String = (1..=engines.len()).map(line).collect();
     let lines = format!("{COMMON}{more}{members}observerMasterPort={}\n", free_port());
-    let make = |(sid, program): (usize, Program)| {
+    let make = |(sid, engine): (usize, Engine)| {
         let mut server = Server::new(dir.join(sid.to_string()), free_port(), &lines);
         server.identify(sid);
-        server.program = program;
+        server.engine = engine;
         fs::write(server.data().join("initialize"), "").unwrap();
         server
     };
-    let mut servers: Vec<Server> = (1..).zip(programs).map(make).collect();
+    let mut servers: Vec<Server> = (1..).zip(engines).map(make).collect();
     servers[1].start();
     servers[2].start();
     until("the third server leads", || (servers[2].mode() == Some(Mode::Leader)).then_some(()));
@@ -53,8 +54,8 @@ fn master(ensemble: &Ensemble) -> usize {
 }
 
 /// Clients of the observer write, sync and keep their sessions, also when its master dies and when the leader does.
-fn observes_through_followers(name: &str, programs: [Program; 4]) {
-    let mut ensemble = observed(name, programs, "");
+fn observes_through_followers(name: &str, engines: [Engine; 4]) {
+    let mut ensemble = observed(name, engines, "");
     let addresses = ensemble.addresses();
     let first = master(&ensemble);
     assert_ne!(first, 2, "the leader serves no observers");
@@ -117,12 +118,12 @@ fn zkctl_observers_learn_from_zkctl_followers() {
 
 #[test]
 fn observers_of_followers_hear_of_a_reconfig() {
-    for (name, programs) in [
+    for (name, engines) in [
         ("om-reconfig-zkctl", [Zkctl, Zkctl, Zkctl, Apache39]),
         ("om-reconfig-apache", [Apache39, Apache39, Apache39, Zkctl]),
         ("om-reconfig-pure", [Zkctl, Zkctl, Zkctl, Zkctl]),
     ] {
-        let ensemble = observed(name, programs, SETTINGS);
+        let ensemble = observed(name, engines, SETTINGS);
         let mut client = Client::of(ensemble.addresses()[OBSERVER]);
         client.create("/through", b"1");
         reconfig(&ensemble.servers[2], "None, '1', None");

@@ -1,31 +1,32 @@
 //! Two voters with an oracle: one goes on alone while the other one is gone, and takes it back.
 
-use crate::client::Client;
-use crate::ensemble::{COMMON, Ensemble};
-use crate::leftovers::fresh_dir;
-use crate::program::Program::{self, Apache39, Zkctl};
-use crate::server::{Server, free_port};
-use crate::state::until;
-use crate::trees::assert_equal;
+use harness::client::Client;
+use harness::engine::Engine::{self, Apache39, Zkctl};
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::until;
 use std::fs;
 
-fn two_servers(name: &str, programs: [Program; 2]) -> Ensemble {
+fn two_servers(name: &str, engines: [Engine; 2]) -> Ensemble {
     let dir = fresh_dir(name);
     // A server waits for syncLimit before it asks the oracle.
     let common = COMMON.replace("tickTime=2000", "tickTime=500");
     let member = |n| format!("server.{n}=127.0.0.1:{}:{}\n", free_port(), free_port());
     let members: String = (1..=2).map(member).collect();
-    let make = |(n, program): (usize, Program)| {
+    let make = |(n, engine): (usize, Engine)| {
         let own = dir.join(n.to_string());
         let lines = format!("{common}oraclePath={}\n{members}", own.join("oracle").display());
         let mut server = Server::new(own, free_port(), &lines);
-        server.program = program;
+        server.engine = engine;
         server.identify(n);
         fs::write(server.data().join("initialize"), "").unwrap();
         server.start();
         server
     };
-    let servers = (1..).zip(programs).map(make).collect();
+    let servers = (1..).zip(engines).map(make).collect();
     let ensemble = Ensemble::of(dir, servers);
     ensemble.wait_serving();
     ensemble
@@ -47,8 +48,8 @@ fn goes_on_alone(ensemble: &mut Ensemble, survivor: usize) {
     fs::remove_file(oracle).unwrap();
 }
 
-fn each_goes_on_alone(name: &str, programs: [Program; 2]) {
-    let mut ensemble = two_servers(name, programs);
+fn each_goes_on_alone(name: &str, engines: [Engine; 2]) {
+    let mut ensemble = two_servers(name, engines);
     let mut client = Client::connect(&ensemble.addresses(), 0);
     client.create("/a", b"");
     client.close();

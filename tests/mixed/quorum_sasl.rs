@@ -1,12 +1,12 @@
 //! Servers log in at each other by SASL (`quorum.auth.enableSasl`), whichever program each of them runs.
 
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::load::Writers;
-use crate::mix::start;
-use crate::program::Program::{Apache38, Apache39, Zkctl};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::start;
+use harness::engine::Engine::{Apache38, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::run_dir::fresh_dir;
+use harness::trees::assert_equal;
+use harness::wait::until;
+use harness::writers::Writers;
 use std::fs;
 use std::path::PathBuf;
 
@@ -68,8 +68,8 @@ fn a_server_with_a_wrong_password_is_kept_out() {
         right.lines().map(|line| if line.starts_with(key) { format!("{key}{wrong}") } else { line.into() });
     ensemble.servers[0].configure(&changed.collect::<Vec<_>>().join("\n"));
     ensemble.servers[0].start();
-    ensemble.servers[0].wait_to_say("does not accept this server's password");
-    ensemble.servers[1].wait_to_say("there is no such user, or its password is wrong");
+    ensemble.servers[0].wait_for_log("does not accept this server's password");
+    ensemble.servers[1].wait_for_log("there is no such user, or its password is wrong");
     assert_eq!(ensemble.servers[0].mode(), None);
     ensemble.servers[0].stop();
     ensemble.servers[0].configure(&right);

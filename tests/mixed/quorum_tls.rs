@@ -1,14 +1,14 @@
 //! TLS between servers, with Apache's servers in the same ensemble.
 
-use crate::certificates::{self, lines};
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::load::Writers;
-use crate::mix::start;
-use crate::program::Program::{self, Apache39, Zkctl};
-use crate::replacing::there_and_back;
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::rolling_migration::there_and_back;
+use crate::mixed::setup::start;
+use harness::certificates::{self, lines};
+use harness::engine::Engine::{self, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::run_dir::fresh_dir;
+use harness::trees::assert_equal;
+use harness::wait::until;
+use harness::writers::Writers;
 use std::path::PathBuf;
 
 fn certificates(name: &str) -> PathBuf {
@@ -42,11 +42,11 @@ fn lock(ensemble: &mut Ensemble, writers: &Writers, (tls, both): (bool, bool)) {
     ensemble.wait_serving();
 }
 
-fn changes(name: &str, programs: [Program; 3], steps: &[(bool, bool)]) {
+fn changes(name: &str, engines: [Engine; 3], steps: &[(bool, bool)]) {
     let made = certificates(name);
     let settings = lines(&made, "ssl.quorum.", "server", "pem");
     let is_locked = steps == UNLOCK;
-    let mut ensemble = start(name, programs, &format!("sslQuorum={is_locked}\n{settings}"));
+    let mut ensemble = start(name, engines, &format!("sslQuorum={is_locked}\n{settings}"));
     let writers = Writers::start(&ensemble.addresses(), 2);
     for step in steps {
         lock(&mut ensemble, &writers, *step);
@@ -76,6 +76,6 @@ fn a_server_with_the_certificate_of_another_host_stays_outside() {
     server.stop();
     server.configure(&server.configuration().replace("server.p12", "elsewhere.p12"));
     server.start();
-    ensemble.servers[1].wait_to_say("does not name 127.0.0.1");
+    ensemble.servers[1].wait_for_log("does not name 127.0.0.1");
     assert_eq!(ensemble.servers[0].mode(), None);
 }

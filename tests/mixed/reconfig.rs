@@ -1,12 +1,12 @@
 //! Members that change while servers of both kinds run, by a leader of either kind.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::mix::start;
-use crate::program::Program::{Apache39, Zkctl};
-use crate::server::Server;
-use crate::state::until;
-use crate::trees::members_of;
+use crate::mixed::setup::start;
+use harness::client::Client;
+use harness::engine::Engine::{Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::server::Server;
+use harness::trees::members_of;
+use harness::wait::until;
 use std::path::Path;
 use std::process::Command;
 use zkctl::wire::opcode::OpCode;
@@ -66,7 +66,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     ensemble.servers[1].stop();
     ensemble.servers[1].start();
     until("the second server misses the third", || {
-        ensemble.servers[1].said().contains("2 of 2 voters are needed, 1 are there").then_some(())
+        ensemble.servers[1].log().contains("2 of 2 voters are needed, 1 are there").then_some(())
     });
     assert_eq!((ensemble.servers[0].mode(), ensemble.servers[1].mode()), (None, None));
     ensemble.servers[2].start();
@@ -81,7 +81,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     let second = &mut ensemble.servers[1];
     until("zoo.cfg names the dynamic file", || second.configuration().contains(".dynamic.").then_some(()));
     second.stop();
-    second.program = Apache39;
+    second.engine = Apache39;
     second.start();
     // The first server's client port has moved there, too.
     assert!(!ensemble.servers[0].configuration().contains("clientPort"));
@@ -115,11 +115,11 @@ fn apache_goes_by_the_voters_that_a_zkctl_leader_has_changed() {
 /// The leader takes its own vote: the others elect the next one, and it stays as a learner.
 #[test]
 fn a_leader_of_either_kind_removes_itself() {
-    for (name, programs) in [
+    for (name, engines) in [
         ("reconfig-zkctl-leaves", [Apache39, Zkctl, Zkctl]),
         ("reconfig-apache-leaves", [Zkctl, Zkctl, Apache39]),
     ] {
-        let ensemble = start(name, programs, SETTINGS);
+        let ensemble = start(name, engines, SETTINGS);
         reconfig(&ensemble.servers[2], "None, '3', None");
         until("another server leads", || {
             ensemble.servers[..2].iter().any(|server| server.mode() == Some(Mode::Leader)).then_some(())
@@ -171,8 +171,8 @@ fn wrong_reconfigs_are_refused_alike() {
         (None, None, Some("group.1=1:two")),
         (None, None, Some("")),
     ];
-    let answers = [("refused-apache", Apache39), ("refused-zkctl", Zkctl)].map(|(name, program)| {
-        let ensemble = start(name, [program; 3], SETTINGS);
+    let answers = [("refused-apache", Apache39), ("refused-zkctl", Zkctl)].map(|(name, engine)| {
+        let ensemble = start(name, [engine; 3], SETTINGS);
         let mut client = Client::of(ensemble.servers[0].address());
         wrong.map(|(joining, leaving, members)| {
             let mut body = Vec::new();

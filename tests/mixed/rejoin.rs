@@ -1,12 +1,12 @@
 //! Servers of a mixed ensemble are killed in turn and come back while clients write. Nothing acknowledged is lost,
 //! nobody needs more than one attempt to join, and all trees are equal, `/zookeeper/config` included.
 
-use crate::ensemble::Ensemble;
-use crate::load::Writers;
-use crate::mix::{RECONFIGURABLE, elections, failed_by_4394, start};
-use crate::program::Program::{self, Apache38, Apache39, Zkctl};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::{RECONFIGURABLE, elections, failed_by_4394, start};
+use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::trees::assert_equal;
+use harness::wait::until;
+use harness::writers::Writers;
 
 /// Acknowledged writes while a server is away, and after it is back.
 const BETWEEN: u64 = 200;
@@ -14,8 +14,8 @@ const BETWEEN: u64 = 200;
 /// Elections that a server may begin when it starts: its own, and one more if its leader was not there yet.
 const ELECTIONS_MAX: usize = 2;
 
-pub(crate) fn come_back(name: &str, programs: [Program; 3], lines: &str) {
-    let mut ensemble = start(name, programs, lines);
+pub(crate) fn come_back(name: &str, engines: [Engine; 3], lines: &str) {
+    let mut ensemble = start(name, engines, lines);
     let writers = Writers::start(&ensemble.addresses(), 2);
     writers.wait_for(BETWEEN);
     for victim in 0..3 {
@@ -23,7 +23,7 @@ pub(crate) fn come_back(name: &str, programs: [Program; 3], lines: &str) {
         writers.wait_for(BETWEEN);
         let count = |e: &Ensemble| {
             let (server, leader) = (&e.servers[victim], e.leader());
-            let excused = if programs[leader] == Zkctl { 0 } else { failed_by_4394(server) };
+            let excused = if engines[leader] == Zkctl { 0 } else { failed_by_4394(server) };
             elections(server) - excused
         };
         let before = count(&ensemble);
@@ -31,7 +31,7 @@ pub(crate) fn come_back(name: &str, programs: [Program; 3], lines: &str) {
         until("the killed server serves again", || ensemble.servers[victim].mode());
         writers.wait_for(BETWEEN);
         let begun = count(&ensemble) - before;
-        assert!(begun <= ELECTIONS_MAX, "{:?} began {begun} elections to come back", programs[victim]);
+        assert!(begun <= ELECTIONS_MAX, "{:?} began {begun} elections to come back", engines[victim]);
     }
     let written = writers.end();
     let tree = assert_equal(&ensemble);

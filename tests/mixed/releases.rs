@@ -1,10 +1,10 @@
 //! An earlier release and this one in one ensemble, in every role, and over one data directory, forth and back.
 //!
-//! `ZKCTL_BEFORE=PROGRAM cargo test --test mixed releases -- --ignored`, as `make soak` does where that is set.
+//! `ZKCTL_BEFORE=PROGRAM cargo test --test system mixed::releases -- --ignored`, as `make soak` does where that is set.
 
-use crate::program::Program::{Before, Zkctl};
-use crate::replacing::there_and_back;
-use crate::returning::come_back;
+use crate::mixed::rejoin::come_back;
+use crate::mixed::rolling_migration::there_and_back;
+use harness::engine::Engine::{Before, Zkctl};
 
 #[test]
 #[ignore = "needs an earlier release: ZKCTL_BEFORE"]

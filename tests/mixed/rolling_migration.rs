@@ -1,12 +1,12 @@
 //! A live ensemble changes its program server by server, on the same directories, and back; and a server that lost its
 //! disk is filled by a leader of either kind. Clients write all the time, and nothing acknowledged is lost.
 
-use crate::ensemble::Ensemble;
-use crate::load::Writers;
-use crate::mix::{RECONFIGURABLE, start};
-use crate::program::Program::{self, Apache38, Apache39, Zkctl};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::{RECONFIGURABLE, start};
+use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
+use harness::ensemble::Ensemble;
+use harness::trees::assert_equal;
+use harness::wait::until;
+use harness::writers::Writers;
 
 /// Acknowledged writes between two steps.
 const BETWEEN: u64 = 200;
@@ -18,12 +18,12 @@ fn finish(ensemble: &Ensemble, writers: Writers) {
 }
 
 /// Stops each server in order and starts it as `program`.
-fn roll(ensemble: &mut Ensemble, writers: &Writers, program: Program) {
+fn roll(ensemble: &mut Ensemble, writers: &Writers, engine: Engine) {
     for n in 0..3 {
         writers.wait_for(BETWEEN);
         let server = &mut ensemble.servers[n];
         server.stop();
-        server.program = program;
+        server.engine = engine;
         server.start();
         until("the replaced server serves", || server.mode());
         ensemble.wait_serving();
@@ -31,7 +31,7 @@ fn roll(ensemble: &mut Ensemble, writers: &Writers, program: Program) {
     writers.wait_for(BETWEEN);
 }
 
-pub(crate) fn there_and_back(name: &str, other: Program, lines: &str) {
+pub(crate) fn there_and_back(name: &str, other: Engine, lines: &str) {
     let mut ensemble = start(name, [other; 3], lines);
     let writers = Writers::start(&ensemble.addresses(), 2);
     roll(&mut ensemble, &writers, Zkctl);

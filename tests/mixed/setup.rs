@@ -1,10 +1,10 @@
 //! Three voters, each running a program of its own, the third of which leads at first.
 
-use crate::ensemble::{Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::program::Program;
-use crate::server::Server;
-use crate::state::until;
+use harness::engine::Engine;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::wait::until;
 use std::fs;
 use std::path::PathBuf;
 use zkctl::wire::words::Mode;
@@ -13,11 +13,11 @@ use zkctl::wire::words::Mode;
 pub(crate) const RECONFIGURABLE: &str = "reconfigEnabled=true\n";
 
 /// Three servers with these programs, and their directory.
-fn prepare(name: &str, programs: [Program; 3], lines: &str) -> (PathBuf, Vec<Server>) {
+fn prepare(name: &str, engines: [Engine; 3], lines: &str) -> (PathBuf, Vec<Server>) {
     let dir = fresh_dir(name);
     let mut servers = three_servers(&dir, lines);
-    for (server, program) in servers.iter_mut().zip(programs) {
-        server.program = program;
+    for (server, engine) in servers.iter_mut().zip(engines) {
+        server.engine = engine;
         // Without it a zkctl server of a new ensemble waits for all voters.
         fs::write(server.data().join("initialize"), "").unwrap();
     }
@@ -26,8 +26,8 @@ fn prepare(name: &str, programs: [Program; 3], lines: &str) -> (PathBuf, Vec<Ser
 
 /// Starts three servers with these programs at once.
 #[track_caller]
-pub(crate) fn start_together(name: &str, programs: [Program; 3], lines: &str) -> Ensemble {
-    let (dir, mut servers) = prepare(name, programs, lines);
+pub(crate) fn start_together(name: &str, engines: [Engine; 3], lines: &str) -> Ensemble {
+    let (dir, mut servers) = prepare(name, engines, lines);
     servers.iter_mut().for_each(Server::start);
     let ensemble = Ensemble::of(dir, servers);
     ensemble.wait_serving();
@@ -36,8 +36,8 @@ pub(crate) fn start_together(name: &str, programs: [Program; 3], lines: &str) ->
 
 /// Starts three servers with these programs; the last one leads.
 #[track_caller]
-pub(crate) fn start(name: &str, programs: [Program; 3], lines: &str) -> Ensemble {
-    let (dir, mut servers) = prepare(name, programs, lines);
+pub(crate) fn start(name: &str, engines: [Engine; 3], lines: &str) -> Ensemble {
+    let (dir, mut servers) = prepare(name, engines, lines);
     // Among equals the larger id is elected, if it is there.
     servers[1].start();
     servers[2].start();
@@ -51,14 +51,14 @@ pub(crate) fn start(name: &str, programs: [Program; 3], lines: &str) -> Ensemble
 /// How often Apache 3.8.0 has failed to join another Apache server by a fault of its own: a COMMIT before UPTODATE of
 /// what was proposed before NEWLEADER (ZOOKEEPER-4394). A zkctl leader sends none.
 pub(crate) fn failed_by_4394(server: &Server) -> usize {
-    server.said().matches("because \"pif\" is null").count()
+    server.log().matches("because \"pif\" is null").count()
 }
 
 /// How often a server has begun to look for a leader since its first start.
 pub(crate) fn elections(server: &Server) -> usize {
-    let begins = match server.program {
-        Program::Zkctl | Program::Before => "looking for a leader",
-        Program::Apache38 | Program::Apache39 => "QuorumPeer - LOOKING",
+    let begins = match server.engine {
+        Engine::Zkctl | Engine::Before => "looking for a leader",
+        Engine::Apache38 | Engine::Apache39 => "QuorumPeer - LOOKING",
     };
-    server.said().matches(begins).count()
+    server.log().matches(begins).count()
 }

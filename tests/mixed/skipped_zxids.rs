@@ -1,13 +1,13 @@
 //! Zxids that an Apache 3.8 leader skips: a `multi` with a `setData` without a path makes it use a zxid and propose
 //! nothing. From then on it answers no reads of its own clients any more, so the clients here are those of the others.
 
-use crate::client::Client;
-use crate::framed::Framed;
-use crate::mix::{elections, start};
-use crate::program::Program::{Apache38, Zkctl};
-use crate::server::Server;
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::{elections, start};
+use harness::client::Client;
+use harness::engine::Engine::{Apache38, Zkctl};
+use harness::framed::Framed;
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::until;
 use std::net::SocketAddr;
 use std::time::Duration;
 use zkctl::jute;
@@ -64,10 +64,10 @@ fn skip_one(client: &mut Client, mut session: Framed) {
 #[track_caller]
 fn take_over(server: &mut Server) {
     server.stop();
-    server.program = Zkctl;
+    server.engine = Zkctl;
     server.start();
     until("zkctl serves from Apache's directory", || server.mode());
-    assert_eq!(server.files("zkctl.damaged.log."), [] as [std::path::PathBuf; 0], "{}", server.said());
+    assert_eq!(server.files("zkctl.damaged.log."), [] as [std::path::PathBuf; 0], "{}", server.log());
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Clients of Apache followers that sync beside others that write, under a zkctl leader.
 
-use crate::client::Client;
-use crate::mix::start;
-use crate::program::Program::{Apache38, Apache39, Zkctl};
-use crate::state::SetWhenDropped;
-use crate::strace::Strace;
-use crate::trees::assert_equal;
+use crate::mixed::setup::start;
+use harness::client::Client;
+use harness::engine::Engine::{Apache38, Apache39, Zkctl};
+use harness::strace::Strace;
+use harness::trees::assert_equal;
+use harness::wait::SetWhenDropped;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 

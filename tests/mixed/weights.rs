@@ -1,16 +1,16 @@
 //! Hierarchical quorums: one server has the majority of the weight, and serves alone.
 
-use crate::client::Client;
-use crate::mix::start_together;
-use crate::program::Program::{self, Apache38, Apache39, Zkctl};
-use crate::state::until;
-use crate::trees::assert_equal;
+use crate::mixed::setup::start_together;
+use harness::client::Client;
+use harness::engine::Engine::{self, Apache38, Apache39, Zkctl};
+use harness::trees::assert_equal;
+use harness::wait::until;
 use zkctl::wire::words::Mode;
 
 const HEAVY: usize = 1;
 
-fn serves_alone(name: &str, programs: [Program; 3]) {
-    let mut ensemble = start_together(name, programs, "group.1=1:2:3\nweight.2=3\n");
+fn serves_alone(name: &str, engines: [Engine; 3]) {
+    let mut ensemble = start_together(name, engines, "group.1=1:2:3\nweight.2=3\n");
     let mut client = Client::connect(&ensemble.addresses(), HEAVY);
     client.create("/a", b"");
     for light in [0, 2] {

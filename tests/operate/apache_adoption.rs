@@ -1,20 +1,27 @@
 //! An ensemble of Apache ZooKeeper that somebody set up by hand, as zkctl finds, operates and exchanges it. Its servers are those of
 //! Debian's package.
 
-use super::*;
+use std::fs;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::writer::{block_on, write_all_the_time};
+use harness::project::Project;
 
 const SCRIPT: &str = "/usr/share/zookeeper/bin/zkServer.sh";
 
 /// Three servers, each with its zoo.cfg and myid, started by the original's script; and an inventory that names them.
-pub(super) fn typed_by_hand(name: &str, base: u16) -> Place {
+pub(super) fn manual_ensemble(name: &str) -> Project {
     let small = "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
-    typed_with(name, base, small)
+    manual_ensemble_with(name, small)
 }
 
 /// With these settings of the JVM.
-pub(super) fn typed_with(name: &str, base: u16, settings: &str) -> Place {
-    let path = place::fresh_dir(name);
-    let ports = [base, base + 10, base + 20];
+pub(super) fn manual_ensemble_with(name: &str, settings: &str) -> Project {
+    let project = Project::empty(name);
+    let (path, ports) = (&project.path, project.ports);
     let line = |(i, port): (usize, &u16)| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, port + 1, port + 2);
     let members: String = ports.iter().enumerate().map(line).collect();
     let mut inventory =
@@ -42,111 +49,100 @@ pub(super) fn typed_with(name: &str, base: u16, settings: &str) -> Place {
             own = path.join("own").display()
         );
     }
-    fs::write(path.join("inventories/local.yaml"), inventory).unwrap();
-    let place = Place { path, ports };
+    project.write("inventories/local.yaml", &inventory);
     for id in 1..=3 {
         let started = Command::new(SCRIPT)
-            .args(["start", &place.zoo_cfg(id)])
+            .args(["start", &zoo_cfg(&project, id)])
             .env("SERVER_JVMFLAGS", settings)
             .output();
         let started = started.expect("tests/install-deps installs Apache ZooKeeper");
         assert!(started.status.success(), "{started:?}");
     }
-    place
+    project
 }
 
-impl Place {
-    fn zoo_cfg(&self, id: usize) -> String {
-        self.path.join(format!("zk{id}/conf/zoo.cfg")).display().to_string()
-    }
+fn zoo_cfg(project: &Project, id: usize) -> String {
+    project.path.join(format!("zk{id}/conf/zoo.cfg")).display().to_string()
+}
 
-    /// All files below a directory of each server.
-    fn files(&self, below: &str) -> Vec<String> {
-        let arguments = ["zk1", "zk2", "zk3", "-type", "f", "-path", below];
-        let found = Command::new("find").current_dir(&self.path).args(arguments).output().unwrap();
-        String::from_utf8(found.stdout).unwrap().lines().map(str::to_owned).collect()
-    }
+/// All files below a directory of each server.
+fn files(project: &Project, below: &str) -> Vec<String> {
+    let arguments = ["zk1", "zk2", "zk3", "-type", "f", "-path", below];
+    let found = Command::new("find").current_dir(&project.path).args(arguments).output().unwrap();
+    String::from_utf8(found.stdout).unwrap().lines().map(str::to_owned).collect()
+}
 
-    /// Nothing of Apache's is used any more: its files can go, as `apt-get remove` takes them.
-    fn finishes_the_migration(&self) {
-        let said = self.expect("migrate --finish --yes", 0);
-        assert!(said.contains("Apache ZooKeeper can be removed from the hosts"), "{said}");
-        let text = fs::read_to_string(self.path.join("inventories/local.yaml")).unwrap();
-        assert!(
-            !text.contains("zoo_cfg") && !text.contains("script") && text.contains("keyFrom: \"20"),
-            "{text}"
-        );
-        let conf = |id: usize| self.path.join(format!("zk{id}/conf"));
-        for id in 1..=3 {
-            fs::rename(conf(id), conf(id).with_extension("away")).unwrap();
-        }
-        self.expect("restart --yes", 0);
-        assert!(self.expect("deploy --dry-run", 0).contains("nothing to change"));
-        for id in 1..=3 {
-            fs::rename(conf(id).with_extension("away"), conf(id)).unwrap();
-        }
+/// Nothing of Apache's is used any more: its files can go, as `apt-get remove` takes them.
+fn finishes_the_migration(project: &Project) {
+    let said = project.expect("migrate --finish --yes", 0);
+    assert!(said.contains("Apache ZooKeeper can be removed from the hosts"), "{said}");
+    let text = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
+    assert!(
+        !text.contains("zoo_cfg") && !text.contains("script") && text.contains("keyFrom: \"20"),
+        "{text}"
+    );
+    let conf = |id: usize| project.path.join(format!("zk{id}/conf"));
+    for id in 1..=3 {
+        fs::rename(conf(id), conf(id).with_extension("away")).unwrap();
     }
-
-    pub(super) fn wait_until_healthy(&self) {
-        let begun = Instant::now();
-        while self.run("status").status.code() != Some(0) {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{}", self.expect("status", 0));
-            std::thread::sleep(Duration::from_millis(200));
-        }
+    project.expect("restart --yes", 0);
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
+    for id in 1..=3 {
+        fs::rename(conf(id).with_extension("away"), conf(id)).unwrap();
     }
 }
 
 /// The same sessions and the same znodes, through every exchange.
 #[test]
 fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
-    let place = typed_by_hand("engines", 24_500);
-    place.wait_until_healthy();
+    let project = manual_ensemble("engines");
+    project.wait_until_healthy();
     // Copied from a host whose clock was ahead.
     let tomorrow = std::time::SystemTime::now() + Duration::from_secs(86_400);
-    fs::File::options().append(true).open(place.zoo_cfg(2)).unwrap().set_modified(tomorrow).unwrap();
-    let own = place.path.join("own");
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    fs::File::options().append(true).open(zoo_cfg(&project, 2)).unwrap().set_modified(tomorrow).unwrap();
+    let own = project.path.join("own");
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
     assert!(!own.exists(), "looking changes nothing");
 
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
-        let (servers, stop) = (place.servers(), Arc::clone(&stop));
+        let (servers, stop) = (project.servers(), Arc::clone(&stop));
         std::thread::spawn(move || block_on(write_all_the_time(servers, stop)))
     };
-    place.expect("restart --yes", 0);
-    let serving = Command::new("pgrep").args(["-af", &place.zoo_cfg(1)]).output().unwrap().stdout;
+    project.expect("restart --yes", 0);
+    let serving = Command::new("pgrep").args(["-af", &zoo_cfg(&project, 1)]).output().unwrap().stdout;
     let serving = String::from_utf8_lossy(&serving);
     assert!(serving.contains("-Xmx96m"), "the settings of the first start are kept: {serving}");
-    let before = fs::read_to_string(place.zoo_cfg(1)).unwrap();
-    let inventory = place.path.join("inventories/local.yaml");
+    let before = fs::read_to_string(zoo_cfg(&project, 1)).unwrap();
+    let inventory = project.path.join("inventories/local.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
     fs::write(&inventory, text.replace("purgeInterval: 0", "purgeInterval: 24")).unwrap();
-    place.expect("deploy --yes", 0);
-    let after = fs::read_to_string(place.zoo_cfg(1)).unwrap();
+    project.expect("deploy --yes", 0);
+    let after = fs::read_to_string(zoo_cfg(&project, 1)).unwrap();
     assert_eq!(after, before + "autopurge.purgeInterval=24\n");
 
-    let said = place.expect("migrate --to zkctl zk3 --yes", 0);
+    let said = project.expect("migrate --to zkctl zk3 --yes", 0);
     assert_eq!(said.matches("zkctl.0.1.0").count(), 1, "{said}");
-    let said = place.expect("migrate --to zkctl --yes", 0);
+    let said = project.expect("migrate --to zkctl --yes", 0);
     assert_eq!(said.matches("zkctl.0.1.0").count(), 3, "{said}");
     assert!(fs::read_to_string(&inventory).unwrap().contains("# Apache's, for now\nengine: zkctl\n"));
-    assert!(!place.files("*/version-2/zkctl.*").is_empty());
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    assert!(!files(&project, "*/version-2/zkctl.*").is_empty());
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
 
     let found = fs::read_to_string(&inventory).unwrap();
-    place.finishes_the_migration();
+    finishes_the_migration(&project);
     let finished = fs::read_to_string(&inventory).unwrap();
     let (_, keys) = finished.split_once("zkctl.session.key:").unwrap();
     let keys = keys.lines().next().unwrap().trim_end_matches([' ', '}']);
     fs::write(&inventory, found.replace("config: {", &format!("config: {{ zkctl.session.key: {keys},")))
         .unwrap();
-    let said = place.expect("migrate --to apache --yes", 4);
+    let said = project.expect("migrate --to apache --yes", 4);
     assert!(said.contains("run the command again"), "{said}");
-    assert_eq!(place.expect("status", 0).matches("zkctl.0.1.0").count(), 3);
-    let said = place.expect("migrate --to apache --yes", 0);
+    assert_eq!(project.expect("status", 0).matches("zkctl.0.1.0").count(), 3);
+    let said = project.expect("migrate --to apache --yes", 0);
     assert_eq!(said.matches("zkctl.0.1.0").count(), 0, "{said}");
-    assert_eq!(place.files("*/version-2/zkctl.*"), [""; 0], "Apache's server gets no marks of zkctl");
-    assert_eq!(fs::read_to_string(place.zoo_cfg(1)).unwrap(), after);
+    assert_eq!(files(&project, "*/version-2/zkctl.*"), [""; 0], "Apache's server gets no marks of zkctl");
+    assert_eq!(fs::read_to_string(zoo_cfg(&project, 1)).unwrap(), after);
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     eprintln!("{} writes, the longest took {:?}", written.count, written.longest);

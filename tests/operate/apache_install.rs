@@ -1,15 +1,22 @@
 //! An ensemble of Apache ZooKeeper that zkctl installs from an archive, gives another release, and exchanges for its own.
 
-use super::*;
+use std::fs;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::writer::{block_on, write_all_the_time};
+use harness::apache;
+use harness::project::Project;
 
 const OLD: &str = "apache-zookeeper-3.8.0-bin.tar.gz";
 const NEW: &str = "apache-zookeeper-3.9.6-bin.tar.gz";
 
 #[test]
 fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
-    let place = Place::new("installed", 24_600, "manager: process");
-    apache::archives(&place.path);
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("installed");
+    apache::archives(&project.path);
+    let file = project.path.join("inventories/local.yaml");
     let apache = |archive: &str, more: &str| {
         let text = fs::read_to_string(&file).unwrap();
         let (head, _) = text.split_once("# ours\n").unwrap_or((&text, ""));
@@ -22,53 +29,55 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
 
     apache(OLD, ", java: /nowhere");
     assert!(
-        place
+        project
             .expect("check inventories/local.yaml", 8)
             .contains("there is no /nowhere/bin/java on 127.0.0.1")
     );
-    assert!(place.expect("deploy inventories/local.yaml --yes", 8).contains("there is no /nowhere/bin/java"));
+    assert!(
+        project.expect("deploy inventories/local.yaml --yes", 8).contains("there is no /nowhere/bin/java")
+    );
     // A download is kept, and compared with the SHA-512 beside it.
     let (text, url) =
-        (fs::read_to_string(&file).unwrap(), format!("archive: file://{}/", place.path.display()));
+        (fs::read_to_string(&file).unwrap(), format!("archive: file://{}/", project.path.display()));
     fs::write(&file, text.replace("archive: ../", &url).replace(", java: /nowhere", "")).unwrap();
     for downloads in [true, false] {
-        let mut command = place.command("deploy inventories/local.yaml --dry-run");
-        let output = command.env("XDG_CACHE_HOME", &place.path).output().unwrap();
+        let mut command = project.command("deploy inventories/local.yaml --dry-run");
+        let output = command.env("XDG_CACHE_HOME", &project.path).output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && said.contains("downloading file://") == downloads, "{said}");
     }
     apache(OLD, "");
-    let said = place.expect("deploy inventories/local.yaml --yes", 0);
+    let said = project.expect("deploy inventories/local.yaml --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
-    assert!(place.expect("deploy", 0).contains("nothing to change"));
+    assert!(project.expect("deploy", 0).contains("nothing to change"));
     // The original's scripts are where their users look for them, and work by hand.
-    let script = place.path.join(".zkctl/local/zk1/bin/zkServer.sh");
+    let script = project.path.join(".zkctl/local/zk1/bin/zkServer.sh");
     let status = Command::new(script).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&status.stdout).contains("Mode: "), "{status:?}");
 
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
-        let (servers, stop) = (place.servers(), Arc::clone(&stop));
+        let (servers, stop) = (project.servers(), Arc::clone(&stop));
         std::thread::spawn(move || block_on(write_all_the_time(servers, stop)))
     };
     apache(NEW, "");
-    let said = place.expect("deploy", 0);
+    let said = project.expect("deploy", 0);
     assert!(
         said.contains("nothing to change") && said.contains("the inventory's archive is apache-3.9.6-"),
         "{said}"
     );
-    let said = place.expect("upgrade --yes", 0);
+    let said = project.expect("upgrade --yes", 0);
     assert_eq!(said.matches("Apache 3.9.6").count(), 3, "{said}");
     // Each release logs through its own library.
-    assert!(place.expect("logs zk1 -n 1000", 0).contains("Server environment:zookeeper.version=3.9.6"));
-    let said = place.expect("rollback --yes", 0);
+    assert!(project.expect("logs zk1 -n 1000", 0).contains("Server environment:zookeeper.version=3.9.6"));
+    let said = project.expect("rollback --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
-    let said = place.expect("migrate --to zkctl --yes", 0);
+    let said = project.expect("migrate --to zkctl --yes", 0);
     assert_eq!(said.matches("zkctl.0.1.0").count(), 3, "{said}");
-    assert!(place.expect("rollback --yes", 1).contains("no node has a release from before"));
-    let said = place.expect("migrate --to apache zk3 --yes", 0);
+    assert!(project.expect("rollback --yes", 1).contains("no node has a release from before"));
+    let said = project.expect("migrate --to apache zk3 --yes", 0);
     assert_eq!(said.matches("Apache 3.9.6").count(), 1, "{said}");
-    assert!(place.expect("deploy", 0).contains("nothing to change"));
+    assert!(project.expect("deploy", 0).contains("nothing to change"));
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     eprintln!("{} writes, the longest took {:?}", written.count, written.longest);

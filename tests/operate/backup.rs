@@ -1,13 +1,5 @@
 //! Backups of ensembles on this machine, and restores with clients that stay up; of zkctl's servers and of Apache's.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(dead_code, reason = "helpers shared with tests/processes, of which not all are needed here")]
-
-#[path = "common/place.rs"]
-mod place;
-#[path = "processes/program.rs"]
-mod program;
-
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::MetadataExt as _;
@@ -17,48 +9,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use place::Place;
-use program::Program;
-use serde_json::Value;
+use harness::engine::Engine;
+use harness::project::Project;
 use tokio::runtime::Runtime;
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options, ServerList};
 use zkctl::ops::backup::replace;
 
-impl Place {
-    /// What a command prints as JSON.
-    #[track_caller]
-    fn json(&self, line: &str) -> Value {
-        let output = self.run(&format!("{line} -o json"));
-        let said = String::from_utf8_lossy(&output.stderr);
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("zkctl {line}: {e}\n{said}"))
-    }
+/// A client that goes on whatever happens to its sessions.
+fn client(project: &Project) -> Client {
+    let servers = project.ports.iter().map(|p| ("127.0.0.1".to_owned(), *p)).collect();
+    let options = Options { open: Duration::from_secs(60), ..Options::default() };
+    let (client, mut events) = Client::open(ServerList { servers, chroot: String::new() }, options);
+    tokio::spawn(async move { while events.recv().await.is_some() {} });
+    client
+}
 
-    fn leader(&self) -> String {
-        let status = self.json("status");
-        let leads = |node: &&Value| node["mode"] == "leader";
-        status["nodes"].as_array().unwrap().iter().find(leads).unwrap()["node"].as_str().unwrap().to_owned()
-    }
-
-    fn node(&self, name: &str) -> PathBuf {
-        self.path.join(".zkctl/local").join(name)
-    }
-
-    /// A client that goes on whatever happens to its sessions.
-    fn client(&self) -> Client {
-        let servers = self.ports.iter().map(|p| ("127.0.0.1".to_owned(), *p)).collect();
-        let options = Options { open: Duration::from_secs(60), ..Options::default() };
-        let (client, mut events) = Client::open(ServerList { servers, chroot: String::new() }, options);
-        tokio::spawn(async move { while events.recv().await.is_some() {} });
-        client
-    }
-
-    /// The files that a command has left in a directory.
-    fn files(&self, dir: &str) -> Vec<PathBuf> {
-        let entries = fs::read_dir(self.path.join(dir)).into_iter().flatten();
-        let mut all: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
-        all.sort();
-        all
-    }
+/// The files that a command has left in a directory.
+fn files(project: &Project, dir: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(project.path.join(dir)).into_iter().flatten();
+    let mut all: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    all.sort();
+    all
 }
 
 fn runtime() -> Runtime {
@@ -118,16 +89,16 @@ impl Writer {
 /// A client writes before, during and after the backup, and stays up over the restore. Its servers have had other epochs since.
 #[test]
 fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_restore() {
-    let place = Place::new("writes", 24_600, "manager: process");
-    place.expect("deploy inventories/local.yaml --yes", 0);
+    let project = Project::new("writes");
+    project.expect("deploy inventories/local.yaml --yes", 0);
     let runtime = runtime();
-    let client = runtime.block_on(async { place.client() });
+    let client = runtime.block_on(async { client(&project) });
     let writer = Writer::start(&runtime, &client, "/written");
     writer.wait_for(500);
     let before = writer.count() as u64;
-    let backup = place.json("backup --to backups");
+    let backup = project.json("backup --to backups");
     let after = writer.count() as u64;
-    let file = fs::metadata(place.path.join(backup["file"].as_str().unwrap())).unwrap();
+    let file = fs::metadata(project.path.join(backup["file"].as_str().unwrap())).unwrap();
     assert_eq!(file.mode() & 0o777, 0o600, "it holds what ACLs hide");
     let holds = &backup["backup"]["contents"];
     // Six are there from the beginning, or made by this test.
@@ -135,17 +106,17 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
     assert!((before + 5..=after + 8).contains(&znodes), "{before} to {after} were written: {backup}");
     assert_eq!(holds["digest"], "same", "{backup}");
     let source = backup["backup"]["node"].as_str().unwrap();
-    let leader = place.leader();
+    let leader = project.leader();
     assert_ne!(source, leader);
 
     // Two leaders later, clients have seen later epochs.
-    place.expect(&format!("lead {source}"), 0);
-    place.expect(&format!("lead {leader}"), 0);
+    project.expect(&format!("lead {source}"), 0);
+    project.expect(&format!("lead {leader}"), 0);
     writer.end(&runtime);
     let file = backup["file"].as_str().unwrap().to_owned();
-    let said = place.expect(&format!("restore {file} --yes"), 9);
+    let said = project.expect(&format!("restore {file} --yes"), 9);
     assert!(said.contains("pass --confirm local"), "{said}");
-    let said = place.expect(&format!("restore {file} --confirm local"), 0);
+    let said = project.expect(&format!("restore {file} --confirm local"), 0);
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
     let left = runtime.block_on(client.children("/written")).unwrap();
     assert!((before..=after + 1).contains(&(left.len() as u64)), "{} of {before}..{after}", left.len());
@@ -154,7 +125,7 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
 
     // As of an earlier moment.
     let half = client_zxid(&runtime, &client, &format!("/written/{}", before / 2));
-    let said = place.expect(&format!("restore {file} --to-zxid {half:#x} --confirm local"), 0);
+    let said = project.expect(&format!("restore {file} --to-zxid {half:#x} --confirm local"), 0);
     assert!(said.contains("healthy"), "{said}");
     let left = runtime.block_on(client.children("/written")).unwrap();
     assert_eq!(left.len() as u64, before / 2 + 1);
@@ -162,7 +133,7 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
     for (flag, why) in
         [("--to-zxid 0x9000000000000", "ends earlier"), ("--to-time 1999-01-01T00:00:00Z", "begins later")]
     {
-        let said = place.expect(&format!("restore {file} {flag} --dry-run"), 1);
+        let said = project.expect(&format!("restore {file} {flag} --dry-run"), 1);
         assert!(said.contains(why), "{said}");
     }
 }
@@ -170,21 +141,21 @@ fn a_backup_has_every_write_acknowledged_before_it_and_clients_go_on_after_a_res
 /// The ids of its sessions begin as the owner of a znode with a TTL does.
 #[test]
 fn ephemerals_of_server_255_end_with_a_restore() {
-    let place = Place::new("last-id", 24_900, "manager: process");
-    let inventory = place.path.join("inventories/local.yaml");
+    let project = Project::new("last-id");
+    let inventory = project.path.join("inventories/local.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
     fs::write(&inventory, text.replace("id: 3,", "id: 255,")).unwrap();
-    place.expect("deploy inventories/local.yaml --yes", 0);
+    project.expect("deploy inventories/local.yaml --yes", 0);
     let runtime = runtime();
-    let server = vec![("127.0.0.1".to_owned(), place.ports[2])];
+    let server = vec![("127.0.0.1".to_owned(), project.ports[2])];
     let client = runtime.block_on(Client::connect(server, Options::default())).unwrap();
     runtime.block_on(client.create("/lock", b"", CreateMode::Ephemeral)).unwrap();
-    let backup = place.json("backup --to backups");
+    let backup = project.json("backup --to backups");
     assert_eq!(backup["backup"]["contents"]["ephemerals"], 1, "{backup}");
     drop((client, runtime));
     let file = backup["file"].as_str().unwrap();
-    place.expect(&format!("restore {file} --confirm local"), 0);
-    assert!(place.expect("shell ls /", 0).contains("[zookeeper]"));
+    project.expect(&format!("restore {file} --confirm local"), 0);
+    assert!(project.expect("shell ls /", 0).contains("[zookeeper]"));
 }
 
 fn client_zxid(runtime: &Runtime, client: &Client, path: &str) -> i64 {
@@ -194,18 +165,18 @@ fn client_zxid(runtime: &Runtime, client: &Client, path: &str) -> i64 {
 /// What cron and pipes need: only the archive on standard output, old backups go, a failed one leaves nothing.
 #[test]
 fn backups_go_to_any_store_and_damage_in_them_is_found() {
-    let place = Place::new("stores", 24_650, "manager: process");
-    place.expect("deploy inventories/local.yaml --yes", 0);
+    let project = Project::new("stores");
+    project.expect("deploy inventories/local.yaml --yes", 0);
     // A cluster without data needs no typed name.
-    let empty = place.json("backup --to .");
-    place.expect(&format!("restore {} --yes", empty["file"].as_str().unwrap()), 0);
-    place.expect("shell create /a hello", 0);
-    let piped = place.run("backup --to -");
+    let empty = project.json("backup --to .");
+    project.expect(&format!("restore {} --yes", empty["file"].as_str().unwrap()), 0);
+    project.expect("shell create /a hello", 0);
+    let piped = project.run("backup --to -");
     assert!(piped.status.success(), "{}", String::from_utf8_lossy(&piped.stderr));
-    fs::write(place.path.join("piped.tar.gz"), &piped.stdout).unwrap();
-    assert!(place.expect("backup verify piped.tar.gz", 0).contains("piped.tar.gz: whole"));
+    fs::write(project.path.join("piped.tar.gz"), &piped.stdout).unwrap();
+    assert!(project.expect("backup verify piped.tar.gz", 0).contains("piped.tar.gz: whole"));
     // Without zkctl.
-    let listed = Command::new("tar").arg("tzf").arg(place.path.join("piped.tar.gz")).output().unwrap();
+    let listed = Command::new("tar").arg("tzf").arg(project.path.join("piped.tar.gz")).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();
     assert!(listed.lines().next().unwrap().ends_with("/backup.json"), "{listed}");
     assert!(listed.contains("/version-2/snapshot."), "{listed}");
@@ -213,26 +184,26 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
     let mut damaged = piped.stdout;
     let middle = damaged.len() / 2;
     damaged[middle] ^= 0x10;
-    fs::write(place.path.join("damaged.tar.gz"), damaged).unwrap();
-    let said = place.expect("backup verify piped.tar.gz damaged.tar.gz", 1);
+    fs::write(project.path.join("damaged.tar.gz"), damaged).unwrap();
+    let said = project.expect("backup verify piped.tar.gz damaged.tar.gz", 1);
     assert!(said.contains("damaged.tar.gz: the backup is damaged"), "{said}");
-    place.expect("restore damaged.tar.gz --confirm local", 1);
+    project.expect("restore damaged.tar.gz --confirm local", 1);
 
     let begun = Instant::now();
     for _ in 0..3 {
         // Their names have seconds.
-        place.expect("backup zk1 --to kept --keep 2", 0);
+        project.expect("backup zk1 --to kept --keep 2", 0);
         while begun.elapsed().subsec_millis() > 100 {
             std::thread::sleep(Duration::from_millis(20));
         }
     }
-    assert!(place.files("kept").len() <= 2, "{:?}", place.files("kept"));
-    let before = place.files("kept");
-    place.expect("stop --yes", 0);
-    assert!(place.expect("backup --to kept", 11).contains("no server serves"));
-    assert_eq!(place.files("kept"), before);
+    assert!(files(&project, "kept").len() <= 2, "{:?}", files(&project, "kept"));
+    let before = files(&project, "kept");
+    project.expect("stop --yes", 0);
+    assert!(project.expect("backup --to kept", 11).contains("no server serves"));
+    assert_eq!(files(&project, "kept"), before);
     assert!(
-        place
+        project
             .expect("backup zk3 --to -", 0)
             .contains("zk3 does not serve; the backup has what is on its disk")
     );
@@ -241,52 +212,52 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
 /// The operator's machine dies at each step; then somebody starts the servers, and the restore is run again.
 #[test]
 fn an_interrupted_restore_is_completed_and_nothing_serves_before() {
-    let place = Place::new("interrupted", 24_700, "manager: process");
-    place.expect("deploy inventories/local.yaml --yes", 0);
-    place.expect("shell create /kept", 0);
-    let backup = place.json("backup --to .");
+    let project = Project::new("interrupted");
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    project.expect("shell create /kept", 0);
+    let backup = project.json("backup --to .");
     let line = format!("restore {} --confirm local", backup["file"].as_str().unwrap());
-    place.expect("shell create /later", 0);
+    project.expect("shell create /later", 0);
     for step in ["stop zk1", "put it in the place"] {
-        let mut child = place.command(&line).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        let mut child = project.command(&line).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         let mut said = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
         let begun = said.find(|line| line.starts_with('[') && line.contains(step));
         child.kill().unwrap();
         child.wait().unwrap();
         assert!(begun.is_some(), "{step}");
     }
-    place.expect("stop --yes", 0);
-    let (zk1, zk2) = (place.node("zk1"), place.node("zk2"));
+    project.expect("stop --yes", 0);
+    let (zk1, zk2) = (project.node("zk1"), project.node("zk2"));
     // As it is when the databases of some nodes are exchanged, and those of others not.
-    let inventory = fs::read_to_string(place.path.join("inventories/local.yaml")).unwrap();
+    let inventory = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
     let (ensemble, _) =
-        zkctl::ops::inventory::parse("local.yaml", &inventory, &place.path.join("inventories")).unwrap();
+        zkctl::ops::inventory::parse("local.yaml", &inventory, &project.path.join("inventories")).unwrap();
     for node in &ensemble.nodes {
         let bar = replace::bar(node);
         assert!(Command::new(&bar.words[0]).args(&bar.words[1..]).status().unwrap().success());
     }
     fs::rename(zk1.join("data/version-2"), zk1.join("data/version-2.before-restore-1")).unwrap();
-    let said = place.expect("start", 8);
+    let said = project.expect("start", 8);
     assert!(said.contains("zk1, zk2, zk3: a restore was interrupted there"), "{said}");
-    let said = place.expect("deploy --yes", 1);
+    let said = project.expect("deploy --yes", 1);
     assert!(said.contains("run the same `zkctl restore` again"), "{said}");
-    let said = place.expect(&line, 0);
+    let said = project.expect(&line, 0);
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
-    assert!(place.expect("shell ls /", 0).contains("[kept, zookeeper]"));
+    assert!(project.expect("shell ls /", 0).contains("[kept, zookeeper]"));
     assert_eq!(fs::read_to_string(zk2.join("data/myid")).unwrap().trim(), "2");
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
 
     // A server whose host could not be reached comes back with its old data, and takes the others'.
-    place.expect("stop zk3 --yes", 0);
-    let zk3 = place.node("zk3");
+    project.expect("stop zk3 --yes", 0);
+    let zk3 = project.node("zk3");
     for dir in ["data", "txlog"] {
-        let old = place.files(&format!(".zkctl/local/zk3/{dir}"));
+        let old = files(&project, &format!(".zkctl/local/zk3/{dir}"));
         let old = old.iter().find(|path| path.to_string_lossy().contains("before-restore")).unwrap();
         fs::rename(zk3.join(dir).join("version-2"), zk3.join(dir).join("restored")).unwrap();
         fs::rename(old, zk3.join(dir).join("version-2")).unwrap();
     }
-    place.expect("start zk3", 0);
-    let said = place.expect(&format!("shell --server 127.0.0.1:{} ls /", place.ports[2]), 0);
+    project.expect("start zk3", 0);
+    let said = project.expect(&format!("shell --server 127.0.0.1:{} ls /", project.ports[2]), 0);
     assert!(said.contains("[kept, zookeeper]"), "{said}");
 }
 
@@ -294,11 +265,11 @@ fn an_interrupted_restore_is_completed_and_nothing_serves_before() {
 struct Apache(Vec<Child>);
 
 impl Apache {
-    fn start(place: &Place) -> Apache {
+    fn start(project: &Project) -> Apache {
         let start = |name: &str| {
-            let log = fs::File::create(place.path.join(format!("{name}.log"))).unwrap();
-            let mut command = Program::Apache39.command(&place.node(name).join("conf/zoo.cfg"));
-            command.current_dir(place.node(name)).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+            let log = fs::File::create(project.path.join(format!("{name}.log"))).unwrap();
+            let mut command = Engine::Apache39.command(&project.node(name).join("conf/zoo.cfg"));
+            command.current_dir(project.node(name)).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
             command.spawn().unwrap()
         };
         Apache(["zk1", "zk2", "zk3"].map(start).into())
@@ -318,38 +289,38 @@ impl Drop for Apache {
 /// theirs go on with what zkctl has restored.
 #[test]
 fn a_backup_of_one_engine_is_restored_into_the_other() {
-    let place = Place::new("engines", 24_750, "manager: process");
-    let inventory = place.path.join("inventories/local.yaml");
+    let project = Project::new("engines");
+    let inventory = project.path.join("inventories/local.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
     fs::write(&inventory, text.replace("nodes:", "config: { snapCount: 300 }\nnodes:")).unwrap();
-    place.expect("deploy inventories/local.yaml --yes", 0);
-    place.expect("stop --yes", 0);
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    project.expect("stop --yes", 0);
     let runtime = runtime();
-    let client = runtime.block_on(async { place.client() });
-    let apache = Apache::start(&place);
+    let client = runtime.block_on(async { client(&project) });
+    let apache = Apache::start(&project);
     let writer = Writer::start(&runtime, &client, "/apache");
     let mut backups = Vec::new();
     for round in 1..=3 {
         writer.wait_for(round * 400);
         let before = writer.count();
-        let backup = place.json("backup --to backups");
+        let backup = project.json("backup --to backups");
         assert_eq!(backup["backup"]["contents"]["digest"], "same", "{backup}");
         backups.push((backup["file"].as_str().unwrap().to_owned(), before));
     }
     writer.end(&runtime);
     runtime.block_on(create(&client, "/later"));
     let (file, before) = backups.pop().unwrap();
-    let said = place.expect(&format!("restore {file} --confirm local"), 8);
+    let said = project.expect(&format!("restore {file} --confirm local"), 8);
     assert!(said.contains("something that zkctl did not start"), "{said}");
     drop(apache);
 
-    place.expect(&format!("restore {file} --confirm local"), 0);
+    project.expect(&format!("restore {file} --confirm local"), 0);
     let restored = runtime.block_on(client.children("/apache")).unwrap();
     assert!((0..before).all(|n| restored.contains(&n.to_string())), "{} of {before}", restored.len());
     assert!(runtime.block_on(client.exists("/later")).unwrap().is_none());
 
-    place.expect("stop --yes", 0);
-    let _apache = Apache::start(&place);
+    project.expect("stop --yes", 0);
+    let _apache = Apache::start(&project);
     runtime.block_on(create(&client, "/zkctl"));
     assert_eq!(runtime.block_on(client.children("/apache")).unwrap().len(), restored.len());
 }

@@ -1,28 +1,32 @@
 //! Many migrations in both directions, interrupted at any moment, under clients that account for everything.
 //!
-//! `MIGRATIONS=20 cargo test --test operate migrations -- --ignored --nocapture`
+//! `MIGRATIONS=20 cargo test --test system operate::migrations -- --ignored --nocapture`
 
-use std::fs;
 use std::process::Child;
 
-use super::engines::{typed_by_hand, typed_with};
-use super::*;
-use crate::brokers::Brokers;
-use crate::{dialogue, ledger};
-use zkctl::prng::Prng;
+use super::apache_adoption::{manual_ensemble, manual_ensemble_with};
+use std::fs;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |value| value.parse().unwrap())
-}
+use super::writer::{block_on, write_all_the_time};
+use harness::dialogue;
+use harness::kafka::Brokers;
+use harness::ledger;
+use harness::project::Project;
+use harness::wait::setting;
+use zkctl::prng::Prng;
 
 /// Longer than a migration takes when nothing else runs.
 const LONGEST_MS: u64 = 12_000;
 
 /// Begins a migration and ends the operator's program after this time, by Ctrl-C or by force. Returns whether it was still under way.
-fn interrupted(place: &Place, line: &str, after: Duration, signal: &str) -> bool {
+fn interrupted(project: &Project, line: &str, after: Duration, signal: &str) -> bool {
     let begun = Instant::now();
     let mut migration: Child =
-        place.command(line).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        project.command(line).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     while begun.elapsed() < after {
         if migration.try_wait().unwrap().is_some() {
             return false;
@@ -37,11 +41,11 @@ fn interrupted(place: &Place, line: &str, after: Duration, signal: &str) -> bool
 #[test]
 #[ignore = "takes minutes: make soak"]
 fn migrations_that_are_interrupted_lose_nothing() {
-    let place = typed_by_hand("migrations", 24_440);
-    place.wait_until_healthy();
+    let project = manual_ensemble("migrations");
+    project.wait_until_healthy();
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
-        let (servers, stop) = (place.servers(), Arc::clone(&stop));
+        let (servers, stop) = (project.servers(), Arc::clone(&stop));
         std::thread::spawn(move || block_on(write_all_the_time(servers, stop)))
     };
     let mut prng = Prng::new(setting("MIGRATIONS_SEED", 1));
@@ -53,11 +57,11 @@ fn migrations_that_are_interrupted_lose_nothing() {
             while prng.chance(1, 2) {
                 let after = Duration::from_millis(prng.below(LONGEST_MS));
                 let signal = if prng.chance(1, 2) { "-INT" } else { "-KILL" };
-                let was_under_way = interrupted(&place, &line, after, signal);
+                let was_under_way = interrupted(&project, &line, after, signal);
                 interruptions += u64::from(was_under_way);
                 eprintln!("round {round}, to {engine}: {signal} after {after:?}, under way: {was_under_way}");
             }
-            let said = place.expect(&line, 0);
+            let said = project.expect(&line, 0);
             let ours = if engine == "zkctl" { 3 } else { 0 };
             assert_eq!(said.matches("zkctl.0.1.0").count(), ours, "{said}");
         }
@@ -75,10 +79,11 @@ fn migrations_that_are_interrupted_lose_nothing() {
 #[test]
 #[ignore = "needs Kafka: make soak"]
 fn kafka_loses_no_record_through_migrations() {
-    let place = typed_by_hand("kafka", 24_470);
-    place.wait_until_healthy();
-    let servers: Vec<String> = place.servers().iter().map(|(host, port)| format!("{host}:{port}")).collect();
-    let brokers = Brokers::start(&place.path.join("brokers"), &servers.join(","));
+    let project = manual_ensemble("kafka");
+    project.wait_until_healthy();
+    let servers: Vec<String> =
+        project.servers().iter().map(|(host, port)| format!("{host}:{port}")).collect();
+    let brokers = Brokers::start(&project.path.join("brokers"), &servers.join(","));
     let rounds = setting("KAFKA_ROUNDS", 3);
     dialogue::run(brokers.load(rounds), |line| {
         let migration = match line {
@@ -87,11 +92,11 @@ fn kafka_loses_no_record_through_migrations() {
             "roll" => "migrate --to apache --yes",
             _ => return false,
         };
-        place.expect(migration, 0);
+        project.expect(migration, 0);
         true
     });
     drop(brokers);
-    fs::remove_dir_all(place.path.join("brokers")).unwrap();
+    fs::remove_dir_all(project.path.join("brokers")).unwrap();
     ledger::record("migrations", "with Kafka", [("migrations", 2 * rounds), ("lost", 0)]);
 }
 
@@ -105,19 +110,20 @@ fn migrations_beside_rolling_restarts() {
         ("rolling restart of zkctl's servers", "restart --yes"),
         ("from zkctl's servers to Apache's", "migrate --to apache --yes"),
     ];
-    let place = typed_with("measured", 24_470, "-Dzookeeper.admin.enableServer=false");
-    place.wait_until_healthy();
-    let servers: Vec<String> = place.servers().iter().map(|(host, port)| format!("{host}:{port}")).collect();
+    let project = manual_ensemble_with("measured", "-Dzookeeper.admin.enableServer=false");
+    project.wait_until_healthy();
+    let servers: Vec<String> =
+        project.servers().iter().map(|(host, port)| format!("{host}:{port}")).collect();
     let servers = servers.join(",");
-    place.expect(&format!("bench -m create -s 100 -c 64 -p 16 -n 100000 --warm-up 0 --keep {servers}"), 0);
+    project.expect(&format!("bench -m create -s 100 -c 64 -p 16 -n 100000 --warm-up 0 --keep {servers}"), 0);
     let mut seen: [Vec<(f64, f64)>; 4] = Default::default();
     for _ in 0..setting("ROUNDS", 3) {
         for ((_, line), seen) in NAMES.iter().zip(&mut seen) {
             let mut client =
-                place.command(&format!("bench -o json -m set -c 1 -p 1 -t 300 --warm-up 0 {servers}"));
+                project.command(&format!("bench -o json -m set -c 1 -p 1 -t 300 --warm-up 0 {servers}"));
             let client = client.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
             let begun = Instant::now();
-            place.expect(line, 0);
+            project.expect(line, 0);
             let took = begun.elapsed().as_secs_f64();
             Command::new("kill").args(["-INT", &client.id().to_string()]).status().unwrap();
             let said = client.wait_with_output().unwrap().stdout;

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,148 +11,154 @@ use std::time::{Duration, Instant};
 use zkctl::client::{Client, CreateMode, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
-use super::place::Place;
-use super::{block_on, write_with};
+use super::writer::{block_on, write_with};
+use harness::project::Project;
 
-const PORT: u16 = 24_820;
-
-fn settings(place: &Place, node: &str) -> Vec<String> {
-    let text = fs::read_to_string(place.path.join(format!(".zkctl/local/{node}/conf/zoo.cfg"))).unwrap();
+fn settings(project: &Project, node: &str) -> Vec<String> {
+    let text = fs::read_to_string(project.path.join(format!(".zkctl/local/{node}/conf/zoo.cfg"))).unwrap();
     let is_tls =
         |line: &&str| line.contains("ssl") || line.contains("nification") || line.contains("ientPort");
     text.lines().filter(is_tls).map(str::to_owned).collect()
 }
 
 /// TLS with the files that `zkctl tls client` has made.
-fn tls_of(place: &Place, name: &str) -> Tls {
+fn tls_of(project: &Project, name: &str) -> Tls {
     let store = |file: &str| Store { location: file.into(), ..Store::default() };
     let settings =
         TlsSettings { key_store: store(name), trust_store: store("ca.pem"), ..TlsSettings::default() };
-    Tls::load(&settings, &|file| fs::read(place.path.join(file)).map_err(|e| e.to_string())).unwrap()
+    Tls::load(&settings, &|file| fs::read(project.path.join(file)).map_err(|e| e.to_string())).unwrap()
 }
 
 /// Runs a verb while a client writes. No write and no session is lost.
-fn under_load(place: &Place, tls: Option<Tls>, line: &str) -> String {
+fn under_load(project: &Project, tls: Option<Tls>, line: &str) -> String {
     let stop = Arc::new(AtomicBool::new(false));
-    let (servers, stopped) = (place.servers(), Arc::clone(&stop));
+    let (servers, stopped) = (project.servers(), Arc::clone(&stop));
     let options = Options { tls, ..Options::default() };
     let writer = options.clone();
     let load = std::thread::spawn(move || block_on(write_with(writer, servers, stopped)));
     let has_begun = async {
-        let client = Client::connect(place.servers(), options).await.unwrap();
+        let client = Client::connect(project.servers(), options).await.unwrap();
         while client.exists("/written/0").await.unwrap().is_none() {}
         client.close().await.unwrap();
     };
     block_on(async { tokio::time::timeout(Duration::from_secs(20), has_begun).await }).unwrap();
-    let said = place.expect(line, 0);
+    let said = project.expect(line, 0);
     stop.store(true, Ordering::Relaxed);
     let written = load.join().unwrap();
-    place.expect("shell deleteall /written", 0);
-    place.run("shell delete /session");
+    project.expect("shell deleteall /written", 0);
+    project.run("shell delete /session");
     assert!(written.count > 20 && written.longest < Duration::from_secs(5), "{:?}", written.longest);
     said
 }
 
 /// Runs a command in Apache's shell, with the files that `zkctl tls client` has made.
-fn zk_cli(place: &Place, certificate: &str, command: &str) -> String {
-    let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/zookeeper-3.9");
+fn zk_cli(project: &Project, certificate: &str, command: &str) -> String {
+    let jars = harness::paths::apache_jars();
     let mut java = Command::new("java");
-    java.current_dir(&place.path).args(["-cp", &format!("{}/*", jars.display())]).args([
+    java.current_dir(&project.path).args(["-cp", &format!("{}/*", jars.display())]).args([
         "-Dzookeeper.client.secure=true",
         "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
         "-Dzookeeper.ssl.trustStore.location=ca.pem",
         &format!("-Dzookeeper.ssl.keyStore.location={certificate}"),
     ]);
-    let shell =
-        java.args(["org.apache.zookeeper.ZooKeeperMain", "-server", &format!("127.0.0.1:{PORT}"), command]);
+    let shell = java.args([
+        "org.apache.zookeeper.ZooKeeperMain",
+        "-server",
+        &format!("127.0.0.1:{}", project.ports[0]),
+        command,
+    ]);
     let said = shell.output().unwrap();
     format!("{}{}", String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr))
 }
 
 #[test]
 fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
-    let place = Place::new("locked", PORT, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("locked");
+    let zk1 = project.ports[0];
+    let file = project.path.join("inventories/local.yaml");
     let plain = fs::read_to_string(&file).unwrap();
     let lock = |tls: &str| fs::write(&file, format!("{plain}{tls}\n")).unwrap();
-    place.expect("deploy --yes", 0);
+    project.expect("deploy --yes", 0);
 
     lock("tls: auto");
-    assert!(place.expect("deploy --dry-run", 0).contains("7. restart"));
-    assert!(!place.path.join("inventories/local-authority.pem").exists(), "a dry run makes nothing");
-    let said = under_load(&place, None, "deploy --yes");
+    assert!(project.expect("deploy --dry-run", 0).contains("7. restart"));
+    assert!(!project.path.join("inventories/local-authority.pem").exists(), "a dry run makes nothing");
+    let said = under_load(&project, None, "deploy --yes");
     assert!(said.contains("TLS between servers: required\nTLS for clients: accepted\n"), "{said}");
-    assert!(settings(&place, "zk1").contains(&"sslQuorum=true".to_owned()));
-    assert!(!settings(&place, "zk1").contains(&"portUnification=true".to_owned()));
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
-    let said = place.expect("tls client anna", 0);
+    assert!(settings(&project, "zk1").contains(&"sslQuorum=true".to_owned()));
+    assert!(!settings(&project, "zk1").contains(&"portUnification=true".to_owned()));
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
+    let said = project.expect("tls client anna", 0);
     assert!(said.contains("x509:CN=anna"), "{said}");
-    assert!(place.expect("tls client anna", 1).contains("to renew it, remove it first"));
+    assert!(project.expect("tls client anna", 1).contains("to renew it, remove it first"));
 
     // With a certificate, a client is known by its name. Plain clients go on as before.
-    let options = Options { tls: Some(tls_of(&place, "anna.pem")), ..Options::default() };
+    let options = Options { tls: Some(tls_of(&project, "anna.pem")), ..Options::default() };
     block_on(async {
-        let anna = Client::connect(place.servers(), options).await.unwrap();
+        let anna = Client::connect(project.servers(), options).await.unwrap();
         anna.create("/annas", b"", CreateMode::Persistent).await.unwrap();
         anna.close().await.unwrap();
-        let anyone = Client::connect(place.servers(), Options::default()).await.unwrap();
+        let anyone = Client::connect(project.servers(), Options::default()).await.unwrap();
         assert!(anyone.exists("/annas").await.unwrap().is_some());
         anyone.close().await.unwrap();
     });
 
     block_on(async {
-        let without = Client::connect(place.servers(), Options::default()).await.unwrap();
-        let said = place.expect("tls check", 0);
+        let without = Client::connect(project.servers(), Options::default()).await.unwrap();
+        let said = project.expect("tls check", 0);
         assert!(said.contains("127.0.0.1: 1 connection without TLS, to zk"), "{said}");
         without.close().await.unwrap();
     });
-    assert!(place.expect("tls check", 0).contains("all clients that are connected now use TLS"));
+    assert!(project.expect("tls check", 0).contains("all clients that are connected now use TLS"));
 
-    let who = zk_cli(&place, "anna.pem", "whoami");
+    let who = zk_cli(&project, "anna.pem", "whoami");
     assert!(who.contains("x509: CN=anna"), "{who}");
 
     // From now on all clients must use TLS. Those that do so already go on.
     lock("tls: { clients: required }");
     // Until then, zkctl's own clients go by what the servers take.
-    place.expect("shell ls /annas", 0);
-    assert!(place.expect("deploy --dry-run", 0).contains("do not use TLS lose their connection"));
-    let said = under_load(&place, Some(tls_of(&place, "anna.pem")), "deploy --yes");
+    project.expect("shell ls /annas", 0);
+    assert!(project.expect("deploy --dry-run", 0).contains("do not use TLS lose their connection"));
+    let said = under_load(&project, Some(tls_of(&project, "anna.pem")), "deploy --yes");
     assert!(said.contains("TLS for clients: required"), "{said}");
-    let port = format!("secureClientPort={PORT}");
-    assert!(settings(&place, "zk1").contains(&port), "{:?}", settings(&place, "zk1"));
+    let port = format!("secureClientPort={zk1}");
+    assert!(settings(&project, "zk1").contains(&port), "{:?}", settings(&project, "zk1"));
     let options = Options { open: Duration::from_secs(1), ..Options::default() };
-    assert!(block_on(Client::connect(place.servers(), options)).is_err(), "a client without TLS is refused");
+    assert!(
+        block_on(Client::connect(project.servers(), options)).is_err(),
+        "a client without TLS is refused"
+    );
     // Each verb works as before.
     for line in ["status", "restart zk2 --yes", "words srvr", "shell ls /", "bench -n 100 --warm-up 0 --yes"]
     {
-        place.expect(line, 0);
+        project.expect(line, 0);
     }
-    let status = Command::new(place.path.join(".zkctl/local/zk1/bin/zkServer.sh")).arg("status").output();
+    let status = Command::new(project.path.join(".zkctl/local/zk1/bin/zkServer.sh")).arg("status").output();
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
     assert!(status.contains("Client SSL: true") && status.contains("Mode: "), "{status}");
-    assert!(TcpStream::connect(("127.0.0.1", PORT)).is_ok());
+    assert!(TcpStream::connect(("127.0.0.1", zk1)).is_ok());
     // Who names servers by hand learns what they need.
-    let by_hand = format!("bench 127.0.0.1:{PORT} -n 1 --warm-up 0");
-    let said = place.expect(&by_hand, 1);
+    let by_hand = format!("bench 127.0.0.1:{zk1} -n 1 --warm-up 0");
+    let said = project.expect(&by_hand, 1);
     assert!(said.contains("takes only connections with TLS there: name the files for it"), "{said}");
-    place.expect(&format!("{by_hand} --ca ca.pem --cert anna.pem"), 0);
+    project.expect(&format!("{by_hand} --ca ca.pem --cert anna.pem"), 0);
     let asked = Instant::now();
-    let said = place.expect(&format!("shell --server 127.0.0.1:{PORT} ls /"), 1);
+    let said = project.expect(&format!("shell --server 127.0.0.1:{zk1} ls /"), 1);
     assert!(said.contains("takes only connections with TLS there: name the files for it"), "{said}");
     assert!(asked.elapsed() < Duration::from_secs(8), "it says so before its patience ends: {said}");
 
     // And back.
     lock("");
-    place.expect("shell ls /annas", 0);
+    project.expect("shell ls /annas", 0);
     lock("tls: auto");
-    under_load(&place, Some(tls_of(&place, "anna.pem")), "deploy --yes");
+    under_load(&project, Some(tls_of(&project, "anna.pem")), "deploy --yes");
     lock("");
-    under_load(&place, None, "deploy --yes");
-    assert_eq!(settings(&place, "zk1"), [format!("clientPort={PORT}")]);
-    assert!(!place.path.join(".zkctl/local/zk1/conf/tls").exists(), "the keys are not needed any more");
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
-    assert!(!place.expect("status", 0).contains("TLS"));
-    let said = place.expect(&format!("{by_hand} --ca ca.pem"), 1);
+    under_load(&project, None, "deploy --yes");
+    assert_eq!(settings(&project, "zk1"), [format!("clientPort={zk1}")]);
+    assert!(!project.path.join(".zkctl/local/zk1/conf/tls").exists(), "the keys are not needed any more");
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
+    assert!(!project.expect("status", 0).contains("TLS"));
+    let said = project.expect(&format!("{by_hand} --ca ca.pem"), 1);
     assert!(said.contains("does not use TLS there"), "{said}");
 }
 
@@ -164,12 +169,12 @@ const LOGINS: &str =
 /// The first server that was restarted lost the others: it showed a certificate that they did not trust, or demanded a login.
 #[test]
 fn servers_that_are_locked_in_another_way_always_find_each_other() {
-    let place = Place::new("exchanged", PORT + 120, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("exchanged");
+    let file = project.path.join("inventories/local.yaml");
     let plain = fs::read_to_string(&file).unwrap();
     let write = |more: &str| fs::write(&file, format!("{plain}{more}\n")).unwrap();
-    make_certificates(&place, "ca", NAMED);
-    let dir = place.path.join("inventories");
+    make_certificates(&project, "ca", NAMED);
+    let dir = project.path.join("inventories");
     let node = ["key", "pem"].map(|end| fs::read_to_string(dir.join(format!("zk1.{end}"))).unwrap()).concat();
     let dir = dir.display().to_string();
     write(&format!(
@@ -178,18 +183,18 @@ fn servers_that_are_locked_in_another_way_always_find_each_other() {
     // Files that settings name are looked for before anything changes.
     let missing =
         format!("{dir}/node.pem on 127.0.0.1, which `ssl.quorum.keyStore.location` names, is not there");
-    assert!(place.expect("check", 8).contains(&missing));
-    assert!(place.expect("deploy --yes", 8).contains(&missing));
-    assert!(!place.path.join(".zkctl/local").exists());
+    assert!(project.expect("check", 8).contains(&missing));
+    assert!(project.expect("deploy --yes", 8).contains(&missing));
+    assert!(!project.path.join(".zkctl/local").exists());
     fs::write(format!("{dir}/node.pem"), node).unwrap();
-    place.expect("deploy --yes", 0);
+    project.expect("deploy --yes", 0);
 
     write("tls: auto");
-    let said = place.expect("deploy --yes", 8);
+    let said = project.expect("deploy --yes", 8);
     assert!(said.contains("zk1, zk2, zk3: its server would get other certificates"), "{said}");
     // With certificates of the same authority nothing stands in the way.
     write(&format!("tls: {{ cert: \"{dir}/{{name}}.pem\", key: \"{dir}/{{name}}.key\", ca: {dir}/ca.pem }}"));
-    under_load(&place, None, "deploy --yes");
+    under_load(&project, None, "deploy --yes");
 
     // TLS ends while logins begin.
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
@@ -198,25 +203,25 @@ fn servers_that_are_locked_in_another_way_always_find_each_other() {
     );
     fs::write(format!("{dir}/jaas.conf"), users).unwrap();
     write(&format!("config: {{ java.security.auth.login.config: {dir}/jaas.conf, {LOGINS} }}"));
-    let said = under_load(&place, None, "deploy --yes");
+    let said = under_load(&project, None, "deploy --yes");
     assert!(
         said.contains("logins between servers: the changes of zoo.cfg are those of the first restart"),
         "{said}"
     );
-    let lines = fs::read_to_string(place.path.join(".zkctl/local/zk1/conf/zoo.cfg")).unwrap();
+    let lines = fs::read_to_string(project.path.join(".zkctl/local/zk1/conf/zoo.cfg")).unwrap();
     assert!(lines.contains("quorum.auth.serverRequireSasl=true") && !lines.contains("ssl"), "{lines}");
     write("");
-    under_load(&place, None, "deploy --yes");
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    under_load(&project, None, "deploy --yes");
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
 }
 
 /// A server that finds no other one is not ready for anything.
 #[test]
 fn a_check_is_not_content_with_servers_that_have_no_quorum() {
-    let place = Place::new("alone", PORT + 160, "manager: process");
-    place.expect("deploy --yes", 0);
-    place.expect("stop zk2 zk3 --yes --force", 0);
-    let said = place.expect("check", 8);
+    let project = Project::new("alone");
+    project.expect("deploy --yes", 0);
+    project.expect("stop zk2 zk3 --yes --force", 0);
+    let said = project.expect("check", 8);
     assert!(
         said.contains("servers run, and no leader has a majority") && said.contains("not ready"),
         "{said}"
@@ -225,8 +230,8 @@ fn a_check_is_not_content_with_servers_that_have_no_quorum() {
 
 #[test]
 fn keys_on_hosts_are_mended_readable_for_the_server_and_removed_with_it() {
-    let place = Place::new("keys", PORT + 150, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("keys");
+    let file = project.path.join("inventories/local.yaml");
     let all = fs::read_to_string(&file).unwrap();
     let one: String = all
         .lines()
@@ -235,39 +240,39 @@ fn keys_on_hosts_are_mended_readable_for_the_server_and_removed_with_it() {
         .collect();
     let one = format!("{one}tls: auto\n");
     fs::write(&file, &one).unwrap();
-    place.expect("deploy --yes", 0);
-    let key = place.path.join(".zkctl/local/zk1/conf/tls/node.pem");
+    project.expect("deploy --yes", 0);
+    let key = project.path.join(".zkctl/local/zk1/conf/tls/node.pem");
     let good = fs::read_to_string(&key).unwrap();
 
     // Its certificate belongs to another key now.
     let (_, certificate) = good.split_once("-----BEGIN CERTIFICATE").unwrap();
-    let authority = fs::read_to_string(place.path.join("inventories/local-authority.pem")).unwrap();
+    let authority = fs::read_to_string(project.path.join("inventories/local-authority.pem")).unwrap();
     let (other_key, _) = authority.split_once("-----BEGIN CERTIFICATE").unwrap();
     fs::write(&key, format!("{other_key}-----BEGIN CERTIFICATE{certificate}")).unwrap();
-    let said = place.expect("deploy --yes", 0);
+    let said = project.expect("deploy --yes", 0);
     assert!(said.contains("its certificate cannot be used"), "{said}");
     assert!(!fs::read_to_string(&key).unwrap().contains(other_key));
 
     // The server starts as another user, and reads its key.
     fs::write(&file, one.replace("manager: process", "manager: process\n  user: daemon")).unwrap();
-    assert!(place.expect("deploy --yes", 0).contains("healthy"));
-    place.expect("shell ls /", 0);
+    assert!(project.expect("deploy --yes", 0).contains("healthy"));
+    project.expect("shell ls /", 0);
     let mode = fs::metadata(&key).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o640, "nobody else reads it");
 
-    place.expect("destroy --confirm local", 0);
+    project.expect("destroy --confirm local", 0);
     assert!(!key.exists() && !key.parent().unwrap().exists());
 }
 
 /// Makes `AUTHORITY.pem`, and from it a certificate for each node, beside the inventory.
-fn make_certificates(place: &Place, authority: &str, names: &str) {
+fn make_certificates(project: &Project, authority: &str, names: &str) {
     let script = format!(
         "openssl req -x509 -newkey rsa:2048 -nodes -keyout {authority}.key -out {authority}.pem -subj /CN=ca -days 9\n\
          for n in zk1 zk2 zk3; do openssl req -newkey rsa:2048 -nodes -keyout $n.key -out $n.csr -subj /CN=$n\n\
          openssl x509 -req -in $n.csr -CA {authority}.pem -CAkey {authority}.key -CAcreateserial -days 9 -out $n.pem {names}\ndone"
     );
     let made =
-        Command::new("bash").args(["-ec", &script]).current_dir(place.path.join("inventories")).output();
+        Command::new("bash").args(["-ec", &script]).current_dir(project.path.join("inventories")).output();
     assert!(made.unwrap().status.success());
 }
 
@@ -276,37 +281,38 @@ const NAMED: &str = "-extfile <(echo subjectAltName=IP:127.0.0.1)";
 /// Servers with certificates that the others refuse go on until the next election, and then there is no quorum.
 #[test]
 fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
-    let place = Place::new("own-certificates", PORT + 80, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("own-certificates");
+    let file = project.path.join("inventories/local.yaml");
     let plain = fs::read_to_string(&file).unwrap();
     let line = "tls: { cert: \"{name}.pem\", key: \"{name}.key\", ca: ca.pem }\n";
     fs::write(&file, format!("{plain}{line}")).unwrap();
-    let make = |authority: &str, names: &str| make_certificates(&place, authority, names);
+    let make = |authority: &str, names: &str| make_certificates(&project, authority, names);
     make("ca", "");
-    assert!(place.expect("deploy --yes", 3).contains("as openssl makes it without -extfile"));
+    assert!(project.expect("deploy --yes", 3).contains("as openssl makes it without -extfile"));
     make("ca", "-extfile <(echo subjectAltName=DNS:zk1)");
-    assert!(place.expect("deploy --yes", 3).contains("does not name 127.0.0.1"));
+    assert!(project.expect("deploy --yes", 3).contains("does not name 127.0.0.1"));
     make("other", NAMED);
-    assert!(place.expect("deploy --yes", 3).contains("another authority has signed it"));
+    assert!(project.expect("deploy --yes", 3).contains("another authority has signed it"));
     make("ca", NAMED);
     // Some keep an authority's certificate and its key in one file. The key is no business of the hosts.
-    let authority = |end: &str| fs::read_to_string(place.path.join(format!("inventories/ca.{end}"))).unwrap();
-    fs::write(place.path.join("inventories/ca.pem"), authority("key") + &authority("pem")).unwrap();
-    place.expect("deploy --yes", 0);
-    let there = fs::read_to_string(place.path.join(".zkctl/local/zk1/conf/tls/ca.pem")).unwrap();
+    let authority =
+        |end: &str| fs::read_to_string(project.path.join(format!("inventories/ca.{end}"))).unwrap();
+    fs::write(project.path.join("inventories/ca.pem"), authority("key") + &authority("pem")).unwrap();
+    project.expect("deploy --yes", 0);
+    let there = fs::read_to_string(project.path.join(".zkctl/local/zk1/conf/tls/ca.pem")).unwrap();
     assert!(there.starts_with("-----BEGIN CERTIFICATE") && !there.contains("PRIVATE"), "{there}");
     // Servers that run do not trust another authority yet.
     make("ca", NAMED);
-    assert!(place.expect("deploy --yes", 3).contains("first deploy a `ca` file that holds both"));
-    assert!(place.expect("status", 10).contains("deploy a new one"));
+    assert!(project.expect("deploy --yes", 3).contains("first deploy a `ca` file that holds both"));
+    assert!(project.expect("status", 10).contains("deploy a new one"));
 }
 
 /// Apache's servers take their time, but go the same way.
 #[test]
 fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
-    let place = Place::new("locked-both", PORT + 40, "manager: process");
-    super::apache::archives(&place.path);
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("locked-both");
+    harness::apache::archives(&project.path);
+    let file = project.path.join("inventories/local.yaml");
     let text = fs::read_to_string(&file).unwrap();
     let text = text
         .replace("name: zk1,", "name: zk1, engine: apache,")
@@ -314,31 +320,31 @@ fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
     let archive = "apache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }\nconfig: { admin.enableServer: false }\n";
     let plain = format!("{text}{archive}");
     fs::write(&file, &plain).unwrap();
-    place.expect("deploy --yes", 0);
+    project.expect("deploy --yes", 0);
     fs::write(&file, format!("{plain}tls: auto\n")).unwrap();
-    under_load(&place, None, "deploy --yes");
+    under_load(&project, None, "deploy --yes");
     for node in ["zk1", "zk3"] {
-        let settings = settings(&place, node);
+        let settings = settings(&project, node);
         assert!(settings.contains(&"sslQuorum=true".to_owned()), "{settings:?}");
         assert!(!settings.contains(&"portUnification=true".to_owned()), "{settings:?}");
     }
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
     // Clients may use TLS at each of them, and must then.
-    place.expect("tls client anna", 0);
+    project.expect("tls client anna", 0);
     fs::write(&file, format!("{plain}tls: {{ clients: required }}\n")).unwrap();
-    under_load(&place, Some(tls_of(&place, "anna.pem")), "deploy --yes");
+    under_load(&project, Some(tls_of(&project, "anna.pem")), "deploy --yes");
     fs::write(&file, format!("{plain}tls: auto\n")).unwrap();
-    under_load(&place, Some(tls_of(&place, "anna.pem")), "deploy --yes");
+    under_load(&project, Some(tls_of(&project, "anna.pem")), "deploy --yes");
     fs::write(&file, &plain).unwrap();
-    under_load(&place, None, "deploy --yes");
-    assert!(place.expect("deploy --dry-run", 0).contains("nothing to change"));
+    under_load(&project, None, "deploy --yes");
+    assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
 }
 
 /// The address of the new server is no member's, and its certificate names no member.
 #[test]
 fn a_new_server_joins_a_locked_ensemble() {
-    let place = Place::new("locked-joins", PORT + 60, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
+    let project = Project::new("locked-joins");
+    let file = project.path.join("inventories/local.yaml");
     let mut text = fs::read_to_string(&file)
         .unwrap()
         .replace("nodes:", "tls: auto\nconfig: { audit.enable: true }\nnodes:");
@@ -346,17 +352,17 @@ fn a_new_server_joins_a_locked_ensemble() {
         text = text.replace(&format!("name: zk{n},"), &format!("name: zk{n}, address: 127.0.0.{},", 10 + n));
     }
     fs::write(&file, &text).unwrap();
-    place.expect("deploy --yes", 0);
-    let port = PORT + 90;
+    project.expect("deploy --yes", 0);
+    let port = project.ports[0] + 30;
     let ports = format!("client_port: {port}, quorum_port: {}, election_port: {}", port + 1, port + 2);
     let new = format!("  - {{ name: zk4, id: 4, host: 127.0.0.1, address: 127.0.0.14, {ports} }}\n");
     fs::write(&file, text + &new).unwrap();
-    let said = place.expect("deploy --yes", 0);
+    let said = project.expect("deploy --yes", 0);
     assert!(said.contains("4 of 4 voters serve"), "{said}");
     // The operator's questions are no writes of anybody.
-    place.expect("status", 0);
+    project.expect("status", 0);
     for node in ["zk1", "zk2", "zk3"] {
-        let log = place.path.join(format!(".zkctl/local/{node}/logs/zookeeper_audit.log"));
+        let log = project.path.join(format!(".zkctl/local/{node}/logs/zookeeper_audit.log"));
         let lines = fs::read_to_string(log).unwrap_or_default();
         assert!(lines.contains("operation=serverStart") && !lines.contains("failure"), "{node}: {lines}");
     }

@@ -1,7 +1,5 @@
 //! The program of `make dist` on the oldest Debian that is still served: glibc 2.31. Needs root.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-
 use std::path::Path;
 use std::process::Command;
 

@@ -1,12 +1,13 @@
 //! Security holes that Apache ZooKeeper has had, tried on zkctl. docs/compatibility.md lists all of them, with the tests in other files.
 
-use crate::certificates;
-use crate::ensemble::Ensemble;
-use crate::framed::Framed;
-use crate::leftovers::fresh_dir;
-use crate::logins::{MODULE, PROVIDER, jaas_file, with_users};
-use crate::monitoring::ask;
-use crate::server::{Server, free_port};
+use crate::processes::monitoring::ask;
+use crate::processes::sasl::{MODULE, PROVIDER, jaas_file, with_users};
+use harness::certificates;
+use harness::ensemble::Ensemble;
+use harness::framed::Framed;
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -198,13 +199,13 @@ fn no_secret_is_in_the_log_or_in_any_answer() {
     let mut ensemble = Ensemble::standalone("secrets", &lines);
     let server = &mut ensemble.servers[0];
     server.stop();
-    server.take_orders();
+    server.enable_control_socket();
     server.start();
     server.wait_serving();
-    assert!(server.order("log-level trace").is_ok());
+    assert!(server.admin_command("log-level trace").is_ok());
     bob(server).create("/own", acl(&[(31, "auth", "")]).list());
-    server.wait_to_say("its session begins");
-    let mut told = vec![("the log".to_owned(), server.said())];
+    server.wait_for_log("its session begins");
+    let mut told = vec![("the log".to_owned(), server.log())];
     for word in ["conf", "envi", "cons", "dump", "mntr", "stat"] {
         told.push((word.into(), server.word(word).unwrap()));
     }
@@ -222,7 +223,7 @@ fn no_secret_is_in_the_log_or_in_any_answer() {
     let right = server.configuration();
     for wrong in ["zkctl.session.key=canary", "ssl.keyStore.type=PKCS12"] {
         server.configure(&format!("{right}{wrong}\n"));
-        let ended = server.start_in_vain();
+        let ended = server.start_and_fail();
         assert!(!ended.said.contains(CANARY), "{wrong}: {}", ended.said);
     }
 }

@@ -1,6 +1,6 @@
 //! Every alert rule that `zkctl render --monitoring` writes, in a real Prometheus: it fires when it should, and else not.
 
-use crate::leftovers::fresh_dir;
+use harness::run_dir::fresh_dir;
 use std::fs;
 use std::process::Command;
 

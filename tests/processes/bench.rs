@@ -1,8 +1,8 @@
 //! `zkctl bench` against real servers: what it counts is what happened, and it leaves nothing behind.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::trees::dump;
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::trees::dump;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -47,7 +47,7 @@ fn every_mix_counts_what_happened_and_cleans_up() {
         assert_eq!(report.servers.len(), 3);
         assert_clean(&ensemble);
     }
-    crate::trees::assert_equal(&ensemble);
+    harness::trees::assert_equal(&ensemble);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn a_load_outlives_a_killed_leader() {
     let bench = thread::spawn(move || run(&options));
     // More txns than making the keys takes: the load itself is under way.
     let txns = || Some(ensemble.servers[leader].report()?.zxid & 0xffff_ffff);
-    crate::state::until("the load runs", || (txns()? > 5000).then_some(()));
+    harness::wait::until("the load runs", || (txns()? > 5000).then_some(()));
     ensemble.servers[leader].kill();
     let report: BenchReport = bench.join().unwrap().unwrap();
     let errors = &report.errors;

@@ -1,17 +1,17 @@
 //! Followers that come back: a little behind, far behind, or with nothing at all.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::server::Server;
-use crate::state::{until, within};
-use crate::trees::assert_equal;
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::{until, within};
 use std::time::Duration;
 use zkctl::limits;
 
 /// What the leader's log says about the last synchronization of the server with this index.
 fn last_sync(ensemble: &Ensemble, index: usize) -> Option<String> {
     let leader = ensemble.leader();
-    let said = ensemble.servers[leader].said();
+    let said = ensemble.servers[leader].log();
     let about = format!("server {}, ", index + 1);
     said.lines().rev().find(|l| l.contains(&about) && l.contains("is sent")).map(str::to_owned)
 }
@@ -101,7 +101,7 @@ fn a_wiped_follower_does_not_vote_and_comes_back_by_a_snapshot() {
     let how = until("the wiped server is synchronised", || last_sync(&ensemble, wiped));
     assert!(how.contains("whose database is incomplete, is sent a SNAP"), "{how}");
     let tree = assert_equal(&ensemble);
-    assert_eq!(crate::trees::data_of(&tree, "/kept"), Some(&b"kept"[..]));
+    assert_eq!(harness::trees::data_of(&tree, "/kept"), Some(&b"kept"[..]));
 
     // Now that it has everything it counts: the third may go.
     ensemble.servers[third].kill();

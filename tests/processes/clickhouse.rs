@@ -7,12 +7,12 @@
 //!
 //! `REPLICA_KILLS` is the number of leaders that are killed.
 
-use crate::client::{Client, ephemeral_body, get_body};
-use crate::ensemble::Ensemble;
-use crate::framed::Framed;
-use crate::ledger;
-use crate::state::{SetWhenDropped, setting, until};
-use crate::trees::{assert_equal, data_of};
+use harness::client::{Client, ephemeral_body, get_body};
+use harness::ensemble::Ensemble;
+use harness::framed::Framed;
+use harness::ledger;
+use harness::trees::{assert_equal, data_of};
+use harness::wait::{SetWhenDropped, setting, until};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
@@ -302,7 +302,7 @@ fn kill_leaders(ensemble: &mut Ensemble, kills: u64, progress: &[AtomicU64], ove
 }
 
 /// Each acknowledged entry is in the log once, and no other entry is there twice.
-fn check(replicas: &[Replica<'_>], tree: &crate::trees::Dump) -> u64 {
+fn check(replicas: &[Replica<'_>], tree: &harness::trees::Dump) -> u64 {
     let mut found = BTreeMap::new();
     for path in tree.keys().filter(|path| path.starts_with("/log/")) {
         *found.entry(data_of(tree, path).unwrap().to_vec()).or_insert(0) += 1;

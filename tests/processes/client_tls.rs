@@ -1,13 +1,12 @@
 //! Clients with TLS: kazoo, and Apache's own client and shell. Who shows a certificate is known by its subject.
 
-use crate::certificates::{PASSWORD, add, connect, lines, make, with_own_authority};
-use crate::ensemble::Ensemble;
-use crate::kazoo;
-use crate::leftovers::fresh_dir;
-use crate::program::installed;
-use crate::server::free_port;
-use crate::state::until;
-use crate::strangers::peer_port;
+use crate::processes::kazoo;
+use crate::processes::unauthenticated_peers::peer_port;
+use harness::certificates::{PASSWORD, add, connect, lines, make, with_own_authority};
+use harness::ensemble::Ensemble;
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::wait::until;
 use rustls::ClientConnection;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -35,7 +34,7 @@ fn kazoo_proves_who_it_is_by_its_certificate() {
 
 /// Apache's shell runs one command; returns what it prints.
 fn zk_cli(made: &Path, port: u16, command: &[&str]) -> String {
-    let jars = installed(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/zookeeper-3.9"));
+    let jars = harness::paths::apache_jars();
     let property = |name: &str, value: &str| format!("-Dzookeeper.{name}={value}");
     let store = |name: &str| made.join(name).display().to_string();
     let shell = Command::new("java")
@@ -89,7 +88,7 @@ fn our_shell_works_over_tls() {
     let large = "x".repeat(100_000);
     shell(&["set", "/mine", &large]);
     assert_eq!(shell(&["get", "/mine"]).trim_end(), large);
-    let mut plain = crate::client::Client::connect(&ensemble.addresses(), 0);
+    let mut plain = harness::client::Client::connect(&ensemble.addresses(), 0);
     let read = [&5i32.to_be_bytes()[..], b"/mine\0"].concat();
     assert_eq!(plain.insist(OpCode::GetData, &read).err, ErrorCode::NOAUTH);
 }
@@ -103,7 +102,7 @@ fn the_client_port_takes_both() {
     let port = ensemble.addresses()[0].port();
     let created = zk_cli(&made, port, &["create", "/a"]);
     assert!(created.contains("Created /a"), "{created}");
-    let mut plain = crate::client::Client::connect(&ensemble.addresses(), 0);
+    let mut plain = harness::client::Client::connect(&ensemble.addresses(), 0);
     plain.set("/a", b"without TLS");
     let metric = |name: &str| ensemble.servers[0].metric(name).unwrap().parse::<u64>().unwrap();
     // The other one asks for the metrics.
@@ -137,7 +136,7 @@ fn a_client_must_come_from_the_address_in_its_certificate() {
     assert_eq!(shell(&made, port, "server", &["create", "/a"]), "Created /a\n");
     assert!(!shell(&made, port, "client", &["get", "/a"]).is_empty());
     let refusal = format!("its certificate, {ANNA}, does not name 127.0.0.1");
-    ensemble.servers[0].wait_to_say(&refusal);
+    ensemble.servers[0].wait_for_log(&refusal);
 }
 
 /// 127.0.0.1 is called localhost wherever one asks for its name. That proves nothing: whoever runs the name server could say so.
@@ -152,7 +151,7 @@ fn a_certificate_must_name_the_address_itself() {
     let ensemble = Ensemble::standalone("reverse", &format!("secureClientPort={port}\n{settings}{checks}"));
     let refusal = "its certificate, CN=named,O=Example, does not name 127.0.0.1";
     let mut client = connect(&made, "named", port, "127.0.0.1");
-    ensemble.servers[0].wait_to_say(refusal);
+    ensemble.servers[0].wait_for_log(refusal);
     until("the server closes the connection", || client.try_wait().unwrap());
     let refused = shell(&made, port, "server", &["ls", "/"]);
     assert!(refused.contains(refusal), "the client refuses the server: {refused}");
@@ -169,7 +168,7 @@ fn a_certificate_of_another_authority_opens_no_session() {
     let before = last();
     let refused = shell(&made, port, "forged", &["ls", "/"]);
     assert!(!refused.contains("zookeeper"), "{refused}");
-    ensemble.servers[0].wait_to_say("closed a connection from 127.0.0.1 to the client port: TLS: ");
+    ensemble.servers[0].wait_for_log("closed a connection from 127.0.0.1 to the client port: TLS: ");
     assert_eq!(last(), before);
     assert_ne!(ensemble.servers[0].metric("zk_unsuccessful_handshake").as_deref(), Some("0"));
 }
@@ -179,11 +178,11 @@ fn a_missing_key_is_reported_before_the_database_is_read() {
     const READ: &str = "database: zxid";
     let (mut ensemble, made, _) = locked("missing-key", "p12", "");
     let server = &mut ensemble.servers[0];
-    crate::client::Client::of(server.address()).create("/a", b"");
-    assert!(server.said().contains(READ));
+    harness::client::Client::of(server.address()).create("/a", b"");
+    assert!(server.log().contains(READ));
     server.stop();
     std::fs::remove_file(made.join("server.p12")).unwrap();
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     for named in ["zoo.cfg", "ssl.*", "server.p12 (keyStore.location)", "No such file"] {
         assert!(ended.refusal().contains(named), "`{named}` is missing: {}", ended.refusal());
     }
@@ -202,8 +201,8 @@ fn what_this_library_lacks_is_refused_by_name() {
     ] {
         let text = format!("secureClientPort={}\n{settings}{line}\n", free_port());
         let dir = fresh_dir("refused-tls");
-        let mut server = crate::server::Server::new(dir.join("1"), free_port(), &text);
-        let ended = server.start_in_vain();
+        let mut server = harness::server::Server::new(dir.join("1"), free_port(), &text);
+        let ended = server.start_and_fail();
         assert!(ended.refusal().contains(says), "{line}: {}", ended.refusal());
     }
 }
@@ -217,7 +216,7 @@ fn an_empty_file_of_authorities_changes_nothing() {
     std::fs::write(made.join("ca.pem"), "").unwrap();
     until("the server has looked at its files", || {
         assert!(shell(&of_clients, port, "client", &["ls", "/"]).contains("zookeeper"));
-        ensemble.servers[0].said().contains("ca.pem holds no certificate").then_some(())
+        ensemble.servers[0].log().contains("ca.pem holds no certificate").then_some(())
     });
 }
 
@@ -242,7 +241,7 @@ fn who_is_no_member_cannot_connect_as_a_server() {
             let place = peer_port(server, ensemble.leader() + 1, field);
             let mut stranger = connect(&made, "printer", place.port(), "127.0.0.9");
             until("the server closes the connection", || stranger.try_wait().unwrap());
-            server.said().contains(&refusal).then_some(())
+            server.log().contains(&refusal).then_some(())
         });
     }
 }
@@ -270,6 +269,6 @@ fn bytes_after_the_end_of_tls_hold_up_no_server() {
         last.extend([b'x'; 8192]);
         tcp.write_all(&last).unwrap();
         tcp.read_to_end(&mut Vec::new()).expect("the server closes the connection");
-        crate::client::Client::of(ensemble.servers[0].address()).create("/a", b"");
+        harness::client::Client::of(ensemble.servers[0].address()).create("/a", b"");
     }
 }

@@ -2,10 +2,11 @@
 //!
 //! The programs are in `clients/`; they check for themselves. What they need comes with `tests/install-deps`.
 
-use crate::ensemble::Ensemble;
-use crate::program::installed;
-use crate::state::{DEADLINE, until, within};
-use crate::{script, trees};
+use harness::ensemble::Ensemble;
+use harness::paths::installed;
+use harness::script;
+use harness::trees;
+use harness::wait::{DEADLINE, until, within};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};

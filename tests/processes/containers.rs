@@ -1,10 +1,10 @@
 //! Containers and TTL znodes: the leader removes them, be it zkctl or Apache's, whoever made them.
 
-use crate::client::{Client, create_body};
-use crate::ensemble::{Ensemble, three_servers};
-use crate::program::Program;
-use crate::state::until;
-use crate::trees;
+use harness::client::{Client, create_body};
+use harness::engine::Engine;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::trees;
+use harness::wait::until;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -94,7 +94,7 @@ fn ttl_znodes_are_refused_unless_they_are_enabled() {
 fn apache_and_zkctl_leaders_take_them_over_from_each_other() {
     let mut ensemble = Ensemble::start("containers-mixed", |dir| {
         let mut servers = three_servers(dir, &format!("{LINES}db.autocreate=true\n"));
-        servers[APACHE].program = Program::Apache39;
+        servers[APACHE].engine = Engine::Apache39;
         servers
     });
     let addresses = ensemble.addresses();

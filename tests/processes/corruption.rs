@@ -1,8 +1,8 @@
 //! Damaged files: what was durable is refused with its position, a torn tail is cut.
 
-use crate::client::Client;
-use crate::ensemble::{Ensemble, three_servers};
-use crate::server::Server;
+use harness::client::Client;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::server::Server;
 use std::fs;
 use std::path::PathBuf;
 use zkctl::runtime::exit_code;
@@ -46,7 +46,7 @@ fn a_damaged_record_below_the_durable_mark() {
     let server = &mut ensemble.servers[0];
     let name = flip(server, "log.");
     for _ in 0..2 {
-        let ended = server.start_in_vain();
+        let ended = server.start_and_fail();
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
         let refusal = ended.refusal();
         assert!(refusal.contains(&name) && refusal.contains("corrupt at offset"), "{refusal}");
@@ -66,13 +66,13 @@ fn a_damaged_log_is_cut_and_the_loss_accepted() {
         let said = [output.stdout, output.stderr].concat();
         (output.status.code(), String::from_utf8(said).unwrap())
     };
-    server.start_in_vain();
+    server.start_and_fail();
     let before = fs::read(&log).unwrap();
     let (code, said) = repair();
     assert!(code == Some(0) && said.contains("its last txn is 0x"), "{said}");
     assert_eq!(fs::read(server.database().join(format!("zkctl.damaged.{name}"))).unwrap(), before);
     assert!(repair().1.contains("is whole: there is nothing to repair"));
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert!(ended.refusal().contains("`zkctl txnlog repair` has cut it there"), "{}", ended.said);
     fs::remove_file(server.database().join("zkctl.untrusted")).unwrap();
     server.start();
@@ -88,7 +88,7 @@ fn an_untrusted_database_is_not_served_alone() {
     let server = &mut ensemble.servers[0];
     let mark = server.database().join("zkctl.untrusted");
     fs::write(&mark, b"log.1 is corrupt at offset 99; lost are the zxids behind 0x1\n").unwrap();
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
     for part in ["log.1 is corrupt at offset 99", "remove zkctl.untrusted"] {
         assert!(ended.refusal().contains(part), "{}", ended.said);
@@ -116,14 +116,14 @@ fn a_lost_log_directory_is_not_voted_with() {
     client.set_many("/a", b"x", 300);
     let lost = ensemble.follower();
     let server = &mut ensemble.servers[lost];
-    crate::state::until("it has a snapshot", || (server.files("snapshot.").len() > 1).then_some(()));
+    harness::wait::until("it has a snapshot", || (server.files("snapshot.").len() > 1).then_some(()));
     server.stop();
     let log_dir = server.data().with_file_name("txlog");
     fs::rename(&log_dir, log_dir.with_file_name("elsewhere")).unwrap();
     fs::create_dir(&log_dir).unwrap();
     server.start();
     server.wait_serving();
-    let said = server.said();
+    let said = server.log();
     assert!(said.contains("dataLogDir") && said.contains("not trusted"), "{said}");
     assert!(!server.database().join("zkctl.untrusted").exists(), "a leader has sent its database");
     assert_eq!(Client::of(server.address()).get("/a").1.version, 300);
@@ -137,7 +137,7 @@ fn a_lost_log_directory_is_not_voted_with() {
     for file in server.files("log.") {
         fs::remove_file(file).unwrap();
     }
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
     assert!(ended.refusal().contains("remove zkctl.database"), "{}", ended.said);
     fs::remove_file(server.database().join("zkctl.database")).unwrap();
@@ -159,7 +159,7 @@ fn a_torn_record_behind_the_durable_mark_is_cut() {
     fs::write(&file, bytes).unwrap();
     server.start();
     server.wait_serving();
-    server.wait_to_say("torn tail");
+    server.wait_for_log("torn tail");
     assert_eq!(Client::of(server.address()).get("/a").1.version, 200);
 }
 
@@ -170,13 +170,15 @@ fn a_damaged_snapshot_is_never_served() {
     client.create("/a", b"");
     client.set_many("/a", &[0x55; 100], 1000);
     let server = &mut ensemble.servers[0];
-    crate::state::until("some snapshots are written", || (server.files("snapshot.").len() > 2).then_some(()));
+    harness::wait::until("some snapshots are written", || {
+        (server.files("snapshot.").len() > 2).then_some(())
+    });
     server.stop();
     let name = flip(server, "snapshot.");
     server.start();
     server.wait_serving();
     // An older one and the log behind it give the same tree.
-    server.wait_to_say(&name);
+    server.wait_for_log(&name);
     assert_eq!(client.get("/a").1.version, 1000);
 }
 
@@ -192,7 +194,7 @@ fn without_marks(server: &Server) {
 fn a_damaged_length_in_another_server_s_log_is_not_a_torn_tail() {
     for damaged in [[0x7f, 0, 0, 0], [0, 0x10, 0, 0], [0, 0, 0, 1]] {
         // A second segment may have been begun meanwhile, and only the newest one can have a torn tail.
-        let mut ensemble = crate::state::until("all is in one segment", || {
+        let mut ensemble = harness::wait::until("all is in one segment", || {
             Some(written("damaged-length")).filter(|e| e.servers[0].files("log.").len() == 1)
         });
         let server = &mut ensemble.servers[0];
@@ -205,7 +207,7 @@ fn a_damaged_length_in_another_server_s_log_is_not_a_torn_tail() {
         let head = found[found.len() / 2] - 4 - 6 - TXN_HEADER - 4;
         bytes[head..head + 4].copy_from_slice(&damaged);
         fs::write(&file, &bytes).unwrap();
-        let ended = server.start_in_vain();
+        let ended = server.start_and_fail();
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
         assert!(ended.refusal().contains("whole records follow"), "{}", ended.said);
         assert_eq!(fs::read(&file).unwrap().len(), before, "nothing is cut");
@@ -246,6 +248,6 @@ fn bytes_far_behind_the_end_are_a_torn_tail_too() {
     fs::write(&file, bytes).unwrap();
     server.start();
     server.wait_serving();
-    server.wait_to_say("torn tail");
+    server.wait_for_log("torn tail");
     assert_eq!(Client::of(server.address()).get("/a").1.version, 200);
 }

@@ -1,8 +1,9 @@
 //! Curator, the Java library of recipes: `CuratorRecipes.java` does the checking, this starts servers and kills one.
 
-use crate::ensemble::Ensemble;
-use crate::program::installed;
-use crate::{script, trees};
+use harness::ensemble::Ensemble;
+use harness::paths::installed;
+use harness::script;
+use harness::trees;
 use std::path::Path;
 use std::process::Command;
 

@@ -1,11 +1,12 @@
 //! Four-letter words beside Apache's own server: the same lines, whatever the server is.
 
-use crate::client::{Client, get_body};
-use crate::ensemble::{COMMON, Ensemble, three_servers};
-use crate::leftovers;
-use crate::program::Program;
-use crate::server::{Server, free_port};
-use crate::state::until;
+use harness::client::{Client, get_body};
+use harness::engine::Engine;
+use harness::ensemble::{COMMON, Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir;
+use harness::server::Server;
+use harness::wait::until;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -165,16 +166,16 @@ fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {
     }
 }
 
-fn standalone(name: &str, program: Program) -> Ensemble {
+fn standalone(name: &str, engine: Engine) -> Ensemble {
     Ensemble::start(name, |dir| {
         let mut server = Server::new(dir.join("1"), free_port(), COMMON);
-        server.program = program;
+        server.engine = engine;
         vec![server]
     })
 }
 
 /// Two voters and an observer.
-fn ensemble(name: &str, program: Program) -> Ensemble {
+fn ensemble(name: &str, engine: Engine) -> Ensemble {
     Ensemble::start(name, |dir| {
         let mut servers = three_servers(dir, "");
         for server in &mut servers {
@@ -182,7 +183,7 @@ fn ensemble(name: &str, program: Program) -> Ensemble {
                 format!("{line}{}\n", if line.starts_with("server.3") { ":observer" } else { "" })
             };
             server.configure(&server.configuration().lines().map(line).collect::<String>());
-            server.program = program;
+            server.engine = engine;
         }
         servers
     })
@@ -195,7 +196,7 @@ fn in_mode(ensemble: &Ensemble, mode: Mode) -> &Server {
 #[test]
 fn a_standalone_server_answers_as_apaches_does() {
     let (ours, theirs) =
-        (standalone("words-ours", Program::Zkctl), standalone("words-theirs", Program::Apache39));
+        (standalone("words-ours", Engine::Zkctl), standalone("words-theirs", Engine::Apache39));
     let (ours, theirs) = (&ours.servers[0], &theirs.servers[0]);
     let _clients = (occupy(ours), occupy(theirs));
     compare(ours, theirs, "a standalone server");
@@ -205,7 +206,7 @@ fn a_standalone_server_answers_as_apaches_does() {
 #[test]
 fn leaders_followers_and_observers_answer_as_apaches_do() {
     let (mut ours, mut theirs) =
-        (ensemble("words-ours", Program::Zkctl), ensemble("words-theirs", Program::Apache39));
+        (ensemble("words-ours", Engine::Zkctl), ensemble("words-theirs", Engine::Apache39));
     for mode in [Mode::Leader, Mode::Follower, Mode::Observer] {
         let (ours, theirs) = (in_mode(&ours, mode), in_mode(&theirs, mode));
         let _clients = (occupy(ours), occupy(theirs));
@@ -258,7 +259,7 @@ fn requests_in_flight_are_listed() {
         client.create("/a", b"");
         assert_eq!(ask(server, "reqs"), "");
         let signal =
-            |signal| stopped.iter().for_each(|s| leftovers::signal(ensemble.servers[*s].pid(), signal));
+            |signal| stopped.iter().for_each(|s| run_dir::signal(ensemble.servers[*s].pid(), signal));
         signal(Signal::STOP);
         let listed = std::thread::scope(|scope| {
             scope.spawn(|| client.set("/a", b"x"));

@@ -3,10 +3,11 @@
 //! `WORD_ROUNDS` asks more often than the default run. No answer may be lost to a reset, however the
 //! program ends its line and whenever it closes.
 
-use crate::client::Client;
-use crate::ensemble::{COMMON, Ensemble};
-use crate::server::{Server, free_port};
-use crate::state::{DEADLINE, setting, until, within};
+use harness::client::Client;
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::server::Server;
+use harness::wait::{DEADLINE, setting, until, within};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::process::{Command, Stdio};

@@ -1,10 +1,11 @@
 //! Fronts: threads that serve the connections and reads of clients. Nothing may change for the clients.
 
-use crate::client::{Client, create_body, get_body, set_body};
-use crate::ensemble::{COMMON, Ensemble};
-use crate::greedy::{attach, read_frame};
-use crate::server::{Server, free_port};
-use crate::state::until;
+use crate::processes::resource_limits::{attach, read_frame};
+use harness::client::{Client, create_body, get_body, set_body};
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::server::Server;
+use harness::wait::until;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::process::Command;
@@ -183,7 +184,7 @@ fn requests_that_have_to_wait_come_in_their_order() {
     });
     let metric = |key: &str| ensemble.servers[0].metric(key)?.parse::<f64>().ok();
     assert_eq!(metric("zk_fronts"), Some(3.0));
-    assert!(ensemble.servers[0].said().contains("zkctl.fronts=3, as configured"));
+    assert!(ensemble.servers[0].log().contains("zkctl.fronts=3, as configured"));
     assert!(metric("zk_main_loop_cpu_seconds_total") > Some(0.0));
 }
 

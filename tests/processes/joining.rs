@@ -1,10 +1,10 @@
 //! Servers that join before the others' member lists name them, and one server that becomes three.
 
-use crate::client::{Client, get_body};
-use crate::ensemble::{Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::server::Server;
-use crate::state::until;
+use harness::client::{Client, get_body};
+use harness::ensemble::{Ensemble, three_servers};
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::wait::until;
 use std::fs;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -70,7 +70,7 @@ fn grow(ensemble: &mut Ensemble) {
 fn one_server_becomes_three() {
     let mut ensemble = one_with_data("one-becomes-three");
     grow(&mut ensemble);
-    assert!(ensemble.servers.iter().all(|server| !server.said().contains("zkctl.replaced")));
+    assert!(ensemble.servers.iter().all(|server| !server.log().contains("zkctl.replaced")));
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_server_with_data_that_joins_a_new_ensemble_keeps_its_files() {
     let database = ensemble.servers[0].database();
     let data = Client::of(ensemble.servers[0].address()).insist(OpCode::GetData, &get_body("/data"));
     assert_eq!(data.err, ErrorCode::NONODE);
-    let said = ensemble.servers[0].said();
+    let said = ensemble.servers[0].log();
     let warning = said.lines().find(|line| line.contains("nothing in common")).expect("it says so");
     assert!(warning.contains("WARN") && warning.contains(&*database.to_string_lossy()), "{warning}");
 

@@ -1,12 +1,13 @@
 //! Kafka in ZooKeeper mode on three servers that are killed and rolled; `KafkaLoad.java` accounts for every record.
 //!
-//! `KAFKA_ROUNDS=100 cargo test --test processes kafka -- --ignored --nocapture`, after `tests/install-deps soak`.
+//! `KAFKA_ROUNDS=100 cargo test --test system processes::kafka -- --ignored --nocapture`, after `tests/install-deps soak`.
 
-use crate::brokers::Brokers;
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::state::setting;
-use crate::{script, trees};
+use harness::ensemble::Ensemble;
+use harness::kafka::Brokers;
+use harness::run_dir::fresh_dir;
+use harness::script;
+use harness::trees;
+use harness::wait::setting;
 use std::fs;
 
 #[test]

@@ -1,7 +1,7 @@
 //! `kazoo`, the Python client: the scripts beside this file do the checking, this starts servers.
 
-use crate::ensemble::Ensemble;
-use crate::script;
+use harness::ensemble::Ensemble;
+use harness::script;
 use std::path::Path;
 use std::process::Command;
 
@@ -22,5 +22,5 @@ fn a_standalone_server_serves_kazoo() {
 fn three_servers_serve_kazoo() {
     let mut ensemble = Ensemble::three("kazoo-three", "");
     run(&mut ensemble, "kazoo_basic.py", &[]);
-    crate::trees::assert_equal(&ensemble);
+    harness::trees::assert_equal(&ensemble);
 }

@@ -3,11 +3,11 @@
 //! `SOAK_KILLS`, `SOAK_CLIENTS`, `SOAK_WRITES` (acknowledged writes, at least) and `SOAK_SEED` make it
 //! longer or other. A run whose writers did not get through between two kills is void and fails.
 
-use crate::ensemble::Ensemble;
-use crate::ledger;
-use crate::load::Writers;
-use crate::state::{setting, until};
-use crate::trees::assert_equal;
+use harness::ensemble::Ensemble;
+use harness::ledger;
+use harness::trees::assert_equal;
+use harness::wait::{setting, until};
+use harness::writers::Writers;
 use std::thread;
 use std::time::{Duration, Instant};
 use zkctl::prng::Prng;
@@ -77,7 +77,7 @@ impl Killer {
             if self.writers.acknowledged() > seen {
                 (seen, since) = (self.writers.acknowledged(), Instant::now());
             }
-            assert!(since.elapsed() < crate::state::DEADLINE, "writes go on after the last kill");
+            assert!(since.elapsed() < harness::wait::DEADLINE, "writes go on after the last kill");
             thread::sleep(Duration::from_millis(20));
         }
     }

@@ -1,12 +1,12 @@
 //! Leadership is handed over while clients write, on an order and when the leader is stopped.
 
-use crate::client::Client;
-use crate::ensemble::{Ensemble, three_servers};
-use crate::load::Writers;
-use crate::server::Server;
-use crate::slowest::Slowest;
-use crate::state::{setting, until};
-use crate::trees::assert_equal;
+use harness::client::Client;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::{setting, until};
+use harness::write_latency::WriteLatency;
+use harness::writers::Writers;
 use std::io::Write;
 use std::net::TcpStream;
 use zkctl::wire::words::Mode;
@@ -15,7 +15,7 @@ use zkctl::wire::words::Mode;
 fn three(name: &str) -> Ensemble {
     Ensemble::start(name, |dir| {
         let mut servers = three_servers(dir, "");
-        servers.iter_mut().for_each(Server::take_orders);
+        servers.iter_mut().for_each(Server::enable_control_socket);
         servers
     })
 }
@@ -26,21 +26,21 @@ fn three(name: &str) -> Ensemble {
 fn leadership_changes_and_clients_only_wait() {
     let ensemble = three("lead");
     let writers = Writers::start(&ensemble.addresses(), setting("LEAD_WRITERS", 4));
-    let slowest: Vec<Slowest> = ensemble.addresses().into_iter().map(Slowest::watch).collect();
+    let slowest: Vec<WriteLatency> = ensemble.addresses().into_iter().map(WriteLatency::watch).collect();
     let mut waits = Vec::new();
     for _ in 0..setting("LEAD_ROUNDS", 6) {
         slowest.iter().for_each(|s| s.wait_for(50));
         slowest.iter().for_each(|s| _ = s.take());
         let leader = ensemble.leader();
         let next = (leader + 1) % 3;
-        let answer = ensemble.servers[leader].order(&format!("lead {}", next + 1));
+        let answer = ensemble.servers[leader].admin_command(&format!("lead {}", next + 1));
         assert_eq!(answer, Ok(format!("server {} leads", next + 1)));
         assert_eq!(ensemble.leader(), next);
         slowest.iter().for_each(|s| s.wait_for(50));
-        waits.extend(slowest.iter().map(Slowest::take));
+        waits.extend(slowest.iter().map(WriteLatency::take));
     }
     let usual = slowest[0].mean();
-    slowest.into_iter().for_each(Slowest::end);
+    slowest.into_iter().for_each(WriteLatency::end);
     waits.sort_unstable();
     let (median, worst) = (waits[waits.len() / 2], waits[waits.len() - 1]);
     eprintln!(
@@ -62,7 +62,7 @@ fn a_leader_that_is_stopped_lets_another_one_lead_first() {
     let writers = Writers::start(&others, 4);
     writers.wait_for(200);
     let (_, status) = ensemble.servers[leader].stop();
-    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[leader].said());
+    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[leader].log());
     writers.wait_for(200);
     ensemble.servers[leader].start();
     ensemble.wait_serving();
@@ -77,20 +77,20 @@ fn a_server_carries_out_orders_or_says_why_not() {
     let ensemble = three("orders");
     let leader = ensemble.leader();
     let (leads, follows) = (&ensemble.servers[leader], &ensemble.servers[ensemble.follower()]);
-    assert_eq!(leads.order(&format!("lead {}", leader + 1)), Ok("this server leads already".into()));
-    assert_eq!(leads.order("lead 9"), Err("server 9 is not connected to the leader".into()));
-    assert_eq!(follows.order("lead"), Err("this server does not lead".into()));
-    assert!(leads.order("halt").unwrap_err().contains("does not know the order `halt`"));
+    assert_eq!(leads.admin_command(&format!("lead {}", leader + 1)), Ok("this server leads already".into()));
+    assert_eq!(leads.admin_command("lead 9"), Err("server 9 is not connected to the leader".into()));
+    assert_eq!(follows.admin_command("lead"), Err("this server does not lead".into()));
+    assert!(leads.admin_command("halt").unwrap_err().contains("does not know the order `halt`"));
     assert_eq!(
-        leads.order("log-level loud").unwrap_err(),
+        leads.admin_command("log-level loud").unwrap_err(),
         "`loud` is no log level: error, warn, info, debug, trace"
     );
-    leads.order("log-level debug").unwrap();
+    leads.admin_command("log-level debug").unwrap();
     TcpStream::connect(leads.address()).unwrap().write_all(&[0xff; 8]).unwrap();
-    until("debug lines are logged", || leads.said().contains("DEBUG").then_some(()));
-    assert_eq!(leads.order("snapshot"), Err("the database is empty".into()));
+    until("debug lines are logged", || leads.log().contains("DEBUG").then_some(()));
+    assert_eq!(leads.admin_command("snapshot"), Err("the database is empty".into()));
     Client::of(leads.address()).create("/a", b"");
-    let said = leads.order("snapshot").unwrap();
+    let said = leads.admin_command("snapshot").unwrap();
     let newest = leads.files("snapshot.").pop().unwrap();
     assert_eq!(said, newest.to_str().unwrap());
     assert_eq!(leads.mode(), Some(Mode::Leader));
@@ -101,10 +101,10 @@ fn a_server_carries_out_orders_or_says_why_not() {
 fn debug_lines_tell_of_sessions_and_votes() {
     let mut ensemble = three("debug");
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
-    ensemble.servers[follower].order("log-level debug").unwrap();
+    ensemble.servers[follower].admin_command("log-level debug").unwrap();
     let server = &ensemble.servers[follower];
     let debug_lines = |part: &str| {
-        let said = server.said();
+        let said = server.log();
         said.lines().filter(|line| line.contains("DEBUG") && line.contains(part)).count()
     };
     let mut client = Client::of(server.address());
@@ -115,9 +115,9 @@ fn debug_lines_tell_of_sessions_and_votes() {
     client.close();
     until("its session has ended", || (debug_lines("its session is closed") == 1).then_some(()));
     let lines = debug_lines("client 127.0.0.1:");
-    assert!(lines < 5, "{}", server.said());
+    assert!(lines < 5, "{}", server.log());
     ensemble.servers[leader].kill();
     ensemble.wait_serving();
-    let said = ensemble.servers[follower].said();
+    let said = ensemble.servers[follower].log();
     assert!(said.contains("is looking for a leader and votes for server"), "{said}");
 }

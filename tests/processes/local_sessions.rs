@@ -1,10 +1,10 @@
 //! Local sessions and read-only servers, as clients see them. `tests/mixed` has the same beside Apache's servers.
 
-use crate::client::{Client, create_body, ephemeral_body};
-use crate::ensemble::Ensemble;
-use crate::kazoo;
-use crate::server::Server;
-use crate::state::until;
+use crate::processes::kazoo;
+use harness::client::{Client, create_body, ephemeral_body};
+use harness::ensemble::Ensemble;
+use harness::server::Server;
+use harness::wait::until;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 

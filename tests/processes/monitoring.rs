@@ -1,12 +1,13 @@
 //! What monitoring reads by HTTP, beside Apache's own server: the metrics for Prometheus, and the admin server's commands.
 
-use crate::certificates;
-use crate::client::{Client, get_body};
-use crate::ensemble::{COMMON, Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::program::Program;
-use crate::server::{Server, free_port};
-use crate::state::until;
+use harness::certificates;
+use harness::client::{Client, get_body};
+use harness::engine::Engine;
+use harness::ensemble::{COMMON, Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::wait::until;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -56,22 +57,22 @@ pub(crate) fn ask(server: &Server, command: &str) -> Value {
     serde_json::from_str(&body).unwrap_or_else(|e| panic!("{command}: {e}: {body}"))
 }
 
-pub(crate) fn monitored(mut servers: Vec<Server>, program: Program) -> Vec<Server> {
+pub(crate) fn monitored(mut servers: Vec<Server>, engine: Engine) -> Vec<Server> {
     for server in &mut servers {
         let ports =
             format!("{PROVIDER}metricsProvider.httpPort={}\nadmin.serverPort={}\n", free_port(), free_port());
         server.configure(&format!("{}{ports}admin.enableServer=true\n", server.configuration()));
-        server.program = program;
+        server.engine = engine;
     }
     servers
 }
 
-fn standalone(name: &str, program: Program) -> Ensemble {
-    Ensemble::start(name, |dir| monitored(vec![Server::new(dir.join("1"), free_port(), COMMON)], program))
+fn standalone(name: &str, engine: Engine) -> Ensemble {
+    Ensemble::start(name, |dir| monitored(vec![Server::new(dir.join("1"), free_port(), COMMON)], engine))
 }
 
 /// Two voters and an observer.
-fn ensemble(name: &str, program: Program) -> Ensemble {
+fn ensemble(name: &str, engine: Engine) -> Ensemble {
     Ensemble::start(name, |dir| {
         let servers = three_servers(dir, "");
         for server in &servers {
@@ -80,7 +81,7 @@ fn ensemble(name: &str, program: Program) -> Ensemble {
             let lines = lines.lines().map(|line| format!("{line}{}\n", role(line)));
             server.configure(&lines.collect::<String>());
         }
-        monitored(servers, program)
+        monitored(servers, engine)
     })
 }
 
@@ -167,7 +168,7 @@ fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {
 #[test]
 fn metrics_have_the_names_types_and_quantiles_of_apaches() {
     let (ours, theirs) =
-        (standalone("metrics-ours", Program::Zkctl), standalone("metrics-theirs", Program::Apache39));
+        (standalone("metrics-ours", Engine::Zkctl), standalone("metrics-theirs", Engine::Apache39));
     let (ours, theirs) = (&ours.servers[0], &theirs.servers[0]);
     let _clients = (occupy(ours), occupy(theirs));
     compare_metrics(ours, theirs, Mode::Standalone);
@@ -177,7 +178,7 @@ fn metrics_have_the_names_types_and_quantiles_of_apaches() {
 #[test]
 fn leaders_followers_and_observers_are_monitored_as_apaches_are() {
     let (ours, theirs) =
-        (ensemble("monitored-ours", Program::Zkctl), ensemble("monitored-theirs", Program::Apache39));
+        (ensemble("monitored-ours", Engine::Zkctl), ensemble("monitored-theirs", Engine::Apache39));
     for mode in [Mode::Leader, Mode::Follower, Mode::Observer] {
         let (ours, theirs) = (in_mode(&ours, mode), in_mode(&theirs, mode));
         let _clients = (occupy(ours), occupy(theirs));
@@ -280,7 +281,7 @@ const RESIDENT_MAX: u64 = 40 << 20;
 /// Clients that say nothing, say too much, or read nothing keep nobody else from the metrics, and take no memory.
 #[test]
 fn hostile_http_clients_hold_up_nobody() {
-    let ensemble = standalone("hostile-http", Program::Zkctl);
+    let ensemble = standalone("hostile-http", Engine::Zkctl);
     let server = &ensemble.servers[0];
     let ports = ["metricsProvider.httpPort", "admin.serverPort"].map(|key| port_of(server, key));
     let mut held = Vec::new();
@@ -310,7 +311,7 @@ fn hostile_http_clients_hold_up_nobody() {
 
 #[test]
 fn an_admin_server_changes_nothing() {
-    let ensemble = standalone("admin-refusals", Program::Zkctl);
+    let ensemble = standalone("admin-refusals", Engine::Zkctl);
     let server = &ensemble.servers[0];
     let _client = occupy(server);
     let port = port_of(server, "admin.serverPort");
@@ -348,7 +349,7 @@ fn no_header_opens_the_admin_server() {
 #[test]
 fn a_long_answer_comes_whole() {
     const PATHS: usize = 20_000;
-    let ensemble = standalone("long-json", Program::Zkctl);
+    let ensemble = standalone("long-json", Engine::Zkctl);
     let server = &ensemble.servers[0];
     let mut client = Client::of(server.address());
     let watched = |nth: usize| {
@@ -379,7 +380,7 @@ fn the_admin_server_speaks_tls_as_apaches() {
     let made = certificates::make(&fresh_dir("https-certificates"));
     let keys = certificates::lines(&made, "ssl.quorum.", "server", "p12");
     let own = ["--cert", "client.crt", "--key", "client.key"];
-    for program in [Program::Zkctl, Program::Apache39] {
+    for engine in [Engine::Zkctl, Engine::Apache39] {
         for (setting, plain, without, with) in [
             ("admin.portUnification=true\n", true, true, true),
             ("admin.forceHttps=true\n", false, true, true),
@@ -389,7 +390,7 @@ fn the_admin_server_speaks_tls_as_apaches() {
             let lines = format!("{COMMON}{keys}{setting}admin.enableServer=true\nadmin.serverPort={port}\n");
             let ensemble = Ensemble::start("https", |dir| {
                 let mut server = Server::new(dir.join("1"), free_port(), &lines);
-                server.program = program;
+                server.engine = engine;
                 vec![server]
             });
             let at = |scheme: &str| format!("{scheme}://127.0.0.1:{port}/commands/ruok");
@@ -397,7 +398,7 @@ fn the_admin_server_speaks_tls_as_apaches() {
             let is_answered =
                 |scheme, options: &[&str]| curl(&made, &at(scheme), options) == Ok("200".into());
             let found = (is_answered("http", &[]), is_answered("https", &[]), is_answered("https", &own));
-            assert_eq!(found, (plain, without, with), "{program:?}: {setting}");
+            assert_eq!(found, (plain, without, with), "{engine:?}: {setting}");
             drop(ensemble);
         }
     }
@@ -433,7 +434,7 @@ fn a_taken_port_is_opened_when_it_is_free() {
     let lines = format!("{PROVIDER}metricsProvider.httpPort={port}\n");
     let ensemble = Ensemble::standalone("taken-port", &lines);
     let server = &ensemble.servers[0];
-    server.wait_to_say("cannot bind the metrics port");
+    server.wait_for_log("cannot bind the metrics port");
     drop(taken);
     assert!(metrics(server).contains("# TYPE uptime gauge"));
 }

@@ -1,10 +1,11 @@
 //! Servers that were not running, never ended, or have only just begun: what their clients and operators see.
 
-use crate::client::{Client, ephemeral_body};
-use crate::ensemble::{Ensemble, three_servers};
-use crate::leftovers::{freeze, fresh_dir, signal};
-use crate::server::{Server, free_port};
-use crate::state::until;
+use harness::client::{Client, ephemeral_body};
+use harness::ensemble::{Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir::{freeze, fresh_dir, signal};
+use harness::server::Server;
+use harness::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -56,7 +57,7 @@ fn a_frozen_leader_is_replaced_after_the_silence_that_is_allowed() {
     const SILENCE: Duration = Duration::from_millis(1500);
     let lines = format!("zkctl.leader.silenceMs={}\n", SILENCE.as_millis());
     let ensemble = Ensemble::three("frozen", &lines);
-    assert!(ensemble.servers[0].said().contains(lines.trim_end()), "the log names the setting");
+    assert!(ensemble.servers[0].log().contains(lines.trim_end()), "the log names the setting");
     let leader = ensemble.leader();
     let others: Vec<_> = (0..3).filter(|i| *i != leader).map(|i| ensemble.servers[i].address()).collect();
     let mut client = Client::with_session(&others, SESSION * 5);
@@ -71,7 +72,7 @@ fn a_frozen_leader_is_replaced_after_the_silence_that_is_allowed() {
     signal(follower.pid(), Signal::CONT);
     let mut other = Client::of(follower.address());
     other.sync();
-    assert!(!follower.said().contains("did not answer in time"), "it left a leader that lives");
+    assert!(!follower.log().contains("did not answer in time"), "it left a leader that lives");
     freeze(ensemble.servers[leader].pid());
     let began = Instant::now();
     client.set("/a", b"after");
@@ -105,7 +106,7 @@ fn nearly_used_up(server: &Server) {
 #[test]
 fn a_standalone_server_goes_on_behind_the_last_txn_of_an_epoch() {
     let mut ensemble = Ensemble::start("rollover", |dir| {
-        let server = Server::new(dir.join("1"), free_port(), crate::ensemble::COMMON);
+        let server = Server::new(dir.join("1"), free_port(), harness::ensemble::COMMON);
         nearly_used_up(&server);
         vec![server]
     });
@@ -128,16 +129,16 @@ fn a_new_ensemble_says_whom_it_waits_for() {
     servers[..2].iter_mut().for_each(Server::start);
     let missing = "server 3 (127.0.0.1:";
     for server in &servers[..2] {
-        until("the missing voter is named", || server.said().contains(missing).then_some(()));
+        until("the missing voter is named", || server.log().contains(missing).then_some(()));
         assert!(
             server
-                .said()
+                .log()
                 .lines()
                 .any(|l| l.contains("WARN") && l.contains(missing) && l.contains("does not answer")),
             "{}",
-            server.said()
+            server.log()
         );
-        assert!(server.said().contains(&server.data().display().to_string()), "where `initialize` goes");
+        assert!(server.log().contains(&server.data().display().to_string()), "where `initialize` goes");
     }
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     // The way out that the message names.

@@ -2,16 +2,17 @@
 //!
 //! `SCAN_SECONDS` makes it longer.
 
-use crate::certificates;
-use crate::ensemble::{Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::load::Writers;
-use crate::monitoring::{monitored, port_of};
-use crate::program::Program;
-use crate::server::{Server, free_port};
-use crate::state::setting;
-use crate::strangers::{epochs, peer_port};
-use crate::trees::assert_equal;
+use crate::processes::monitoring::{monitored, port_of};
+use crate::processes::unauthenticated_peers::{epochs, peer_port};
+use harness::certificates;
+use harness::engine::Engine;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::trees::assert_equal;
+use harness::wait::setting;
+use harness::writers::Writers;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
@@ -104,7 +105,7 @@ fn strangers_at_every_port_are_noticed_by_no_client() {
     let seconds = setting("SCAN_SECONDS", 8);
     let made = certificates::make(&fresh_dir("scanned-certificates"));
     let ensemble = Ensemble::start("scanned", |dir| {
-        let servers = monitored(three_servers(dir, ""), Program::Zkctl);
+        let servers = monitored(three_servers(dir, ""), Engine::Zkctl);
         for server in &servers {
             let tls = certificates::lines(&made, "ssl.", "server", "pem");
             let text = server.configuration();
@@ -117,7 +118,7 @@ fn strangers_at_every_port_are_noticed_by_no_client() {
     let (leader, before) = (ensemble.leader(), epochs(&ensemble));
     let writers = Writers::start(&ensemble.addresses(), 6);
     writers.wait_for(10);
-    let said = || ensemble.servers.iter().map(|server| server.said().lines().count()).collect::<Vec<_>>();
+    let said = || ensemble.servers.iter().map(|server| server.log().lines().count()).collect::<Vec<_>>();
     let (end, quiet) = (Instant::now() + Duration::from_secs(seconds), said());
     let (connected, scans) = thread::scope(|scope| {
         let scans = scope.spawn(|| scan(&ports, end));

@@ -1,12 +1,12 @@
 //! Members that change while clients write: no server restarts, and no client loses its connection.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::load::Writers;
-use crate::server::free_port;
-use crate::slowest::Slowest;
-use crate::state::{setting, until};
-use crate::trees::{assert_equal, members_of};
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::ports::free_port;
+use harness::trees::{assert_equal, members_of};
+use harness::wait::{setting, until};
+use harness::write_latency::WriteLatency;
+use harness::writers::Writers;
 use std::net::{TcpListener, TcpStream};
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -70,7 +70,7 @@ fn under_load(
 ) {
     let addresses = ensemble.addresses();
     let writers = Writers::start(&written.iter().map(|at| addresses[*at]).collect::<Vec<_>>(), 4);
-    let slowest = Slowest::watch(addresses[watched]);
+    let slowest = WriteLatency::watch(addresses[watched]);
     let mut waits = Vec::new();
     for _ in 0..setting("MEMBER_ROUNDS", 2) {
         writers.wait_for(200);
@@ -172,7 +172,7 @@ fn servers_go_on_when_a_reconfig_gives_them_ports_that_they_cannot_open() {
     // Their zoo.cfg will name another file for these lines.
     for (at, right) in [follower, leader].map(|at| (at, line_of(&ensemble, at))) {
         let server = &ensemble.servers[at];
-        let refusals = || server.said().matches("cannot be bound").count();
+        let refusals = || server.log().matches("cannot be bound").count();
         let wrong = format!("server.{}=127.0.0.1:{quorum}:{election};127.0.0.1:{client}", at + 1);
         ask(&ensemble, &[wrong], &[]);
         until("it says which ports are taken", || (refusals() == 3).then_some(()));
@@ -182,7 +182,7 @@ fn servers_go_on_when_a_reconfig_gives_them_ports_that_they_cannot_open() {
         let moved = format!("server.{}=127.0.0.1:{}:{next};{}", at + 1, free_port(), server.address().port());
         ask(&ensemble, &[moved], &[]);
         until("it has another election port", || TcpStream::connect(("127.0.0.1", next)).ok());
-        assert_eq!(refusals(), 3, "{}", server.said());
+        assert_eq!(refusals(), 3, "{}", server.log());
     }
     assert_eq!((ensemble.follower(), ensemble.leader()), (follower, leader), "nobody has lost its place");
 }

@@ -2,11 +2,11 @@
 //!
 //! `STORM_CLIENTS` makes it larger. Each handshake takes about as long as a hundred reads, on both sides.
 
-use crate::certificates;
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::slowest::Slowest;
-use crate::state::setting;
+use harness::certificates;
+use harness::ensemble::Ensemble;
+use harness::run_dir::fresh_dir;
+use harness::wait::setting;
+use harness::write_latency::WriteLatency;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -67,7 +67,7 @@ fn clients_with_tls_return_at_once_and_hold_up_no_other() {
     let clients = runtime.block_on(all_connect(&list, &options(&made.join("ca.pem")), count));
     let connected: u64 = servers[0].metric("zk_num_alive_connections").unwrap().parse().unwrap();
     assert!(connected > count / 4, "void: only {connected} of {count} clients are at the server that ends");
-    let witness = Slowest::watch(servers[1].address());
+    let witness = WriteLatency::watch(servers[1].address());
     witness.wait_for(10);
     witness.take();
     ensemble.servers[victim].kill();

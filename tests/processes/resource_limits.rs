@@ -1,10 +1,10 @@
 //! Clients that ask for more than anybody can hold, and those whose end never arrives.
 
-use crate::client::{Client, create_body, get_body, set_body};
-use crate::ensemble::Ensemble;
-use crate::leftovers::{freeze, signal};
-use crate::server::Server;
-use crate::state::until;
+use harness::client::{Client, create_body, get_body, set_body};
+use harness::ensemble::Ensemble;
+use harness::run_dir::{freeze, signal};
+use harness::server::Server;
+use harness::wait::until;
 use rustix::process::{Resource, Rlimit, prlimit};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -217,12 +217,12 @@ fn a_server_out_of_file_descriptors_accepts_again() {
     let idle: Vec<_> = (0..30).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
     let mut last = TcpStream::connect(server.address()).unwrap();
     last.write_all(b"ruok").unwrap();
-    until("it says that it cannot accept", || server.said().contains("trying again").then_some(()));
+    until("it says that it cannot accept", || server.log().contains("trying again").then_some(()));
     // What the disk needs is left: the log, its mark, a directory's sync.
     writer.create("/meanwhile", b"x");
     until("the mark is renewed", || server.database().join("zkctl.durable").exists().then_some(()));
     drop(idle);
-    last.set_read_timeout(Some(crate::state::DEADLINE)).unwrap();
+    last.set_read_timeout(Some(harness::wait::DEADLINE)).unwrap();
     let mut answer = String::new();
     last.read_to_string(&mut answer).unwrap();
     assert_eq!(answer, "imok");

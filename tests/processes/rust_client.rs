@@ -1,7 +1,7 @@
 //! The crate `zookeeper-client`: somebody else's client, written from the protocol.
 
-use crate::ensemble::Ensemble;
-use crate::state::DEADLINE;
+use harness::ensemble::Ensemble;
+use harness::wait::DEADLINE;
 use std::future::Future;
 use zookeeper_client as zk;
 
@@ -110,5 +110,5 @@ fn the_basics_on_a_standalone_server() {
 fn the_basics_on_three_servers() {
     let ensemble = Ensemble::three("crate-three", "");
     everything(&ensemble);
-    crate::trees::assert_equal(&ensemble);
+    harness::trees::assert_equal(&ensemble);
 }

@@ -1,14 +1,14 @@
 //! Logins by SASL with the clients that people use, the file with the users, and the audit log's file.
 
-use crate::client::Client;
-use crate::ensemble::{COMMON, Ensemble};
-use crate::kazoo;
-use crate::leftovers::fresh_dir;
-use crate::program::installed;
-use crate::server::{Server, free_port};
+use crate::processes::kazoo;
+use harness::client::Client;
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use zkctl::runtime::exit_code;
 
@@ -40,7 +40,7 @@ fn kazoo_logs_in_by_sasl() {
 fn zk_cli(ensemble: &Ensemble, password: &str, command: &[&str]) -> String {
     let login = format!("Client {{ {MODULE} username=\"bob\" password=\"{password}\"; }};");
     let file = jaas_file("sasl-java-client", &login);
-    let jars = installed(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/zookeeper-3.9"));
+    let jars = harness::paths::apache_jars();
     let mut java = Command::new("java");
     java.args(["-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"])
         .args(["-Dzookeeper.fips-mode=false"])
@@ -78,7 +78,7 @@ fn users_that_cannot_log_in_are_refused_at_the_start() {
             "{COMMON}{PROVIDER}sessionRequireClientSASLAuth=true\njava.security.auth.login.config={}\n",
             file.display()
         );
-        let ended = Server::new(fresh_dir("sasl-refused"), free_port(), &lines).start_in_vain();
+        let ended = Server::new(fresh_dir("sasl-refused"), free_port(), &lines).start_and_fail();
         assert_eq!(ended.code, Some(exit_code::CONFIG.into()));
         assert!(ended.refusal().contains(named), "{}", ended.refusal());
     }

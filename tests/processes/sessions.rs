@@ -1,9 +1,9 @@
 //! Sessions whose end is proposed, and not decided: nobody is told that they are over.
 
-use crate::ensemble::Ensemble;
-use crate::framed::Framed;
-use crate::leftovers::signal;
-use crate::state::until;
+use harness::ensemble::Ensemble;
+use harness::framed::Framed;
+use harness::run_dir::signal;
+use harness::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::io;
@@ -104,7 +104,7 @@ fn a_session_whose_end_was_only_proposed_goes_on() {
     let (mut ensemble, leader, session) = undecided("session-undecided");
     asks_in_vain(&ensemble, leader, &session);
     // With them dies what the leader has sent and they have not read.
-    ensemble.servers.iter_mut().for_each(crate::server::Server::kill);
+    ensemble.servers.iter_mut().for_each(harness::server::Server::kill);
     followers(leader).for_each(|f| ensemble.servers[f].start());
     let again = until("a successor answers", || {
         followers(leader).find_map(|f| attach(ensemble.servers[f].address(), &session).ok())
@@ -131,7 +131,7 @@ fn a_key_that_others_can_read_is_refused() {
     fs::write(&file, "0123456789abcdef0123456789abcdef\n").unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
     server.configure(&format!("{}\nzkctl.session.keyFile={}\n", server.configuration(), file.display()));
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert!(ended.refusal().contains("chmod 600"), "{}", ended.said);
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
     server.start();

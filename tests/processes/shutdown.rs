@@ -1,9 +1,9 @@
 //! SIGTERM: every server stops in order and comes back with the same data.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::state::until;
-use crate::trees::{assert_equal, assert_same};
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::trees::{assert_equal, assert_same};
+use harness::wait::until;
 use rustix::process::Signal;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const STOP_MAX: Duration = Duration::from_secs(5);
 #[track_caller]
 fn stop(ensemble: &mut Ensemble, index: usize) {
     let (took, status) = ensemble.servers[index].stop();
-    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[index].said());
+    assert_eq!(status.code(), Some(0), "{}", ensemble.servers[index].log());
     assert!(took < STOP_MAX, "took {took:?}");
     eprintln!("SIGTERM to the end of the process: {took:?}");
 }
@@ -46,13 +46,13 @@ fn every_signal_that_stops_a_server_does_so_in_order_and_is_logged() {
     rustix::process::kill_process(rustix::process::Pid::from_raw(server.pid() as i32).unwrap(), Signal::QUIT)
         .unwrap();
     until("SIGQUIT is logged", || {
-        server.said().contains("received SIGQUIT, which has no effect").then_some(())
+        server.log().contains("received SIGQUIT, which has no effect").then_some(())
     });
     assert!(server.is_running());
     for (signal, name) in [(Signal::TERM, "SIGTERM"), (Signal::INT, "SIGINT"), (Signal::HUP, "SIGHUP")] {
         let (_, status) = server.stop_by(signal);
-        assert_eq!(status.code(), Some(0), "{name}: {}", server.said());
-        assert!(server.said().contains(&format!("stopping: received {name}")), "{}", server.said());
+        assert_eq!(status.code(), Some(0), "{name}: {}", server.log());
+        assert!(server.log().contains(&format!("stopping: received {name}")), "{}", server.log());
         server.start();
         server.wait_serving();
     }
@@ -90,7 +90,7 @@ fn a_stop_during_writes_loses_nothing_acknowledged() {
     Client::of(address).create("/a", b"");
     let writer = std::thread::spawn(move || {
         let mut client = Client::of(address);
-        let body = crate::client::set_body("/a", b"x");
+        let body = harness::client::set_body("/a", b"x");
         let batch = vec![(zkctl::wire::opcode::OpCode::SetData, body); 20];
         let mut acknowledged = 0;
         while let Ok(replies) = client.pipeline(&batch) {

@@ -1,17 +1,18 @@
 //! What `serve` refuses, each with one clear message and its exit code.
 
-use crate::client::Client;
-use crate::ensemble::{COMMON, Ensemble, three_servers};
-use crate::leftovers::fresh_dir;
-use crate::server::{Ended, Server, free_port};
-use crate::state::until;
+use harness::client::Client;
+use harness::ensemble::{COMMON, Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir::fresh_dir;
+use harness::server::{Exit, Server};
+use harness::wait::until;
 use std::fs;
 use std::net::TcpListener;
 use zkctl::runtime::exit_code;
 
 /// The code and everything that the one message must name.
 #[track_caller]
-fn assert_refused(ended: &Ended, code: u8, named: &[&str]) {
+fn assert_refused(ended: &Exit, code: u8, named: &[&str]) {
     assert_eq!(ended.code, Some(code.into()), "{}", ended.said);
     let refusal = ended.refusal();
     for name in named {
@@ -30,7 +31,7 @@ fn a_client_port_in_use() {
     let mut server = alone("client-port");
     let port = server.port.to_string();
     let _taken = TcpListener::bind(("0.0.0.0", server.port)).unwrap();
-    assert_refused(&server.start_in_vain(), exit_code::CLIENT_PORT, &["client port", &port]);
+    assert_refused(&server.start_and_fail(), exit_code::CLIENT_PORT, &["client port", &port]);
 }
 
 #[test]
@@ -46,7 +47,11 @@ fn a_database_whose_only_snapshot_is_compressed_and_damaged() {
         fs::rename(&snapshot, format!("{}.gz", snapshot.display())).unwrap();
     }
     // It is no gzip file.
-    assert_refused(&server.start_in_vain(), exit_code::DAMAGED, &["no snapshot that can be read (snapshot."]);
+    assert_refused(
+        &server.start_and_fail(),
+        exit_code::DAMAGED,
+        &["no snapshot that can be read (snapshot."],
+    );
 }
 
 #[test]
@@ -54,7 +59,7 @@ fn an_election_port_in_use() {
     let mut servers = three_servers(&fresh_dir("election-port"), "");
     let port = peer_port(&servers[0], 2);
     let _taken = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    let ended = servers[0].start_in_vain();
+    let ended = servers[0].start_and_fail();
     assert_refused(&ended, exit_code::PEER_PORT, &["election port", &port.to_string()]);
 }
 
@@ -68,7 +73,7 @@ fn a_quorum_port_in_use() {
     let (index, status) = until("the one that is elected gives up", || {
         servers.iter_mut().enumerate().find_map(|(i, s)| Some((i, s.ended()?)))
     });
-    let ended = Ended { code: status.code(), said: servers[index].said() };
+    let ended = Exit { code: status.code(), said: servers[index].log() };
     assert_refused(&ended, exit_code::PEER_PORT, &["quorum port", &ports[index].to_string()]);
 }
 
@@ -88,7 +93,7 @@ fn a_data_directory_that_cannot_be_made() {
     fs::write(&file, "").unwrap();
     let below = file.join("data");
     server.configure(&format!("clientPort={}\ndataDir={}\n{COMMON}", server.port, below.display()));
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert_refused(&ended, exit_code::DATA_DIR, &["cannot make", &below.display().to_string()]);
 }
 
@@ -96,7 +101,7 @@ fn a_data_directory_that_cannot_be_made() {
 fn a_directory_in_which_nothing_can_be_written() {
     let mut server = alone("unwritable");
     server.configure(&format!("clientPort={}\ndataDir=/proc/self\n{COMMON}", server.port));
-    assert_refused(&server.start_in_vain(), exit_code::DATA_DIR, &["/proc/self/version-2"]);
+    assert_refused(&server.start_and_fail(), exit_code::DATA_DIR, &["/proc/self/version-2"]);
 }
 
 #[test]
@@ -104,7 +109,7 @@ fn a_missing_myid() {
     let mut servers = three_servers(&fresh_dir("no-myid"), "");
     fs::remove_file(servers[0].data().join("myid")).unwrap();
     let myid = servers[0].data().join("myid").display().to_string();
-    assert_refused(&servers[0].start_in_vain(), exit_code::CONFIG, &["myid", &myid]);
+    assert_refused(&servers[0].start_and_fail(), exit_code::CONFIG, &["myid", &myid]);
 }
 
 #[test]
@@ -112,7 +117,7 @@ fn a_myid_that_is_no_number_or_no_member() {
     let mut servers = three_servers(&fresh_dir("wrong-myid"), "");
     for (text, named) in [("one\n", "one"), ("7\n", "7"), ("\n", "myid")] {
         fs::write(servers[0].data().join("myid"), text).unwrap();
-        assert_refused(&servers[0].start_in_vain(), exit_code::CONFIG, &["myid", named]);
+        assert_refused(&servers[0].start_and_fail(), exit_code::CONFIG, &["myid", named]);
     }
 }
 
@@ -120,9 +125,9 @@ fn a_myid_that_is_no_number_or_no_member() {
 fn a_configuration_that_is_missing_or_wrong() {
     let mut server = alone("no-config");
     server.configure(&format!("clientPort=abc\ndataDir={}\n", server.data().display()));
-    assert_refused(&server.start_in_vain(), exit_code::CONFIG, &["zoo.cfg", "clientPort", "abc"]);
+    assert_refused(&server.start_and_fail(), exit_code::CONFIG, &["zoo.cfg", "clientPort", "abc"]);
     fs::remove_file(server.data().parent().unwrap().join("zoo.cfg")).unwrap();
-    assert_refused(&server.start_in_vain(), exit_code::CONFIG, &["zoo.cfg"]);
+    assert_refused(&server.start_and_fail(), exit_code::CONFIG, &["zoo.cfg"]);
 }
 
 #[test]
@@ -131,7 +136,7 @@ fn a_second_server_on_the_same_directory() {
     let data = ensemble.servers[0].data();
     let mut second = alone("in-use-second");
     second.configure(&format!("clientPort={}\ndataDir={}\n{COMMON}", second.port, data.display()));
-    let ended = second.start_in_vain();
+    let ended = second.start_and_fail();
     assert_refused(&ended, exit_code::IN_USE, &["another", &data.display().to_string()]);
     Client::of(ensemble.servers[0].address()).create("/unharmed", b"");
 }
@@ -145,6 +150,6 @@ fn logs_in_the_snapshots_directory_when_they_belong_elsewhere() {
     let (data, elsewhere) = (server.data(), server.data().with_file_name("logs"));
     let dirs = format!("dataDir={}\ndataLogDir={}\n", data.display(), elsewhere.display());
     server.configure(&format!("clientPort={}\n{dirs}{COMMON}", server.port));
-    let ended = server.start_in_vain();
+    let ended = server.start_and_fail();
     assert_refused(&ended, exit_code::DATA_DIR, &["log.", &data.display().to_string(), "dataLogDir"]);
 }

@@ -1,10 +1,10 @@
 //! Limits for sessions and requests that are off unless zoo.cfg sets them.
 
-use crate::client::{Client, set_body};
-use crate::ensemble::Ensemble;
-use crate::leftovers::{freeze, signal};
-use crate::sessions::{NEW, attach};
-use crate::state::until;
+use crate::processes::sessions::{NEW, attach};
+use harness::client::{Client, set_body};
+use harness::ensemble::Ensemble;
+use harness::run_dir::{freeze, signal};
+use harness::wait::until;
 use rustix::process::Signal;
 use std::io;
 use std::thread;

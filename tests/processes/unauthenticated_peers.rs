@@ -1,12 +1,12 @@
 //! Packets of strangers to the peer ports: the leader stays, no epoch moves, and nothing runs out.
 
-use crate::certificates;
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::logins::{MODULE, jaas_file};
-use crate::server::Server;
-use crate::state::until;
+use crate::processes::sasl::{MODULE, jaas_file};
+use harness::certificates;
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::run_dir::fresh_dir;
+use harness::server::Server;
+use harness::wait::until;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
@@ -207,6 +207,6 @@ fn a_server_with_half_a_name_is_kept_out() {
     server.stop();
     server.configure(&server.configuration().replace(&right, &log_in_as("half-users", "zk")));
     server.start();
-    server.wait_to_say("does not accept this server's password");
+    server.wait_for_log("does not accept this server's password");
     assert_eq!(server.mode(), None);
 }

@@ -1,7 +1,7 @@
 //! What the leader learns of a client that showed a certificate to a follower.
 
 use crate::client::{connect_to_learner, create};
-use crate::leader::{LEARNER, Leader};
+use crate::scripted_leader::{LEARNER, Leader};
 use zkctl::ids::ConnId;
 use zkctl::server::{Event, Server};
 use zkctl::wire::quorum::{AuthInfo, encode_auth};

@@ -1,7 +1,7 @@
 //! Clients: their frames, and the replies to them.
 
-use crate::leader::{LEARNER, Leader};
-use crate::stage::{self, Stage, hello};
+use crate::scripted_leader::{LEARNER, Leader};
+use harness::memory::cluster::{self, MemoryCluster, hello};
 use zkctl::ids::SessionId;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::frame;
@@ -10,13 +10,13 @@ use zkctl::wire::request::{CreateRequest, RequestHeader, WatchedRequest};
 use zkctl::wire::txn::Txn;
 
 /// Opens a session on connection `conn`.
-pub(crate) fn connect(stage: &mut Stage, sid: i64, conn: u64) {
+pub(crate) fn connect(stage: &mut MemoryCluster, sid: i64, conn: u64) {
     say_hello(stage, sid, conn);
     assert!(!take(stage, sid, conn).is_empty(), "the client has a session");
 }
 
 /// Opens a session on connection `conn` of the learner; returns its id.
-pub(crate) fn connect_to_learner(stage: &mut Stage, leader: &mut Leader, conn: u64) -> SessionId {
+pub(crate) fn connect_to_learner(stage: &mut MemoryCluster, leader: &mut Leader, conn: u64) -> SessionId {
     say_hello(stage, LEARNER, conn);
     let request = leader.forwarded(stage)[0];
     leader.decide(stage, request, OpCode::CreateSession, Txn::CreateSession { timeout_ms: 8000 }, None);
@@ -24,7 +24,7 @@ pub(crate) fn connect_to_learner(stage: &mut Stage, leader: &mut Leader, conn: u
     request.0
 }
 
-fn say_hello(stage: &mut Stage, sid: i64, conn: u64) {
+fn say_hello(stage: &mut MemoryCluster, sid: i64, conn: u64) {
     stage.open_client(sid, conn);
     let mut bytes = Vec::new();
     hello(&mut bytes);
@@ -32,14 +32,14 @@ fn say_hello(stage: &mut Stage, sid: i64, conn: u64) {
 }
 
 /// Takes what the client was sent since the last call.
-pub(crate) fn take(stage: &mut Stage, sid: i64, conn: u64) -> Vec<u8> {
+pub(crate) fn take(stage: &mut MemoryCluster, sid: i64, conn: u64) -> Vec<u8> {
     std::mem::take(&mut stage.clients.get_mut(&(sid, conn)).unwrap().bytes)
 }
 
 /// What a client sends first, to go on with its session.
 pub(crate) fn hello_of(session: SessionId, password: &[u8; 16]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    stage::hello_of(session, password, &mut bytes);
+    cluster::hello_of(session, password, &mut bytes);
     bytes
 }
 

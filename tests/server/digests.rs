@@ -1,6 +1,6 @@
 //! A learner whose tree differs from its leader's.
 
-use crate::leader::{LEARNER, Leader};
+use crate::scripted_leader::{LEARNER, Leader};
 use zkctl::ids::SessionId;
 use zkctl::server::Server;
 use zkctl::wire::opcode::OpCode;
@@ -18,7 +18,7 @@ fn a_tree_that_differs_is_reported_once_and_then_rarely() {
     };
     decide(&mut stage, &mut leader, 50);
     assert_eq!(stage.server(LEARNER).stats().digest_mismatches, 50);
-    let warnings = |stage: &crate::stage::Stage| -> Vec<String> {
+    let warnings = |stage: &harness::memory::cluster::MemoryCluster| -> Vec<String> {
         stage.log.iter().filter(|line| line.contains("digest")).cloned().collect()
     };
     assert_eq!(warnings(&stage).len(), 1, "{:?}", warnings(&stage));

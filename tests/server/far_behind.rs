@@ -1,7 +1,7 @@
 //! A learner that lacks more txns than the leader has in memory.
 
 use crate::client::{connect, create};
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::{LinkId, Sid};
 use zkctl::server::{PeerPort, Server, ServerParts};
 use zkctl::storage::{Dir, Disk, FileRef};
@@ -20,7 +20,7 @@ fn with_a_short_memory(mut parts: ServerParts) -> Server {
 }
 
 /// Server 3, which has two txns, connects to the leader.
-fn join(stage: &mut Stage) -> LinkId {
+fn join(stage: &mut MemoryCluster) -> LinkId {
     let link = stage.open_peer(LEADER, PeerPort::Quorum);
     let info =
         LearnerInfo { sid: Sid(3), protocol: 0x10000, config_version: 0, zkctl: true, joined: Some(0) };
@@ -33,7 +33,7 @@ fn join(stage: &mut Stage) -> LinkId {
 }
 
 /// The messages that it was sent, up to the tree that follows a SNAP.
-fn told(stage: &Stage, link: LinkId) -> Vec<&'static str> {
+fn told(stage: &MemoryCluster, link: LinkId) -> Vec<&'static str> {
     let mut rest = stage.outside[&(LEADER, link)].bytes.as_slice();
     let mut names = Vec::new();
     while !names.contains(&"SNAP")
@@ -47,7 +47,7 @@ fn told(stage: &Stage, link: LinkId) -> Vec<&'static str> {
 
 #[test]
 fn a_log_that_is_purged_while_it_is_sent_is_replaced_by_a_snapshot() {
-    let mut stage = Stage::ensemble_made(&[1, LEADER], None, with_a_short_memory);
+    let mut stage = MemoryCluster::ensemble_made(&[1, LEADER], None, with_a_short_memory);
     stage.pass(3000);
     assert!(matches!(stage.server(LEADER).service(), Service::Leading(_)));
     connect(&mut stage, LEADER, 1);

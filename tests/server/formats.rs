@@ -1,7 +1,5 @@
 //! Files and dialogues made by the original: read, written back byte for byte, and lived through again.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;

@@ -1,7 +1,7 @@
 //! A learner whose disk fills up.
 
-use crate::leader::{LEARNER, Leader};
-use crate::stage::Stage;
+use crate::scripted_leader::{LEARNER, Leader};
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::SessionId;
 use zkctl::server::{Server, ServerParts};
 use zkctl::storage::DiskSpaceMarks;
@@ -39,7 +39,7 @@ fn a_snapshot_goes_on_or_is_written_later_when_the_log_s_disk_fills_up() {
 }
 
 /// The leader proposes until the learner leaves it for want of space. The learner has begun a snapshot meanwhile.
-fn fill_up_during_snapshot(stage: &mut Stage, mut leader: Leader) {
+fn fill_up_during_snapshot(stage: &mut MemoryCluster, mut leader: Leader) {
     leader.live(stage, 1500);
     stage.holds_bulk = true;
     let mut n = 0;

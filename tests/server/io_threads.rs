@@ -1,7 +1,7 @@
 //! The limits of what a front does without its core. The order of answers and events is the simulator's subject.
 
 use crate::client::{connect, create, exists, request, take};
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::ConnId;
 use zkctl::server::{Event, Front, FrontOutput};
 use zkctl::wire::acl::{AclBuf, AclEntry, perms};
@@ -12,8 +12,8 @@ use zkctl::wire::request::{SetAclRequest, WatchedRequest};
 use zkctl::{jute, limits};
 
 /// A server with one client, which has made `/a` and is at a front now.
-fn client_at_front() -> (Stage, Front) {
-    let mut stage = Stage::standalone();
+fn client_at_front() -> (MemoryCluster, Front) {
+    let mut stage = MemoryCluster::standalone();
     let front = stage.add_front(1);
     connect(&mut stage, 1, 1);
     stage.client_says(1, 1, &create(1, "/a", &[7; 50_000]));
@@ -24,7 +24,7 @@ fn client_at_front() -> (Stage, Front) {
 }
 
 /// Also returns the bytes that the front forwards.
-fn ask(stage: &mut Stage, front: &Front, bytes: &[u8]) -> (FrontOutput, Vec<u8>) {
+fn ask(stage: &mut MemoryCluster, front: &Front, bytes: &[u8]) -> (FrontOutput, Vec<u8>) {
     let (now, mut forward) = (stage.clock().mono, Vec::new());
     (front.on_bytes(now, &mut stage.clients.get_mut(&(1, 1)).unwrap().at_front, bytes, &mut forward), forward)
 }
@@ -46,7 +46,7 @@ fn multi_read(count: usize) -> Vec<u8> {
     request(2, OpCode::MultiRead, &body)
 }
 
-fn word(stage: &mut Stage, conn: u64, word: &str) -> String {
+fn word(stage: &mut MemoryCluster, conn: u64, word: &str) -> String {
     stage.open_client(1, conn);
     stage.client_says(1, conn, word.as_bytes());
     stage.pass(0);

@@ -1,12 +1,12 @@
 //! Long answers to four-letter words.
 
 use crate::client::{connect, exists, take};
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::ConnId;
 use zkctl::server::Event;
 
 /// The lines of a long answer, piece by piece.
-fn pieces(stage: &mut Stage, word: &str) -> Vec<Vec<String>> {
+fn pieces(stage: &mut MemoryCluster, word: &str) -> Vec<Vec<String>> {
     stage.open_client(1, 1);
     stage.not_reading.insert((1, 1));
     stage.client_says(1, 1, word.as_bytes());
@@ -25,7 +25,7 @@ fn pieces(stage: &mut Stage, word: &str) -> Vec<Vec<String>> {
 /// Thousands of sessions, or of watches of one client, once were written in one turn, and all clients waited.
 #[test]
 fn long_answers_come_in_pieces() {
-    let mut stage = Stage::standalone();
+    let mut stage = MemoryCluster::standalone();
     for conn in 10..5010 {
         connect(&mut stage, 1, conn);
     }

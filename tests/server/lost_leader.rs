@@ -1,7 +1,7 @@
 //! What remains when a learner has lost its leader.
 
 use crate::client::connect_to_learner;
-use crate::leader::{LEARNER, Leader};
+use crate::scripted_leader::{LEARNER, Leader};
 use zkctl::ids::ConnId;
 use zkctl::server::{Event, Server};
 use zkctl::zab::Service;

@@ -1,32 +1,28 @@
 //! One server at a time, event by event: what it answers, writes and keeps when something happens in an unusual order.
 //!
-//! Servers have disks and links in memory (`tests/common/stage.rs`). A test may hold back a disk, let a client not read,
-//! or be the leader itself (`leader.rs`).
+//! Servers have disks and links in memory (`harness::memory`). A test may hold back a disk, let a client not read,
+//! or be the leader itself (`scripted_leader.rs`).
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(dead_code, reason = "the stage and the simulator's disk can do more")]
-
-#[path = "../sim/disk.rs"]
-mod disk;
-#[path = "../common/settings.rs"]
-mod settings;
-#[path = "../common/stage.rs"]
-mod stage;
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "measurements are printed")]
 
 mod client;
-mod leader;
+mod scripted_leader;
 
 mod certificates;
 mod digests;
 mod far_behind;
-mod fronts;
+mod formats;
 mod full_disk;
+mod io_threads;
 mod long_answers;
 mod lost_leader;
 mod one_voter;
 mod pauses;
+mod reconnects;
 mod refused_writes;
-mod returning;
+mod repair;
+mod scale;
 mod snapshots;
-mod turns;
 mod unread_answers;
+mod work_per_turn;

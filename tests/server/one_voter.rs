@@ -1,7 +1,7 @@
 //! An ensemble that begins with one voter, as operators for Kubernetes make it.
 
 use crate::client::{connect, request, take};
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::server::{Server, ServerParts};
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::request::ReconfigRequest;
@@ -17,7 +17,7 @@ fn growing(mut parts: ServerParts) -> Server {
 /// The request of a client that adds an observer was once refused.
 #[test]
 fn a_single_voter_takes_in_an_observer() {
-    let mut stage = Stage::one_voter(growing);
+    let mut stage = MemoryCluster::one_voter(growing);
     stage.pass(1000);
     connect(&mut stage, 1, 1);
     let joining = Some("server.2=2:2888:3888:observer;2181");

@@ -1,8 +1,8 @@
 //! What a server must not conclude from time in which it did not run.
 
 use crate::client::{connect, exists};
-use crate::settings::TICK_MS;
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
+use harness::memory::settings::TICK_MS;
 use zkctl::server::{Event, Server, ServerParts};
 use zkctl::zab::Service;
 
@@ -10,7 +10,7 @@ use zkctl::zab::Service;
 /// client with a short timeout could then lose its session before it had reconnected.
 #[test]
 fn clients_whose_bytes_are_unread_after_a_pause_are_not_idle() {
-    let mut stage = Stage::standalone();
+    let mut stage = MemoryCluster::standalone();
     connect(&mut stage, 1, 1);
     let timeout = 8000;
     // Up to the last look for idle clients before this one counts as idle.
@@ -27,7 +27,7 @@ fn clients_whose_bytes_are_unread_after_a_pause_are_not_idle() {
 #[test]
 fn no_session_expires_before_each_learner_has_reported_its_clients() {
     let (learner, leader) = (1, 2);
-    let mut stage = Stage::ensemble(&[learner, leader], None);
+    let mut stage = MemoryCluster::ensemble(&[learner, leader], None);
     stage.pass(3000);
     assert!(matches!(stage.server(leader).service(), Service::Leading(_)));
     connect(&mut stage, learner, 1);
@@ -56,7 +56,7 @@ fn impatient(mut parts: ServerParts) -> Server {
 #[test]
 fn clients_of_a_learner_that_left_a_paused_leader_get_a_whole_timeout() {
     let (learner, leader, timeout) = (1, 3, 8000);
-    let mut stage = Stage::ensemble_made(&[learner, 2, leader], None, impatient);
+    let mut stage = MemoryCluster::ensemble_made(&[learner, 2, leader], None, impatient);
     stage.pass(3000);
     let leading = stage.server(leader).service();
     assert!(matches!(leading, Service::Leading(_)));

@@ -1,7 +1,7 @@
 //! Clients that come back, or leave, while their writes are undecided.
 
 use crate::client::{connect_to_learner, create, hello_of, request, take};
-use crate::leader::{LEARNER, Leader};
+use crate::scripted_leader::{LEARNER, Leader};
 use zkctl::ids::{ConnId, SessionId};
 use zkctl::jute;
 use zkctl::server::{Event, Server};

@@ -1,7 +1,7 @@
 //! Writes that the leader refuses because disks are full.
 
 use crate::client::{connect_to_learner, create, exists, take};
-use crate::leader::{LEARNER, Leader};
+use crate::scripted_leader::{LEARNER, Leader};
 use zkctl::jute;
 use zkctl::server::Server;
 use zkctl::zab::Message;

@@ -1,15 +1,8 @@
 //! Damage is set aside, whatever moment the power goes at: nothing is deleted, and nothing that was
 //! shortened is trusted.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(dead_code, reason = "the simulator's disk can more than is needed here")]
-
-#[path = "sim/disk.rs"]
-mod disk;
-#[path = "common/settings.rs"]
-mod settings;
-
-use disk::{DiskFault, Fuse, SimDisk};
+use harness::memory::disk::{DiskFault, Fuse, SimDisk};
+use harness::memory::settings;
 use zkctl::format::{snapshot, txn_log};
 use zkctl::ids::SessionId;
 use zkctl::prng::Prng;

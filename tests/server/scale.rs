@@ -1,8 +1,5 @@
 //! Size and speed of the replicated state, measured; run by hand with optimised code:
-//! `CARGO_PROFILE_TEST_OPT_LEVEL=3 cargo test --test scale -- --ignored --nocapture --test-threads 1`.
-
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stdout, reason = "its figures are what it is for")]
+//! `CARGO_PROFILE_TEST_OPT_LEVEL=3 cargo test --test server scale -- --ignored --nocapture --test-threads 1`.
 
 use std::time::Instant;
 use zkctl::auth::AuthRules;

@@ -1,6 +1,6 @@
 //! The test as leader: server 3 leads, and server 1 on the stage follows.
 
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::SessionId;
 use zkctl::server::{Server, ServerParts};
 use zkctl::wire::opcode::OpCode;
@@ -19,8 +19,8 @@ pub(crate) struct Leader {
 
 impl Leader {
     /// A learner made by `make` follows this leader.
-    pub(crate) fn of(make: fn(ServerParts) -> Server) -> (Stage, Leader) {
-        let mut stage = Stage::ensemble_made(&[LEARNER], Some(3), make);
+    pub(crate) fn of(make: fn(ServerParts) -> Server) -> (MemoryCluster, Leader) {
+        let mut stage = MemoryCluster::ensemble_made(&[LEARNER], Some(3), make);
         let link = stage.follows_played(LEARNER);
         let leader = Leader { link, last: EPOCH.first_zxid() };
         leader.say(&mut stage, &[Message::LeaderInfo { epoch: EPOCH, zkctl: true }]);
@@ -34,14 +34,14 @@ impl Leader {
     }
 
     /// Sends messages that arrive together.
-    pub(crate) fn say(&self, stage: &mut Stage, messages: &[Message]) {
+    pub(crate) fn say(&self, stage: &mut MemoryCluster, messages: &[Message]) {
         let mut bytes = Vec::new();
         messages.iter().for_each(|message| message.encode(&mut bytes));
         stage.peer_says(LEARNER, self.link, &bytes);
     }
 
     /// What the learner has sent since the last call.
-    pub(crate) fn hear(&self, stage: &mut Stage) -> Vec<Message> {
+    pub(crate) fn hear(&self, stage: &mut MemoryCluster) -> Vec<Message> {
         let heard = stage.outside.get_mut(&(LEARNER, self.link)).unwrap();
         let bytes = std::mem::take(&mut heard.bytes);
         let (mut rest, mut messages) = (&bytes[..], Vec::new());
@@ -54,7 +54,7 @@ impl Leader {
     }
 
     /// The session and xid of every request that the learner has forwarded since the last call of `hear`.
-    pub(crate) fn forwarded(&self, stage: &mut Stage) -> Vec<(SessionId, i32)> {
+    pub(crate) fn forwarded(&self, stage: &mut MemoryCluster) -> Vec<(SessionId, i32)> {
         let request = |message| match message {
             Message::Request { session, cxid, .. } => Some((session, cxid)),
             _ => None,
@@ -65,7 +65,7 @@ impl Leader {
     /// Proposes a txn, and commits it once the learner has it on disk.
     pub(crate) fn decide(
         &mut self,
-        stage: &mut Stage,
+        stage: &mut MemoryCluster,
         (session, cxid): (SessionId, i32),
         op: OpCode,
         txn: Txn<'_>,
@@ -80,7 +80,7 @@ impl Leader {
     }
 
     /// Time passes, and the leader pings.
-    pub(crate) fn live(&self, stage: &mut Stage, ms: u64) {
+    pub(crate) fn live(&self, stage: &mut MemoryCluster, ms: u64) {
         for _ in 0..ms.div_ceil(500) {
             stage.pass(500);
             self.say(stage, &[Message::Ping { zxid: self.last.wire(), touched: None }]);

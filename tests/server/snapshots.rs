@@ -1,8 +1,8 @@
 //! Snapshots that a server writes, and what must not disturb them.
 
 use crate::client::{connect, create};
-use crate::stage::Stage;
 use bytes::Bytes;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::server::{PeerPort, Server, ServerParts};
 use zkctl::storage::{Dir, Disk};
 use zkctl::zab::{Message, Service};
@@ -16,7 +16,7 @@ pub(crate) fn with_small_snapshots(mut parts: ServerParts) -> Server {
 }
 
 /// A client creates znodes until a snapshot of theirs is being written, and the disk is slow.
-pub(crate) fn begin_snapshot(stage: &mut Stage, sid: i64) {
+pub(crate) fn begin_snapshot(stage: &mut MemoryCluster, sid: i64) {
     stage.holds_bulk = true;
     connect(stage, sid, 1);
     for n in 0..20 {
@@ -32,7 +32,7 @@ fn a_strangers_snap_does_not_touch_the_disk() {
     let mut snap = Vec::new();
     Message::Snap { zxid: Zxid(7), lists: Bytes::new() }.encode(&mut snap);
     let [undisturbed, disturbed] = [Vec::new(), snap].map(|bytes| {
-        let mut stage = Stage::ensemble_made(&[1, 2], None, with_small_snapshots);
+        let mut stage = MemoryCluster::ensemble_made(&[1, 2], None, with_small_snapshots);
         stage.pass(3000);
         assert!(matches!(stage.server(2).service(), Service::Leading(_)));
         begin_snapshot(&mut stage, 2);

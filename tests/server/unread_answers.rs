@@ -1,13 +1,13 @@
 //! Clients that ask for much and read nothing.
 
 use crate::client::take;
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 
 /// The second piece of a long answer is made when the first is read. A client that never reads once kept its
 /// connection for ever.
 #[test]
 fn a_client_that_does_not_read_a_long_answer_is_closed() {
-    let mut stage = Stage::standalone();
+    let mut stage = MemoryCluster::standalone();
     for conn in 10..2100 {
         stage.open_client(1, conn);
     }

@@ -1,7 +1,7 @@
 //! Clients that ask for more than is done in one turn.
 
 use crate::client::{connect, create, exists, request, take};
-use crate::stage::Stage;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::ConnId;
 use zkctl::jute::{self, Reader};
 use zkctl::server::{Intake, Server, ServerParts, Settings};
@@ -16,7 +16,7 @@ fn count_below(xid: i32, path: &str) -> Vec<u8> {
 }
 
 /// The xids of the answers since the last call.
-fn answered(stage: &mut Stage) -> Vec<i32> {
+fn answered(stage: &mut MemoryCluster) -> Vec<i32> {
     let (bytes, mut used, mut xids) = (take(stage, 1, 1), 0, Vec::new());
     while let Ok((payload, len)) = frame::next(&bytes[used..], 1 << 20) {
         xids.push(ReplyHeader::read(&mut Reader::new(payload)).unwrap().xid);
@@ -28,7 +28,7 @@ fn answered(stage: &mut Stage) -> Vec<i32> {
 /// Some bytes of requests can keep a server busy for seconds: each counts a million znodes, or there are thousands.
 #[test]
 fn what_a_turn_leaves_over_is_done_in_the_next_ones() {
-    let mut stage = Stage::standalone_made(|parts| {
+    let mut stage = MemoryCluster::standalone_made(|parts| {
         let settings = Settings { turn_work: 10 << 10, ..parts.settings };
         Server::new(ServerParts { settings, ..parts })
     });

@@ -1,6 +1,6 @@
 //! `zkctl shell` for scripts: one command as arguments, JSON, commands on standard input, and `zkCli.sh`.
 
-use crate::ensemble::Ensemble;
+use harness::ensemble::Ensemble;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -174,7 +174,7 @@ fn the_root_of_a_server_list_is_in_front_of_every_path() {
 
 #[test]
 fn a_server_that_cannot_be_reached_is_named() {
-    let port = crate::server::free_port();
+    let port = harness::ports::free_port();
     let output = shell(&format!("127.0.0.1:{port}"), &["ls", "/"]);
     let wanted = format!(
         "no server could be reached within 10 s (127.0.0.1:{port}: no server listens there)\n  state: nothing was \

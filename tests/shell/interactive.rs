@@ -1,9 +1,9 @@
 //! The shell at a terminal: `script` (util-linux) gives it one, and the test types.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::leftovers::fresh_dir;
-use crate::state::until;
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::run_dir::fresh_dir;
+use harness::wait::until;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -51,7 +51,7 @@ impl Terminal {
     /// Waits for a text after what was waited for before, and forgets everything up to it.
     #[track_caller]
     fn shows(&self, text: &str) {
-        let found = crate::state::within(crate::state::DEADLINE, || {
+        let found = harness::wait::within(harness::wait::DEADLINE, || {
             let mut screen = self.screen.lock().unwrap();
             let at = screen.find(text)?;
             screen.drain(..at + text.len());

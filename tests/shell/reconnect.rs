@@ -1,7 +1,7 @@
 //! What outlives a connection, and what a session: watches, identities, and the client itself.
 
-use crate::ensemble::Ensemble;
-use crate::state::DEADLINE;
+use harness::ensemble::Ensemble;
+use harness::wait::DEADLINE;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};

@@ -4,28 +4,28 @@
 //! The original prints events in a thread of its own, anywhere between answers. So answers and events are compared
 //! apart, and blank lines, which both have, not at all.
 
-use crate::ensemble::{COMMON, Ensemble};
-use crate::program::Program;
-use crate::server::{Server, free_port};
+use harness::engine::Engine;
+use harness::ensemble::{COMMON, Ensemble};
+use harness::ports::free_port;
+use harness::server::Server;
 use std::io::Write;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Every command but reconfig, which has a test of its own. `printwatches off` comes long after the last event that is to be seen.
 const LINES: &str = include_str!("lines.txt");
 
-fn fresh(program: Program) -> Ensemble {
+fn fresh(engine: Engine) -> Ensemble {
     let lines = format!("{COMMON}extendedTypesEnabled=true\nclientPortAddress=127.0.0.1\n");
     Ensemble::start("shell", |dir| {
         let mut server = Server::new(dir.join("1"), free_port(), &lines);
-        server.program = program;
+        server.engine = engine;
         vec![server]
     })
 }
 
 /// The original's shell: its zkCli.sh does no more than this.
 fn theirs() -> Command {
-    let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/originals/zookeeper-3.9");
+    let jars = harness::paths::apache_jars();
     assert!(jars.exists(), "{} is missing: run tests/install-deps", jars.display());
     let mut command = Command::new("java");
     command.args([
@@ -45,14 +45,14 @@ fn ours() -> Command {
 
 /// What a shell printed, without what differs from run to run.
 #[derive(Debug, PartialEq, Eq)]
-struct Said {
+struct Streams {
     answers: Vec<String>,
     events: Vec<String>,
     errors: Vec<String>,
     code: i32,
 }
 
-fn said(mut shell: Command, server: &Server, arguments: &[&str], lines: &str) -> Said {
+fn said(mut shell: Command, server: &Server, arguments: &[&str], lines: &str) -> Streams {
     shell
         .env("TZ", "UTC")
         .env_remove("TERM")
@@ -84,7 +84,7 @@ fn said(mut shell: Command, server: &Server, arguments: &[&str], lines: &str) ->
         text(&output.stdout).into_iter().partition(|line: &String| line.starts_with("WatchedEvent"));
     let answers: Vec<String> = answers;
     let answers = answers.into_iter().filter(|line| line != "WATCHER::").collect();
-    Said { answers, events, errors: text(&output.stderr), code: output.status.code().unwrap() }
+    Streams { answers, events, errors: text(&output.stderr), code: output.status.code().unwrap() }
 }
 
 #[track_caller]
@@ -95,9 +95,9 @@ fn assert_same(what: &str, theirs: &[String], ours: &[String]) {
     }
 }
 
-fn compare(program: Program) {
-    let theirs = said(theirs(), &fresh(program).servers[0], &[], LINES);
-    let ours = said(ours(), &fresh(program).servers[0], &[], LINES);
+fn compare(engine: Engine) {
+    let theirs = said(theirs(), &fresh(engine).servers[0], &[], LINES);
+    let ours = said(ours(), &fresh(engine).servers[0], &[], LINES);
     assert!(theirs.answers.len() > 150 && theirs.events.len() > 10, "{theirs:?}");
     assert_same("answers", &theirs.answers, &ours.answers);
     assert_same("events", &theirs.events, &ours.events);
@@ -107,12 +107,12 @@ fn compare(program: Program) {
 
 #[test]
 fn zkctl_server_is_shown_alike() {
-    compare(Program::Zkctl);
+    compare(Engine::Zkctl);
 }
 
 #[test]
 fn apache_server_is_shown_alike() {
-    compare(Program::Apache39);
+    compare(Engine::Apache39);
 }
 
 /// What only differs because one shell comes after the other: versions, zxids and times.
@@ -152,7 +152,7 @@ fn members_are_changed_alike() {
 
 #[test]
 fn single_commands_are_alike() {
-    let ensemble = fresh(Program::Apache39);
+    let ensemble = fresh(Engine::Apache39);
     let server = &ensemble.servers[0];
     said(ours(), server, &["create", "/a", "some data"], "");
     for arguments in [
@@ -166,7 +166,7 @@ fn single_commands_are_alike() {
     ] {
         let both = [theirs(), ours()].map(|shell| {
             // The original may leave before its other thread has told of the connection.
-            Said { events: Vec::new(), ..said(shell, server, arguments, "") }
+            Streams { events: Vec::new(), ..said(shell, server, arguments, "") }
         });
         assert_eq!(both[0], both[1], "{arguments:?}");
     }

@@ -2,7 +2,7 @@
 
 use crate::votes;
 use crate::world::World;
-use zkctl::config::MemberList;
+use zkctl_proto::config::MemberList;
 
 /// Whether `sid` may lose its directory, or a part of it: one server a seed, and only while the voters that keep their
 /// memory can decide without it, by every list that some server goes by, or would after a power cut: that a reconfig was

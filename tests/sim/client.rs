@@ -3,19 +3,19 @@
 //! All clients work below one parent, so that they are in each other's way. What they ask and are told goes
 //! into the history, which is judged at the end; here only what a reply itself can break is checked.
 
-use crate::history::acl::Acl;
-use crate::history::{Arrival, History, NotOffered, Op, Outcome, Registered, WatcherType, codec};
 use crate::invariants::client_fifo;
 use crate::options::Options;
+use harness::history::acl::Acl;
+use harness::history::{Arrival, History, NotOffered, Op, Outcome, Registered, WatcherType, codec};
 use std::collections::VecDeque;
-use zkctl::auth::digest_id;
-use zkctl::ids::SessionId;
-use zkctl::jute::Reader;
-use zkctl::prng::Prng;
-use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
-use zkctl::wire::frame;
-use zkctl::wire::opcode::xid;
-use zkctl::wire::reply::{ReplyHeader, WatcherEvent};
+use zkctl_core::auth::digest_id;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::jute::Reader;
+use zkctl_proto::prng::Prng;
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::xid;
+use zkctl_proto::wire::reply::{ReplyHeader, WatcherEvent};
 
 const TOP: &str = "/w";
 const PATHS: [&str; 7] = ["/w", "/w/a", "/w/b", "/w/c", "/w/a/x", "/w/a/y", "/w/q"];

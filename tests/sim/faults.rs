@@ -4,17 +4,17 @@
 //! else that is drawn here, which is what the minimiser stands on.
 
 use crate::budget;
-use crate::disk::{DiskFault, Fuse, Kind, SimDisk};
 use crate::invariants::Check;
-use crate::settings::{TICK_MS, member_list};
 use crate::votes;
-use crate::world::{Happening, Node, World};
+use crate::world::{Node, SimEvent, World};
+use harness::memory::disk::{DiskFault, Fuse, Kind, SimDisk};
+use harness::memory::settings::{TICK_MS, member_list};
 use std::collections::BTreeSet;
-use zkctl::ids::Sid;
-use zkctl::prng::Prng;
-use zkctl::server::{Event, OrderId};
-use zkctl::wire::order::Order;
-use zkctl::zab::Service;
+use zkctl_core::server::{Event, OrderId};
+use zkctl_core::zab::Service;
+use zkctl_proto::ids::Sid;
+use zkctl_proto::prng::Prng;
+use zkctl_proto::wire::order::Order;
 
 /// When faults happen, and which do not.
 pub(crate) struct Faults {
@@ -177,9 +177,9 @@ impl World {
         };
         self.cut_links(now);
         if !later.is_empty() {
-            self.after(prng.between(50, 4000), Happening::Cut(later));
+            self.after(prng.between(50, 4000), SimEvent::Cut(later));
         } else if prng.chance(1, 2) {
-            self.after(prng.between(5, 300), Happening::HealCuts);
+            self.after(prng.between(5, 300), SimEvent::HealCuts);
         }
     }
 
@@ -209,7 +209,7 @@ impl World {
         }
         self.cuts.clear();
         for id in self.wires.keys().copied().collect::<Vec<_>>() {
-            self.after(1, Happening::Bytes(id));
+            self.after(1, SimEvent::Bytes(id));
         }
     }
 
@@ -320,7 +320,7 @@ impl World {
             self.nodes.get_mut(&sid).unwrap().disk.fill(leave, prng.chance(1, 20));
             self.count("disk filled up");
             self.note(format!("{sid}'s disks are filled: left are {leave:?}"));
-            self.after(prng.between(200, 12_000), Happening::Emptied(sid));
+            self.after(prng.between(200, 12_000), SimEvent::Emptied(sid));
         }
     }
 

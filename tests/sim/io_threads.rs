@@ -3,10 +3,10 @@
 //! Each connection has a queue in each direction. That allows more orders than the runtime has, where a front's connections share them.
 
 use crate::invariants::Check;
-use crate::world::{Happening, World};
+use crate::world::{SimEvent, World};
 use std::collections::VecDeque;
-use zkctl::ids::ConnId;
-use zkctl::server::{Action, Event, FrontClient};
+use zkctl_core::server::{Action, Event, FrontClient};
+use zkctl_proto::ids::ConnId;
 
 /// A connection that a front reads.
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl World {
     fn front_step_later(&mut self, conn: u64, to_core: bool) {
         let is_late = !self.healed && self.prng.chance(1, 6);
         let delay = self.prng.below(if is_late { 150 } else { 2 });
-        self.after(delay, Happening::Front { conn, to_core });
+        self.after(delay, SimEvent::Front { conn, to_core });
     }
 
     /// Sends a client's requests. With fronts they may come in two pieces, so that a read arrives while a write is under way.
@@ -47,7 +47,7 @@ impl World {
         for piece in [bytes, rest].into_iter().filter(|piece| !piece.is_empty()) {
             self.conns.get_mut(&conn).unwrap().to_server.push_back(piece);
             let delay = self.delay();
-            self.after(delay, Happening::ClientBytes { client, conn, to_server: true });
+            self.after(delay, SimEvent::ClientBytes { client, conn, to_server: true });
         }
     }
 
@@ -106,7 +106,7 @@ impl World {
         if is_first && closes && !self.healed {
             // Long enough for the server to find the next leader and to apply its txns.
             let delay = self.prng.below(400);
-            self.after(delay, Happening::Front { conn, to_core: false });
+            self.after(delay, SimEvent::Front { conn, to_core: false });
         } else if is_first {
             self.front_step_later(conn, false);
         }

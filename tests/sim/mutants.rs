@@ -4,9 +4,9 @@
 //! for the seeds. Its settings, all optional: `MUTANT` (names with commas between, or `survivors`), `MUTANT_FROM`
 //! and `MUTANT_SEEDS` (first seed, how many at most), `MUTANT_TABLE` (the file to write what was found to).
 
-use crate::ledger;
 use crate::run_in;
 use crate::world::World;
+use harness::ledger;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, Once};
 use std::{env, fs, thread};
-use zkctl::mutants::{self, Mutant};
+use zkctl_proto::mutants::{self, Mutant};
 
 /// What the bar asks for.
 const AT_LEAST: usize = 30;
@@ -67,7 +67,7 @@ struct Row {
 type Table = BTreeMap<Mutant, Row>;
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+    harness::paths::root().join(name)
 }
 
 fn table() -> Table {

@@ -1,13 +1,13 @@
 //! Links between servers: bytes in order, in whatever pieces, late, cut one way or both, half-open, reset.
 
 use crate::invariants::Check;
-use crate::settings::ELECTION;
-use crate::world::{Happening, World};
+use crate::world::{SimEvent, World};
+use harness::memory::settings::ELECTION;
 use std::collections::VecDeque;
-use zkctl::ids::LinkId;
-use zkctl::prng::Prng;
-use zkctl::server::{Event, PeerPort};
-use zkctl::wire::quorum::SNAP_SIGNATURE;
+use zkctl_core::server::{Event, PeerPort};
+use zkctl_proto::ids::LinkId;
+use zkctl_proto::prng::Prng;
+use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl World {
         let side = usize::from(wire.ends[0] != (sid, life, link));
         wire.pipes[side].bytes.push_back(bytes);
         let delay = self.delay();
-        self.after(delay, Happening::Bytes(id));
+        self.after(delay, SimEvent::Bytes(id));
     }
 
     pub(crate) fn close_wire(&mut self, sid: u64, life: u64, link: LinkId) {
@@ -83,7 +83,7 @@ impl World {
         let side = usize::from(wire.ends[0] != (sid, life, link));
         wire.pipes[side].closed = true;
         let delay = self.delay();
-        self.after(delay, Happening::Bytes(id));
+        self.after(delay, SimEvent::Bytes(id));
     }
 
     /// Some link ends, one on which something is under way more likely than another: what was sent ends anywhere.
@@ -125,7 +125,7 @@ impl World {
                 if asleep > self.now {
                     // As what else waited for it: in any order.
                     let late = self.prng.below(5);
-                    self.at(asleep + late, Happening::Bytes(id));
+                    self.at(asleep + late, SimEvent::Bytes(id));
                     break;
                 }
                 let pipe = &mut wire.pipes[side];
@@ -193,7 +193,7 @@ impl World {
         if later && let Some(wire) = self.wires.get_mut(&id) {
             wire.pipes[side].bytes.push_front(rest.clone());
             let delay = self.delay();
-            self.after(delay, Happening::Bytes(id));
+            self.after(delay, SimEvent::Bytes(id));
         }
         for part in [bytes, if later { Vec::new() } else { rest }] {
             if !part.is_empty() && self.nodes[&to.0].life == to.1 {
@@ -237,7 +237,7 @@ impl World {
             wire.pipes[side].closed = true;
             let end = wire.ends[side];
             self.by_link.remove(&end);
-            self.after(1, Happening::Bytes(id));
+            self.after(1, SimEvent::Bytes(id));
         }
     }
 }

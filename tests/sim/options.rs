@@ -2,9 +2,9 @@
 //!
 //! Every kind of fault is on or off for a whole seed (swarm testing): a fault is best seen among few others.
 
-use zkctl::format::compressed::Compression;
-use zkctl::limits;
-use zkctl::prng::Prng;
+use zkctl_proto::format::compressed::Compression;
+use zkctl_proto::limits;
+use zkctl_proto::prng::Prng;
 
 /// The most events before everything heals.
 pub(crate) const STEPS_MAX: u64 = 8_000;

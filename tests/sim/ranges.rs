@@ -1,6 +1,8 @@
 //! Ranges of seeds: run on all cores, counted, written down. A run in which hardly anything happened is void.
 
-use crate::{ledger, report, run};
+use crate::report;
+use crate::run;
+use harness::ledger;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,7 +61,7 @@ const VIOLATIONS_MAX: usize = 20;
 /// Runs the seeds; panics with the story of the smallest that failed, at the end.
 pub(crate) fn range(from: u64, to: u64) {
     // Now, while the sources are what this program was built of.
-    let src = ledger::src_hash();
+    let src = ledger::src_hash(true);
     let next = AtomicU64::new(from);
     let totals = Mutex::new(Totals::default());
     let worker = || loop {

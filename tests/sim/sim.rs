@@ -8,29 +8,22 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::print_stderr, reason = "a failing seed tells its story")]
 
-#[path = "../history/mod.rs"]
-mod history;
-#[path = "../common/ledger.rs"]
-mod ledger;
-#[path = "../common/settings.rs"]
-mod settings;
-
 mod budget;
 mod client;
-mod disk;
 mod faults;
-mod fronts;
 mod invariants;
+mod io_threads;
 mod minimise;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod network;
 mod options;
 mod ranges;
-mod strangers;
+mod unauthenticated_peers;
 mod votes;
 mod world;
 
+use harness::ledger;
 use invariants::{convergence, no_growth, nothing_lost};
 use minimise::Cut;
 use options::Newcomer;
@@ -123,7 +116,7 @@ fn report(seed: u64, error: &str, world: &World) -> String {
          replay: {cut}SIM_SEED={seed} cargo test --test sim one_seed -- --ignored --nocapture\n\
          fewer faults: SIM_SEED={seed} cargo test --release --test sim minimise -- --ignored --nocapture",
         log.join("\n"),
-        ledger::src_hash(),
+        ledger::src_hash(true),
         world.events,
         world.chances.drawn,
         world.options

@@ -5,13 +5,13 @@
 
 use crate::invariants::Check;
 use crate::world::World;
-use zkctl::ids::{LinkId, Sid};
-use zkctl::prng::Prng;
-use zkctl::server::{Event, PeerPort};
-use zkctl::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
-use zkctl::wire::vote::Hello;
-use zkctl::zab::Message;
-use zkctl::zxid::Epoch;
+use zkctl_core::server::{Event, PeerPort};
+use zkctl_core::zab::Message;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::prng::Prng;
+use zkctl_proto::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
+use zkctl_proto::wire::vote::Hello;
+use zkctl_proto::zxid::Epoch;
 
 impl World {
     /// Somebody connects to a server that runs and is awake, says something or nothing, and stays or goes away.

@@ -1,7 +1,7 @@
 //! Which servers decide together by a member list: counted here once more, without the product's own code.
 
-use zkctl::config::MemberList;
-use zkctl::prng::Prng;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::prng::Prng;
 
 /// Whether the voters for which `counts` holds are a majority. With groups they need the majority of the weight in a majority
 /// of those groups that have any.

@@ -1,38 +1,38 @@
 //! The simulated world: servers, links of bytes, disks, clients, and one heap of events in virtual time.
 
 use crate::client::SimClient;
-use crate::disk::SimDisk;
 use crate::faults::Faults;
-use crate::fronts::AtFront;
-use crate::history::model::NEVER_USED_MS;
-use crate::history::{Arrival, History, Outcome};
 use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
+use crate::io_threads::AtFront;
 use crate::network::Wire;
 use crate::options::{Newcomer, Options};
-use crate::settings::{OBSERVERS, QUORUM, TICK_MS, member_list, settings};
 use crate::votes;
 use foldhash::fast::FixedState;
+use harness::history::model::NEVER_USED_MS;
+use harness::history::{Arrival, History, Outcome};
+use harness::memory::disk::SimDisk;
+use harness::memory::settings::{OBSERVERS, QUORUM, TICK_MS, member_list, settings};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use std::net::{IpAddr, Ipv4Addr};
-use zkctl::config::MemberList;
-use zkctl::ids::{ConnId, LinkId, SessionId, Sid};
-use zkctl::prng::Prng;
-use zkctl::server::{
+use zkctl_core::server::{
     Action, Event, ExpirySettings, Front, Level, ProcessFacts, Server, ServerParts, Settings,
 };
-use zkctl::storage::{
+use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
 };
-use zkctl::time::{Millis, Now, WallMillis};
-use zkctl::tree::ExtendedTypes;
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::zab;
-use zkctl::zxid::Zxid;
+use zkctl_core::tree::ExtendedTypes;
+use zkctl_core::zab;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
+use zkctl_proto::prng::Prng;
+use zkctl_proto::time::{Millis, Now, WallMillis};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Debug)]
-pub(crate) enum Happening {
+pub(crate) enum SimEvent {
     Start(u64),
     Tick(u64, u64),
     Disk(u64, u64, Lane),
@@ -157,7 +157,7 @@ pub(crate) struct World {
     pub(crate) now: u64,
     /// The time and number of each event, and its index in `happenings`.
     heap: BinaryHeap<Reverse<(u64, u64, usize)>>,
-    happenings: Vec<Option<Happening>>,
+    happenings: Vec<Option<SimEvent>>,
     /// Unused indices of `happenings`.
     free: Vec<usize>,
     next_event: u64,
@@ -301,17 +301,17 @@ impl World {
             };
             world.nodes.insert(sid, node);
             let at = world.prng.below(300);
-            world.at(at, Happening::Start(sid));
+            world.at(at, SimEvent::Start(sid));
         }
         for id in 1..=options.clients {
             let client = SimClient::new(id, &options, world.prng.split());
             world.clients.insert(id, client);
-            world.at(500 + id, Happening::Client(id));
+            world.at(500 + id, SimEvent::Client(id));
         }
         world
     }
 
-    pub(crate) fn at(&mut self, when: u64, happening: Happening) {
+    pub(crate) fn at(&mut self, when: u64, happening: SimEvent) {
         self.next_event += 1;
         let index = self.free.pop().unwrap_or_else(|| {
             self.happenings.push(None);
@@ -321,7 +321,7 @@ impl World {
         self.heap.push(Reverse((when.max(self.now), self.next_event, index)));
     }
 
-    pub(crate) fn after(&mut self, delay: u64, happening: Happening) {
+    pub(crate) fn after(&mut self, delay: u64, happening: SimEvent) {
         self.at(self.now + delay, happening);
     }
 
@@ -353,7 +353,7 @@ impl World {
         self.at_once = if when > self.now { 0 } else { self.at_once + 1 };
         if self.at_once > 20_000 {
             let wire = match &happening {
-                Happening::Bytes(id) => format!("{:?}", self.wires.get(id)),
+                SimEvent::Bytes(id) => format!("{:?}", self.wires.get(id)),
                 _ => String::new(),
             };
             return Err(format!("time stands still: {happening:?} {wire}"));
@@ -369,33 +369,33 @@ impl World {
             return Ok(true);
         }
         match happening {
-            Happening::Start(sid) => self.start(sid)?,
-            Happening::Tick(sid, life) => self.tick(sid, life)?,
-            Happening::Disk(sid, life, lane) => self.disk_step(sid, life, lane)?,
-            Happening::Bytes(wire) => self.deliver(wire)?,
-            Happening::Dialled { node, life, link, to, port } => self.dialled(node, life, link, to, port)?,
-            Happening::Client(id) => self.client_turn(id)?,
-            Happening::ClientBytes { client, conn, to_server } => {
+            SimEvent::Start(sid) => self.start(sid)?,
+            SimEvent::Tick(sid, life) => self.tick(sid, life)?,
+            SimEvent::Disk(sid, life, lane) => self.disk_step(sid, life, lane)?,
+            SimEvent::Bytes(wire) => self.deliver(wire)?,
+            SimEvent::Dialled { node, life, link, to, port } => self.dialled(node, life, link, to, port)?,
+            SimEvent::Client(id) => self.client_turn(id)?,
+            SimEvent::ClientBytes { client, conn, to_server } => {
                 self.client_bytes(client, conn, to_server)?
             }
-            Happening::ClientGone { node, life, conn } => self.client_gone(node, life, conn)?,
-            Happening::Front { conn, to_core } => self.front_step(conn, to_core)?,
-            Happening::HealCuts => self.heal_cuts(),
-            Happening::Emptied(sid) => self.empty(sid),
-            Happening::Cut(links) => self.cut_links(links),
+            SimEvent::ClientGone { node, life, conn } => self.client_gone(node, life, conn)?,
+            SimEvent::Front { conn, to_core } => self.front_step(conn, to_core)?,
+            SimEvent::HealCuts => self.heal_cuts(),
+            SimEvent::Emptied(sid) => self.empty(sid),
+            SimEvent::Cut(links) => self.cut_links(links),
         }
         Ok(true)
     }
 
     /// Until when the server that this would happen to is paused.
-    fn asleep(&self, happening: &Happening) -> Option<u64> {
+    fn asleep(&self, happening: &SimEvent) -> Option<u64> {
         let sid = match happening {
-            Happening::Tick(sid, _) | Happening::Disk(sid, _, _) => *sid,
-            Happening::ClientGone { node, .. } => *node,
-            Happening::Dialled { node, to, .. } => {
+            SimEvent::Tick(sid, _) | SimEvent::Disk(sid, _, _) => *sid,
+            SimEvent::ClientGone { node, .. } => *node,
+            SimEvent::Dialled { node, to, .. } => {
                 return [node, to].into_iter().find_map(|sid| self.paused(*sid));
             }
-            Happening::ClientBytes { conn, to_server: true, .. } | Happening::Front { conn, .. } => {
+            SimEvent::ClientBytes { conn, to_server: true, .. } | SimEvent::Front { conn, .. } => {
                 self.conns.get(conn)?.node
             }
             _ => return None,
@@ -492,14 +492,14 @@ impl World {
             Err(e) if node.disk.explains(&e.to_string()) => {
                 node.disk.kill();
                 self.count("disk failed while starting");
-                self.after(50, Happening::Start(sid));
+                self.after(50, SimEvent::Start(sid));
                 return Ok(());
             }
             Err(_) if node.disk.dead => {
                 let mut prng = self.prng.split();
                 self.nodes.get_mut(&sid).unwrap().disk.crash(&mut prng);
                 *self.faults.entry("power cut while starting").or_default() += 1;
-                self.after(50, Happening::Start(sid));
+                self.after(50, SimEvent::Start(sid));
                 return Ok(());
             }
             Err(e) => {
@@ -554,7 +554,7 @@ impl World {
             && node.tick_at.is_none_or(|t| at < t || t <= self.now)
         {
             node.tick_at = Some(at);
-            self.at(at + 1, Happening::Tick(sid, life));
+            self.at(at + 1, SimEvent::Tick(sid, life));
         }
         let node = &self.nodes[&sid];
         let server = node.server.as_ref().unwrap();
@@ -596,7 +596,7 @@ impl World {
                 Action::PeerDial { link, places } => {
                     let (to, port) = (places[0].host.parse().unwrap(), places[0].port);
                     let delay = self.delay();
-                    self.after(delay, Happening::Dialled { node: sid, life, link, to, port });
+                    self.after(delay, SimEvent::Dialled { node: sid, life, link, to, port });
                 }
                 Action::PeerSend { link, bytes, tell } => {
                     self.peer_send(sid, life, link, bytes);
@@ -667,7 +667,7 @@ impl World {
             true => self.prng.between(10, 400),
             false => self.prng.below(2),
         };
-        self.after(delay, Happening::Disk(sid, life, lane));
+        self.after(delay, SimEvent::Disk(sid, life, lane));
     }
 
     /// One operation of a lane's first batch: the lanes interleave, and a crash may come between any two.
@@ -744,7 +744,7 @@ impl World {
             pause = self.prng.between(1, client.timeout_ms() * 3);
             self.count("nap");
         }
-        self.after(pause, Happening::Client(id));
+        self.after(pause, SimEvent::Client(id));
         let conn = self.current.get(&id).copied().filter(|c| self.conns.get(c).is_some_and(|c| c.open));
         let Some(conn) = conn else { return self.client_connect(id) };
         let client = self.clients.get_mut(&id).unwrap();
@@ -790,7 +790,7 @@ impl World {
         self.current.insert(id, conn);
         let ip = IpAddr::V4(Ipv4Addr::new(127, 0, 0, id as u8));
         self.give(node, Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false })?;
-        self.after(1, Happening::ClientBytes { client: id, conn, to_server: true });
+        self.after(1, SimEvent::ClientBytes { client: id, conn, to_server: true });
         Ok(())
     }
 
@@ -811,7 +811,7 @@ impl World {
         c.to_client.push_back(bytes);
         let client = c.client;
         let delay = self.delay();
-        self.after(delay, Happening::ClientBytes { client, conn, to_server: false });
+        self.after(delay, SimEvent::ClientBytes { client, conn, to_server: false });
     }
 
     pub(crate) fn drop_conn(&mut self, conn: u64, by_client: bool) -> Check {
@@ -824,7 +824,7 @@ impl World {
                 self.clients.get_mut(&client).unwrap().lost();
             }
             match self.paused(node) {
-                Some(until) => self.at(until, Happening::ClientGone { node, life, conn }),
+                Some(until) => self.at(until, SimEvent::ClientGone { node, life, conn }),
                 None => self.client_gone(node, life, conn)?,
             }
         } else if c.to_client.is_empty() {
@@ -945,7 +945,7 @@ impl World {
             }
         }
         let rest = if prng.chance(1, 3) { 200 } else { 3000 };
-        self.after(prng.between(10, rest), Happening::Start(sid));
+        self.after(prng.between(10, rest), SimEvent::Start(sid));
     }
 }
 

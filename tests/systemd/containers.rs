@@ -4,9 +4,7 @@
 //! processes, mounts and network exist as long as one process, its [`Machine`]. That process ends with the test's
 //! thread, also when the test is killed.
 
-#[path = "../hosts/commands.rs"]
-mod commands;
-
+use crate::hosts::load::Operator;
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -14,8 +12,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-pub(crate) use commands::{Done, until};
-use commands::{must, require_root_and};
+use harness::command::{Finished, must, program, require_root_and};
+use harness::wait::until;
 
 /// Directories in /tmp and control groups begin with this, followed by the test's process id.
 const PREFIX: &str = "zkctl-booted-";
@@ -127,16 +125,16 @@ struct Host {
 }
 
 /// Hosts and operator.
-pub(crate) struct World {
+pub(crate) struct SystemdHosts {
     dir: PathBuf,
     name: String,
     hosts: Vec<Host>,
     operator: Machine,
 }
 
-impl World {
+impl SystemdHosts {
     /// Boots hosts, all at once.
-    pub(crate) fn boot(hosts: &[(&str, &str)]) -> World {
+    pub(crate) fn boot(hosts: &[(&str, &str)]) -> SystemdHosts {
         require_root_and(&[
             "systemd-nspawn",
             "unshare",
@@ -156,8 +154,8 @@ impl World {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/target/booted/root");
         assert!(Path::new(root).exists(), "{root} is missing: run tests/install-deps as root");
         // Symbols for a debugger are most of a test build, and every host gets a copy.
-        must("strip", &["--strip-debug", "-o", &format!("{shown}/zkctl"), &commands::program()]);
-        let mut world = World { dir, name, hosts: Vec::new(), operator };
+        must("strip", &["--strip-debug", "-o", &format!("{shown}/zkctl"), &program()]);
+        let mut world = SystemdHosts { dir, name, hosts: Vec::new(), operator };
         for (name, address) in hosts {
             let machine = Machine::start(HOST, &[root, name, &shown]);
             world.connect(name, address, &machine);
@@ -249,11 +247,11 @@ impl World {
     }
 
     /// Runs a script on a host, as root.
-    pub(crate) fn try_on(&self, name: &str, script: &str) -> Done {
+    pub(crate) fn try_on(&self, name: &str, script: &str) -> Finished {
         let Some(init) = self.init(name) else { panic!("{name} is switched off") };
         let mut command = Command::new("nsenter");
         command.args(["-t", &init.to_string(), "-a", "bash", "-c", script]).stdin(Stdio::null());
-        Done::of(&mut command, &format!("{name}: {script}"))
+        Finished::of(&mut command, &format!("{name}: {script}"))
     }
 
     /// Runs a script on a host, as root, which must succeed; answers what it printed.
@@ -273,31 +271,18 @@ impl World {
     }
 
     /// Runs a script on a host, as a user who logs in.
-    pub(crate) fn ssh(&self, user: &str, name: &str, script: &str) -> Done {
+    pub(crate) fn ssh(&self, user: &str, name: &str, script: &str) -> Finished {
         let target = format!("{user}@{}", self.host(name).address);
         let words =
             ["ssh", "-o", "StrictHostKeyChecking=accept-new", "-o", "LogLevel=ERROR", &target, script];
-        Done::of(&mut self.operator_command(&words), &format!("ssh {target} {script}"))
-    }
-
-    /// A command at the operator's place, in the operator's directory.
-    pub(crate) fn operator_command(&self, words: &[&str]) -> Command {
-        let mut command = self.operator.command(&["sh", "-c", "cd \"$1\" && shift && exec \"$@\"", "sh"]);
-        command.arg(&self.dir).args(words);
-        command.env_remove("ZKCTL_INVENTORY").env("HOME", "/root").env_remove("SSH_AUTH_SOCK");
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
+        Finished::of(&mut self.operator_command(&words), &format!("ssh {target} {script}"))
     }
 
     /// Runs `zkctl` as the operator types it.
-    pub(crate) fn zkctl(&self, line: &str) -> Done {
+    pub(crate) fn zkctl(&self, line: &str) -> Finished {
         let program = self.path("zkctl");
         let words: Vec<&str> = [program.as_str()].into_iter().chain(line.split(' ')).collect();
-        Done::of(&mut self.operator_command(&words), &format!("zkctl {line}"))
-    }
-
-    pub(crate) fn path(&self, name: &str) -> String {
-        self.dir.join(name).display().to_string()
+        Finished::of(&mut self.operator_command(&words), &format!("zkctl {line}"))
     }
 
     /// Puts a file into the operator's directory.
@@ -308,7 +293,21 @@ impl World {
     }
 }
 
-impl Drop for World {
+impl Operator for SystemdHosts {
+    fn path(&self, name: &str) -> String {
+        self.dir.join(name).display().to_string()
+    }
+
+    fn operator_command(&self, words: &[&str]) -> Command {
+        let mut command = self.operator.command(&["sh", "-c", "cd \"$1\" && shift && exec \"$@\"", "sh"]);
+        command.arg(&self.dir).args(words);
+        command.env_remove("ZKCTL_INVENTORY").env("HOME", "/root").env_remove("SSH_AUTH_SOCK");
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+}
+
+impl Drop for SystemdHosts {
     fn drop(&mut self) {
         for host in &mut self.hosts {
             let _ = host.machine.0.kill();

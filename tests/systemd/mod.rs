@@ -1,19 +1,15 @@
 //! The life of an ensemble on hosts that boot systemd: deployed, rebooted, crashed, and operated by hand beside zkctl.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stdout, reason = "a failed test shows what was done")]
+mod containers;
+mod unit_file;
 
-#[path = "common/apache.rs"]
-mod apache;
-#[path = "hosts/load.rs"]
-mod load;
-#[path = "booted/world.rs"]
-mod world;
-
+use crate::hosts::load::Operator;
+use harness::apache;
 use std::path::Path;
 
-use load::Load;
-use world::{World, until};
+use crate::hosts::load::Load;
+use containers::SystemdHosts;
+use harness::wait::until;
 
 const HOSTS: [(&str, &str); 3] =
     [("zk1", "192.168.10.126"), ("zk2", "192.168.10.127"), ("zk3", "192.168.10.128")];
@@ -23,26 +19,26 @@ const ALL: [&str; 3] = ["zk1", "zk2", "zk3"];
 const SPARE: (&str, &str) = ("spare", "192.168.10.129");
 
 /// The shipped inventory on three hosts.
-fn prod() -> World {
-    let world = World::boot(&HOSTS);
-    world.write("inventories/prod.yaml", include_str!("../inventories/prod.yaml"));
+fn prod() -> SystemdHosts {
+    let world = SystemdHosts::boot(&HOSTS);
+    world.write("inventories/prod.yaml", include_str!("../../inventories/prod.yaml"));
     world
 }
 
 /// One host, and an inventory with one node; `more` are further lines of it.
-fn single(more: &str) -> World {
-    let world = World::boot(&HOSTS[..1]);
+fn single(more: &str) -> SystemdHosts {
+    let world = SystemdHosts::boot(&HOSTS[..1]);
     write_single(&world, more);
     world
 }
 
-fn write_single(world: &World, more: &str) {
+fn write_single(world: &SystemdHosts, more: &str) {
     let text = format!("cluster: prod\n{more}nodes: [{{ name: zk1, id: 1, host: 192.168.10.126 }}]\n");
     world.write("inventories/prod.yaml", &text);
 }
 
 /// Waits until the servers of these hosts serve. They are asked without ssh, whose logins are slow on a busy machine.
-fn until_serving(world: &World, names: &[&str]) {
+fn until_serving(world: &SystemdHosts, names: &[&str]) {
     // An Apache server that is asked while it starts can forget the connection.
     let ask = "exec 3<>/dev/tcp/127.0.0.1/2181 && printf srvr >&3 && timeout 2 grep -q ^Mode: <&3";
     for name in names {
@@ -51,7 +47,7 @@ fn until_serving(world: &World, names: &[&str]) {
 }
 
 /// The process that systemd started last for the node's unit; 0 if there is none.
-fn main_pid(world: &World, name: &str) -> u32 {
+fn main_pid(world: &SystemdHosts, name: &str) -> u32 {
     let script = format!("systemctl show --property=MainPID --value zkctl-prod-{name}");
     world.on(name, &script).trim().parse().unwrap()
 }
@@ -113,8 +109,8 @@ fn writes_survive_reboots_crashes_and_commands_typed_on_the_hosts() {
 #[test]
 fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
     let [zk1, zk2, zk3] = HOSTS;
-    let mut world = World::boot(&[zk1, zk2, zk3, SPARE]);
-    world.write("inventories/prod.yaml", include_str!("../inventories/prod.yaml"));
+    let mut world = SystemdHosts::boot(&[zk1, zk2, zk3, SPARE]);
+    world.write("inventories/prod.yaml", include_str!("../../inventories/prod.yaml"));
     world.zkctl("deploy --yes").expect(0);
     world.switch_off("zk3");
     world.zkctl(&format!("replace zk3 --host {} --yes", SPARE.1)).expect(0).says("healthy");
@@ -260,7 +256,7 @@ systemctl start zookeeper"#;
 
 #[test]
 fn the_unit_of_an_imported_server_is_known() {
-    let world = World::boot(&HOSTS[..1]);
+    let world = SystemdHosts::boot(&HOSTS[..1]);
     world.on("zk1", THEIR_UNIT);
     let import = |more: &str| world.zkctl(&format!("import 192.168.10.126 {more}-i -"));
     let text = import("").expect(0);
@@ -314,7 +310,7 @@ systemctl enable --now zookeeper"#;
 /// Sessions and data go on, and after a reboot the server starts that is meant to.
 #[test]
 fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
-    let world = World::boot(&HOSTS);
+    let world = SystemdHosts::boot(&HOSTS);
     for name in ALL {
         world.on(name, PACKAGE);
     }
@@ -322,7 +318,7 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
     world.zkctl("import 192.168.10.126 --name prod").expect(0).says("would change nothing either");
     world.zkctl("deploy --dry-run").expect(0).says("nothing to change");
     let load = Load::start(&world);
-    let units = |world: &World| {
+    let units = |world: &SystemdHosts| {
         let state = |name| world.try_on(name, "systemctl is-enabled zookeeper zkctl-prod-$(hostname)").stdout;
         ALL.map(state)
     };
@@ -365,7 +361,7 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
 /// The unit keeps from a server what zkctl's does not need; a JVM needs a little more.
 #[test]
 fn an_apache_server_that_zkctl_has_installed_returns_after_a_reboot() {
-    let world = World::boot(&HOSTS[..1]);
+    let world = SystemdHosts::boot(&HOSTS[..1]);
     apache::archives(Path::new(&world.path("")));
     let archive = "apache: { archive: ../apache-zookeeper-3.9.6-bin.tar.gz, heap: 96 }";
     write_single(&world, &format!("engine: apache\n{archive}\nservice: {{ user: zookeeper }}\n"));

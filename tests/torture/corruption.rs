@@ -5,14 +5,14 @@
 //! snapshots, one that got its database from a leader. `CORRUPTION_FLIPS` and `CORRUPTION_SEED` ask for more
 //! and other flips.
 
-use crate::client::Client;
-use crate::ensemble::{Ensemble, three_servers};
-use crate::flips::{Flip, Flips, Kind};
-use crate::ledger;
-use crate::load::Writers;
-use crate::server::Server;
-use crate::state::{setting, until, within};
-use crate::trees::{CONFIG, Dump, assert_equal, assert_same, dump};
+use crate::torture::byte_flips::{Flip, Flips, Kind};
+use harness::client::Client;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::ledger;
+use harness::server::Server;
+use harness::trees::{CONFIG, Dump, assert_equal, assert_same, dump};
+use harness::wait::{setting, until, within};
+use harness::writers::Writers;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -120,14 +120,14 @@ impl Pristine {
 /// Starts a damaged server and waits for what becomes of it.
 fn judge(server: &mut Server, flip: &Flip, expected: &Dump) -> Verdict {
     server.start();
-    let limit = if flip.kind == Kind::ZooCfg { ISOLATED } else { crate::state::DEADLINE };
+    let limit = if flip.kind == Kind::ZooCfg { ISOLATED } else { harness::wait::DEADLINE };
     let serves = within(limit, || match server.ended() {
         Some(status) => Some(Err(status)),
         None => server.mode().map(|_| Ok(())),
     });
     match serves {
         None => {
-            assert_eq!(flip.kind, Kind::ZooCfg, "{flip}: it neither serves nor ends: {}", server.said());
+            assert_eq!(flip.kind, Kind::ZooCfg, "{flip}: it neither serves nor ends: {}", server.log());
             Verdict::Isolated
         }
         Some(Err(status)) => {
@@ -145,14 +145,14 @@ fn judge(server: &mut Server, flip: &Flip, expected: &Dump) -> Verdict {
             assert!(mismatches.is_none_or(|count| count == "0"), "{flip}: digests differ");
             let untrusted = server.database().join("zkctl.untrusted");
             assert!(!untrusted.exists(), "{flip}: it serves what is not trusted");
-            if server.said().contains("Set aside") { Verdict::Repaired } else { Verdict::Unharmed }
+            if server.log().contains("Set aside") { Verdict::Repaired } else { Verdict::Unharmed }
         }
     }
 }
 
 /// Only what a server is told about itself may keep it from starting.
 fn assert_refusal(server: &Server, flip: &Flip, code: Option<i32>) {
-    let said = server.said();
+    let said = server.log();
     let known = [exit_code::CONFIG, exit_code::DATA_DIR, exit_code::PEER_PORT, exit_code::CLIENT_PORT];
     assert!(known.iter().any(|c| Some(i32::from(*c)) == code), "{flip}: exit code {code:?}: {said}");
     assert!(said.contains("zkctl serve: "), "{flip}: no reason: {said}");
@@ -245,7 +245,7 @@ fn without_a_trusted_majority_nobody_serves_and_the_way_out_is_named() {
     ensemble.servers.iter_mut().for_each(Server::start);
     for index in others {
         let said = until("it says what it lost", || {
-            Some(ensemble.servers[index].said()).filter(|s| s.contains("this database is not trusted"))
+            Some(ensemble.servers[index].log()).filter(|s| s.contains("this database is not trusted"))
         });
         for part in ["is corrupt at offset", "lost are the zxids behind", "remove zkctl.untrusted"] {
             assert!(said.contains(part), "{part:?} is not said: {said}");

@@ -1,10 +1,10 @@
 //! Three servers, each on a file system of its own.
 
-use crate::ensemble::{Ensemble, three_servers};
-use crate::images::Image;
-use crate::power_switch::PowerSwitch;
-use crate::server::Server;
-use crate::state::until;
+use crate::torture::images::Image;
+use crate::torture::power_switch::PowerSwitch;
+use harness::ensemble::{Ensemble, three_servers};
+use harness::server::Server;
+use harness::wait::until;
 use std::cell::RefCell;
 use std::fs::File;
 
@@ -14,15 +14,15 @@ const IMAGE_BYTES: u64 = 256 << 20;
 /// The servers and the file systems under them. Fields are dropped in this order, after the servers were
 /// killed and the file systems unmounted.
 #[derive(Debug)]
-pub(crate) struct Rig {
+pub(crate) struct DiskEnsemble {
     pub(crate) ensemble: Ensemble,
     images: Vec<Image>,
 }
 
-impl Rig {
+impl DiskEnsemble {
     /// Starts three, with these lines in each zoo.cfg, and waits until all serve.
     #[track_caller]
-    pub(crate) fn three(name: &str, lines: &str) -> Rig {
+    pub(crate) fn three(name: &str, lines: &str) -> DiskEnsemble {
         let images = RefCell::new(Vec::new());
         let ensemble = Ensemble::start(name, |dir| {
             let make = |n: usize| {
@@ -34,7 +34,7 @@ impl Rig {
             servers.iter().for_each(settle_identity);
             servers
         });
-        Rig { ensemble, images: images.into_inner() }
+        DiskEnsemble { ensemble, images: images.into_inner() }
     }
 
     /// Makes everything as it was before the first start, and starts nothing.
@@ -73,7 +73,7 @@ impl Rig {
         until("all serve again, unaided", || {
             for server in &mut self.ensemble.servers {
                 if let Some(status) = server.ended() {
-                    panic!("{} did not start: {status}\n{}", server.data().display(), server.said());
+                    panic!("{} did not start: {status}\n{}", server.data().display(), server.log());
                 }
             }
             self.ensemble.all_serve().then_some(())
@@ -88,7 +88,7 @@ fn settle_identity(server: &Server) {
     }
 }
 
-impl Drop for Rig {
+impl Drop for DiskEnsemble {
     fn drop(&mut self) {
         self.ensemble.servers.iter_mut().for_each(Server::kill);
         // The ensemble can remove its directory only when nothing is mounted in it.

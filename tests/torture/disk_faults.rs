@@ -2,15 +2,15 @@
 //!
 //! `DISK_FAULT_ROUNDS` repeats each fault on one ensemble.
 
-use crate::aftermath::{check, finish};
-use crate::ballast::fill;
-use crate::client::{Client, set_body};
-use crate::ensemble::Ensemble;
-use crate::load::Writers;
-use crate::rig::Rig;
-use crate::server::Server;
-use crate::state::{SetWhenDropped, setting, until};
-use crate::strace::Strace;
+use crate::torture::ballast::fill;
+use crate::torture::disk_ensemble::DiskEnsemble;
+use crate::torture::recovery_checks::{check, finish};
+use harness::client::{Client, set_body};
+use harness::ensemble::Ensemble;
+use harness::server::Server;
+use harness::strace::Strace;
+use harness::wait::{SetWhenDropped, setting, until};
+use harness::writers::Writers;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
@@ -67,7 +67,7 @@ fn assert_ends(server: &mut Server, writers: &Writers, words: &str, said_before:
         writers.wait_for(1);
         server.ended()
     });
-    let said = server.said()[said_before..].to_owned();
+    let said = server.log()[said_before..].to_owned();
     assert_eq!(status.code(), Some(DISK_FAILED), "{said}");
     let reason = said.lines().find(|l| l.starts_with("zkctl serve: ")).unwrap_or_else(|| panic!("{said}"));
     let directory = server.data().display().to_string();
@@ -90,7 +90,7 @@ fn assert_not_retried(strace: &Strace) {
 
 fn strike(ensemble: &mut Ensemble, writers: &Writers, victim: usize, fault: Fault) {
     let server = &mut ensemble.servers[victim];
-    let before = server.said().len();
+    let before = server.log().len();
     let strace = Strace::of_process(server.pid(), fault.calls, fault.how, &trace_file(server));
     assert_ends(server, writers, fault.words, before);
     assert_not_retried(&strace);
@@ -151,7 +151,7 @@ fn a_leader_whose_disk_stalls_hands_over() {
     for _ in 0..rounds() {
         let leader = ensemble.leader();
         let server = &ensemble.servers[leader];
-        let before = server.said().len();
+        let before = server.log().len();
         let strace = Strace::of_log(server.pid(), "fdatasync", FOR_EVER, &trace_file(server));
         let others = || (0..3).filter(|i| *i != leader);
         until("another leads", || others().find(|i| ensemble.servers[*i].mode() == Some(Mode::Leader)));
@@ -159,9 +159,9 @@ fn a_leader_whose_disk_stalls_hands_over() {
         // It answers, and serves nobody what it cannot keep up with.
         assert_eq!(server.mode(), None, "it neither leads nor follows");
         assert!(
-            server.said()[before..].contains("disk has not finished a write within syncLimit"),
+            server.log()[before..].contains("disk has not finished a write within syncLimit"),
             "{}",
-            server.said()
+            server.log()
         );
         assert!(server.word("ruok").is_some(), "it lives");
         drop(strace);
@@ -240,21 +240,21 @@ fn reads_go_on_while_the_leaders_disk_hangs() {
 fn a_full_disk_ends_the_server_and_room_brings_it_back() {
     // Without marks the server does not leave in time, as when its disk fills up between two measurements.
     let blind = "zkctl.disk.softMb=0\nzkctl.disk.hardMb=0\n";
-    let mut rig = Rig::three("full", &format!("snapCount=100\npreAllocSize=64\n{blind}"));
-    let writers = Writers::start(&rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
+    let mut disks = DiskEnsemble::three("full", &format!("snapCount=100\npreAllocSize=64\n{blind}"));
+    let writers = Writers::start(&disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
     for round in 0..rounds() {
         writers.wait_for(GOES_ON);
-        let victim = if round % 2 == 0 { rig.ensemble.follower() } else { rig.ensemble.leader() };
-        let before = rig.ensemble.servers[victim].said().len();
-        let ballast = fill(&rig.ensemble.servers[victim].data(), 200 << 10);
-        assert_ends(&mut rig.ensemble.servers[victim], &writers, "No space left on device", before);
+        let victim = if round % 2 == 0 { disks.ensemble.follower() } else { disks.ensemble.leader() };
+        let before = disks.ensemble.servers[victim].log().len();
+        let ballast = fill(&disks.ensemble.servers[victim].data(), 200 << 10);
+        assert_ends(&mut disks.ensemble.servers[victim], &writers, "No space left on device", before);
         writers.wait_for(GOES_ON);
         fs::remove_file(ballast).unwrap();
-        rig.ensemble.servers[victim].start();
-        rig.wait_serving();
-        check(&rig.ensemble, &writers);
+        disks.ensemble.servers[victim].start();
+        disks.wait_serving();
+        check(&disks.ensemble, &writers);
     }
-    finish(&rig.ensemble, writers, "fault: disk full", rounds());
+    finish(&disks.ensemble, writers, "fault: disk full", rounds());
 }
 
 /// Their sessions cannot be written, and the clients have long tried elsewhere.

@@ -3,16 +3,17 @@
 //! Each server has a file system of its own, which a file of the wanted length fills.
 //! `DISK_FAULT_ROUNDS` repeats the whole on one ensemble.
 
-use crate::aftermath::{self, check};
-use crate::ballast::fill;
-use crate::client::{Client, create_body, get_body, set_body};
-use crate::ensemble::{COMMON, Ensemble};
-use crate::framed::Framed;
-use crate::images::Image;
-use crate::load::Writers;
-use crate::rig::Rig;
-use crate::server::{Server, free_port};
-use crate::state::{setting, until};
+use crate::torture::ballast::fill;
+use crate::torture::disk_ensemble::DiskEnsemble;
+use crate::torture::images::Image;
+use crate::torture::recovery_checks::{self, check};
+use harness::client::{Client, create_body, get_body, set_body};
+use harness::ensemble::{COMMON, Ensemble};
+use harness::framed::Framed;
+use harness::ports::free_port;
+use harness::server::Server;
+use harness::wait::{setting, until};
+use harness::writers::Writers;
 use std::cell::RefCell;
 use std::fs;
 use zkctl::wire::connect::ConnectRequest;
@@ -62,9 +63,9 @@ fn wait_ample(ensemble: &Ensemble) {
     }
 }
 
-/// As `aftermath::finish`, and no server has ended.
+/// As `recovery_checks::finish`, and no server has ended.
 fn finish(ensemble: &mut Ensemble, writers: Writers, fault: &str, count: u64) {
-    aftermath::finish(ensemble, writers, fault, count);
+    recovery_checks::finish(ensemble, writers, fault, count);
     let ended = ensemble.servers.iter_mut().filter_map(Server::ended).count();
     assert_eq!(ended, 0, "no server ended");
 }
@@ -76,68 +77,68 @@ fn assert_refuses(server: &Server, client: &mut Client) {
         client.pipeline(&[write.clone(), (OpCode::GetData, get_body("/load"))]).ok()
     });
     let errors: Vec<_> = replies.iter().map(|r| r.err).collect();
-    assert_eq!(errors, [ErrorCode::OPERATIONTIMEOUT, ErrorCode::OK], "{}", server.said());
+    assert_eq!(errors, [ErrorCode::OPERATIONTIMEOUT, ErrorCode::OK], "{}", server.log());
 }
 
 #[test]
 fn a_leader_with_little_room_hands_over_and_without_any_stays_away_until_there_is_some() {
-    let mut rig = Rig::three("little-room", LINES);
-    let writers = Writers::start(&rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
+    let mut disks = DiskEnsemble::three("little-room", LINES);
+    let writers = Writers::start(&disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
     for _ in 0..rounds() {
         writers.wait_for(GOES_ON);
-        let leader = rig.ensemble.leader();
-        let server = &rig.ensemble.servers[leader];
+        let leader = disks.ensemble.leader();
+        let server = &disks.ensemble.servers[leader];
         until("its room is measured", || metric_is(server, "zk_disk_room", "ample"));
         leave(server, LITTLE);
-        until("another leads", || leads(&rig.ensemble, |i| i != leader));
+        until("another leads", || leads(&disks.ensemble, |i| i != leader));
         until("it follows", || (server.mode() == Some(Mode::Follower)).then_some(()));
         until("it says so", || metric_is(server, "zk_disk_room", "low"));
         writers.wait_for(GOES_ON);
         leave(server, NONE);
-        until("it leaves", || server.said().contains("this server's disk is full").then_some(()));
+        until("it leaves", || server.log().contains("this server's disk is full").then_some(()));
         until("it serves nobody", || server.mode().is_none().then_some(()));
         assert!(server.word("ruok").is_some(), "it lives");
         writers.wait_for(GOES_ON);
         empty(server);
-        wait_ample(&rig.ensemble);
-        rig.wait_serving();
-        check(&rig.ensemble, &writers);
+        wait_ample(&disks.ensemble);
+        disks.wait_serving();
+        check(&disks.ensemble, &writers);
     }
-    finish(&mut rig.ensemble, writers, "fault: leader's disk almost full", rounds());
+    finish(&mut disks.ensemble, writers, "fault: leader's disk almost full", rounds());
 }
 
 #[test]
 fn with_all_disks_full_reads_are_served_and_writes_refused_until_there_is_room() {
-    let mut rig = Rig::three("no-room", LINES);
-    let writers = Writers::start(&rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
+    let mut disks = DiskEnsemble::three("no-room", LINES);
+    let writers = Writers::start(&disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
     for _ in 0..rounds() {
         writers.wait_for(GOES_ON);
-        let mut clients: Vec<_> = rig.ensemble.addresses().into_iter().map(Client::of).collect();
-        rig.ensemble.servers.iter().for_each(|s| leave(s, NONE));
-        let servers = &rig.ensemble.servers;
+        let mut clients: Vec<_> = disks.ensemble.addresses().into_iter().map(Client::of).collect();
+        disks.ensemble.servers.iter().for_each(|s| leave(s, NONE));
+        let servers = &disks.ensemble.servers;
         let refusing = |i: usize| metric_is(&servers[i], "zk_writes_refused", "1").is_some();
-        let leader = until("the leader refuses writes", || leads(&rig.ensemble, refusing));
-        let follower = rig.ensemble.follower();
+        let leader = until("the leader refuses writes", || leads(&disks.ensemble, refusing));
+        let follower = disks.ensemble.follower();
         for index in [leader, follower] {
             assert_refuses(&servers[index], &mut clients[index]);
         }
         servers.iter().for_each(empty);
-        wait_ample(&rig.ensemble);
+        wait_ample(&disks.ensemble);
         writers.wait_for(GOES_ON);
-        rig.wait_serving();
-        check(&rig.ensemble, &writers);
+        disks.wait_serving();
+        check(&disks.ensemble, &writers);
     }
-    finish(&mut rig.ensemble, writers, "fault: all disks almost full", rounds());
+    finish(&mut disks.ensemble, writers, "fault: all disks almost full", rounds());
 }
 
 #[test]
 fn followers_without_room_leave_one_by_one_and_the_last_stays() {
-    let mut rig = Rig::three("followers-room", LINES);
-    let writers = Writers::start(&rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
+    let mut disks = DiskEnsemble::three("followers-room", LINES);
+    let writers = Writers::start(&disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
     writers.wait_for(GOES_ON);
-    let leader = rig.ensemble.leader();
+    let leader = disks.ensemble.leader();
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
-    let servers = &rig.ensemble.servers;
+    let servers = &disks.ensemble.servers;
     // A session cannot be made where none can be written.
     let mut client = Client::of(servers[second].address());
     leave(&servers[first], NONE);
@@ -150,9 +151,9 @@ fn followers_without_room_leave_one_by_one_and_the_last_stays() {
     empty(&servers[first]);
     writers.wait_for(GOES_ON);
     empty(&servers[second]);
-    wait_ample(&rig.ensemble);
-    rig.wait_serving();
-    finish(&mut rig.ensemble, writers, "fault: followers' disks almost full", 1);
+    wait_ample(&disks.ensemble);
+    disks.wait_serving();
+    finish(&mut disks.ensemble, writers, "fault: followers' disks almost full", 1);
 }
 
 /// Short sessions, so that some would expire while nothing can be written.
@@ -200,7 +201,7 @@ fn a_server_alone_without_room_keeps_its_sessions() {
     until("sessions should have expired", || {
         (number(server, "zk_uptime") > began + SILENCE_MS).then_some(())
     });
-    assert_eq!(number(server, "zk_stale_sessions_expired"), expired, "{}", server.said());
+    assert_eq!(number(server, "zk_stale_sessions_expired"), expired, "{}", server.log());
     assert_eq!((client.get("/load").0, client.expired), (b"x".to_vec(), 0), "its session goes on");
     empty(server);
     until("what is silent expires when there is room", || {
@@ -232,7 +233,7 @@ fn a_server_that_fills_its_disk_itself_does_not_end() {
     until("the disk is full", || {
         // What is in flight at once is more than the reserve.
         let burst: Vec<_> = (0..200).map(|_| (OpCode::SetData, set_body("/load", &data))).collect();
-        let replies = client.pipeline(&burst).unwrap_or_else(|e| panic!("{e}: {}", server.said()));
+        let replies = client.pipeline(&burst).unwrap_or_else(|e| panic!("{e}: {}", server.log()));
         let ok = replies.iter().filter(|r| r.err.is_ok()).count();
         assert!(replies.iter().all(|r| r.err.is_ok() || r.err == ErrorCode::OPERATIONTIMEOUT));
         done += ok;

@@ -17,16 +17,17 @@ mod violations;
 mod witnesses;
 mod workloads;
 
-use crate::ensemble::Ensemble;
-use crate::history::model::Model;
-use crate::history::{History, linear, replay, watches};
-use crate::ledger;
-use crate::server::{Server, free_port};
-use crate::state::{setting, until, within};
-use crate::trees::{CONFIG, Dump, assert_same, dump};
+use harness::ensemble::Ensemble;
+use harness::history::model::Model;
+use harness::history::{History, linear, replay, watches};
+use harness::ledger;
+use harness::ports::free_port;
+use harness::server::Server;
+use harness::trees::{CONFIG, Dump, assert_same, dump};
+use harness::wait::{setting, until, within};
 use lan::Lan;
 use nemesis::{Faults, Field, Nemesis};
-use network::{Doors, Network};
+use network::{Network, Proxies};
 use recorder::Recorder;
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -117,7 +118,7 @@ fn start_on_hosts(plan: &Plan) -> (Ensemble, Field, Vec<SocketAddr>) {
 fn start_behind_doors(plan: &Plan) -> (Ensemble, Field, Vec<SocketAddr>) {
     let around = RefCell::new(None);
     let ensemble = Ensemble::start(&format!("histories-{}", plan.size()), |dir| {
-        let mut doors = Doors::default();
+        let mut doors = Proxies::default();
         let servers = servers(plan, dir, &mut doors);
         let door = |(n, s): (usize, &Server)| SocketAddr::from(([127, 0, 0, 1], doors.open(0, n, s.port)));
         let clients: Vec<_> = (1..).zip(&servers).map(door).collect();
@@ -125,10 +126,10 @@ fn start_behind_doors(plan: &Plan) -> (Ensemble, Field, Vec<SocketAddr>) {
         servers
     });
     let (network, clients) = around.into_inner().unwrap();
-    (ensemble, Field::Doors(network), clients)
+    (ensemble, Field::Proxies(network), clients)
 }
 
-fn servers(plan: &Plan, dir: &Path, doors: &mut Doors) -> Vec<Server> {
+fn servers(plan: &Plan, dir: &Path, doors: &mut Proxies) -> Vec<Server> {
     let count = plan.voters + plan.observers;
     let ports: Vec<_> = (0..count).map(|_| (free_port(), free_port(), free_port())).collect();
     let mut member = |me: usize, other: usize| {
@@ -177,7 +178,7 @@ fn torment(
         let answered = || shared.answered.load(Ordering::SeqCst);
         while answered() < target {
             let before = answered();
-            let moved = within(crate::state::DEADLINE, || {
+            let moved = within(harness::wait::DEADLINE, || {
                 let failed = threads.iter().any(thread::JoinHandle::is_finished);
                 (failed || answered() > before).then_some(failed)
             });
@@ -194,7 +195,7 @@ fn torment(
     until("every server serves again, unaided", || {
         for server in &mut ensemble.servers {
             if let Some(status) = server.ended() {
-                panic!("{} ended: {status}\n{}", server.data().display(), server.said());
+                panic!("{} ended: {status}\n{}", server.data().display(), server.log());
             }
         }
         ensemble.all_serve().then_some(())
@@ -270,7 +271,7 @@ fn merge(parts: impl Iterator<Item = History>) -> History {
         all.records.extend(part.records);
         for (client, arrivals) in part.arrivals {
             let moved = arrivals.into_iter().map(|a| match a {
-                crate::history::Arrival::Reply(place) => crate::history::Arrival::Reply(place + base),
+                harness::history::Arrival::Reply(place) => harness::history::Arrival::Reply(place + base),
                 other => other,
             });
             all.arrivals.entry(client).or_default().extend(moved);
@@ -282,7 +283,7 @@ fn merge(parts: impl Iterator<Item = History>) -> History {
 /// The tree of all servers, without what each makes for itself.
 fn equal_trees(ensemble: &Ensemble) -> Dump {
     let mut dumps = ensemble.servers.iter().map(|server| {
-        let mut tree = dump(&mut crate::client::Client::of(server.address()));
+        let mut tree = dump(&mut harness::client::Client::of(server.address()));
         tree.remove(CONFIG);
         let mismatches = server.metric("zk_digest_mismatches_count");
         assert_eq!(mismatches.as_deref(), Some("0"), "digests of the log and of the tree agree");

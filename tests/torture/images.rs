@@ -1,5 +1,7 @@
 //! A file system of its own for each server: ext4 in an image file on a loop device.
 
+use rustix::thread::UnshareFlags;
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -21,10 +23,22 @@ fn run(program: &str, arguments: &[&Path]) {
     assert!(output.status.success(), "{program} {arguments:?}, as root: {said}");
 }
 
+/// Gives the calling thread, and what it starts, a mount namespace of its own. Otherwise a namespace that another test
+/// creates would copy the mount and keep the file system alive through a power cut. The mounts also end with a killed run.
+fn own_mounts() {
+    thread_local!(static IS_OWN: Cell<bool> = const { Cell::new(false) });
+    if !IS_OWN.replace(true) {
+        #[allow(deprecated, reason = "unsound only with UnshareFlags::FILES")]
+        rustix::thread::unshare(UnshareFlags::FS | UnshareFlags::NEWNS).expect("mounting images needs root");
+        run("mount", &["--make-rprivate", "/"].map(Path::new));
+    }
+}
+
 impl Image {
     /// A fresh file system of this size, mounted at a directory that is made.
     #[track_caller]
     pub(crate) fn fresh(file: PathBuf, at: PathBuf, bytes: u64) -> Image {
+        own_mounts();
         fs::create_dir_all(&at).unwrap();
         let mut image = Image { file, at, mounted: false };
         image.format(bytes);

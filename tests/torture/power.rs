@@ -3,15 +3,15 @@
 //! `POWER_CUTS` and `POWER_SEED` ask for more and other cuts. They come in turns at different moments of a
 //! server's life; who is hit and how long the moment is waited for is drawn.
 
-use crate::client::Client;
-use crate::images::Image;
-use crate::ledger;
-use crate::leftovers::fresh_dir;
-use crate::load::Writers;
-use crate::power_switch::PowerSwitch;
-use crate::rig::Rig;
-use crate::state::setting;
-use crate::trees::{assert_equal, dump};
+use crate::torture::disk_ensemble::DiskEnsemble;
+use crate::torture::images::Image;
+use crate::torture::power_switch::PowerSwitch;
+use harness::client::Client;
+use harness::ledger;
+use harness::run_dir::fresh_dir;
+use harness::trees::{assert_equal, dump};
+use harness::wait::setting;
+use harness::writers::Writers;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -83,7 +83,7 @@ struct Tally {
 
 /// One ensemble and who writes to it.
 struct Run<'a> {
-    rig: Rig,
+    disks: DiskEnsemble,
     prng: &'a mut Prng,
     switch: &'a mut PowerSwitch,
     tally: &'a mut Tally,
@@ -99,14 +99,14 @@ impl Run<'_> {
         let any = self.any();
         match self.prng.below(10) {
             0..=2 => vec![any],
-            3 | 4 => vec![self.rig.ensemble.leader()],
+            3 | 4 => vec![self.disks.ensemble.leader()],
             5..=7 => vec![any, (any + 1) % 3],
             _ => vec![0, 1, 2],
         }
     }
 
     fn cut(&mut self, victims: &[usize]) {
-        self.rig.cut(self.switch, victims);
+        self.disks.cut(self.switch, victims);
         self.tally.cuts += 1;
         self.tally.servers_cut += victims.len() as u64;
     }
@@ -118,10 +118,10 @@ impl Run<'_> {
     }
 
     /// Looks without a rest until something is there.
-    fn catch(&mut self, mut look: impl FnMut(&Rig) -> bool) {
+    fn catch(&mut self, mut look: impl FnMut(&DiskEnsemble) -> bool) {
         let deadline = Instant::now() + MOMENT;
         while Instant::now() < deadline {
-            if look(&self.rig) {
+            if look(&self.disks) {
                 self.tally.in_time += 1;
                 return;
             }
@@ -130,7 +130,7 @@ impl Run<'_> {
     }
 
     fn database(&self, index: usize) -> PathBuf {
-        self.rig.ensemble.servers[index].database()
+        self.disks.ensemble.servers[index].database()
     }
 
     /// Waits for the moment; who is hit may belong to it.
@@ -145,8 +145,8 @@ impl Run<'_> {
             }
             Moment::RollOver => {
                 let first = victims[0];
-                let newest = self.rig.ensemble.servers[first].files("log.").pop();
-                self.catch(|rig| rig.ensemble.servers[first].files("log.").pop() != newest);
+                let newest = self.disks.ensemble.servers[first].files("log.").pop();
+                self.catch(|disks| disks.ensemble.servers[first].files("log.").pop() != newest);
             }
             Moment::Diff | Moment::Snap => {
                 victims = vec![self.any()];
@@ -154,7 +154,7 @@ impl Run<'_> {
             }
             Moment::Recovery => {
                 self.cut(&victims);
-                self.rig.restart(&victims);
+                self.disks.restart(&victims);
                 self.a_while(60);
                 self.tally.in_time += 1;
             }
@@ -164,31 +164,31 @@ impl Run<'_> {
 
     /// Stops a server, lets the others go on, starts it and waits until it is being brought up to date.
     fn fall_behind(&mut self, index: usize, wiped: bool, writers: &Writers) {
-        self.rig.ensemble.servers[index].kill();
+        self.disks.ensemble.servers[index].kill();
         if wiped {
-            self.rig.ensemble.servers[index].wipe();
+            self.disks.ensemble.servers[index].wipe();
         }
         writers.wait_for(BETWEEN + self.prng.below(BETWEEN_MORE));
-        let said = about(&self.rig, index);
-        self.rig.ensemble.servers[index].start();
+        let said = about(&self.disks, index);
+        self.disks.ensemble.servers[index].start();
         let incoming = self.database(index).join("zkctl.incoming.zkctl-tmp");
-        self.catch(|rig| if wiped { incoming.exists() } else { about(rig, index) > said });
+        self.catch(|disks| if wiped { incoming.exists() } else { about(disks, index) > said });
         self.a_while(10);
     }
 
     /// All serve again, and hold all that was acknowledged.
     fn check(&mut self, writers: &Writers) {
-        self.rig.wait_serving();
+        self.disks.wait_serving();
         let written = writers.pause();
-        let tree = assert_equal(&self.rig.ensemble);
+        let tree = assert_equal(&self.disks.ensemble);
         written.iter().for_each(|w| w.check(&tree));
         writers.go_on();
     }
 
     /// Cuts the power of a drawn set of servers while they start for the first time ever.
     fn first_start(&mut self) {
-        self.rig.begin_anew();
-        for server in &mut self.rig.ensemble.servers {
+        self.disks.begin_anew();
+        for server in &mut self.disks.ensemble.servers {
             server.start();
         }
         let files = ["", "zkctl.lock", "acceptedEpoch", "currentEpoch", "snapshot.0"];
@@ -200,14 +200,14 @@ impl Run<'_> {
         let chosen = 1 + self.prng.below(7);
         let victims: Vec<_> = (0..3).filter(|v| chosen & (1 << v) != 0).collect();
         self.cut(&victims);
-        self.rig.restart(&victims);
-        self.rig.wait_serving();
+        self.disks.restart(&victims);
+        self.disks.wait_serving();
     }
 
     fn round(&mut self, cuts: u64) {
         let until_cuts = self.tally.cuts + cuts;
         self.first_start();
-        let writers = Writers::start(&self.rig.ensemble.addresses(), WRITERS).hold_back(SLACK);
+        let writers = Writers::start(&self.disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
         for moment in TURNS.into_iter().skip(1) {
             if self.tally.cuts >= until_cuts {
                 break;
@@ -218,20 +218,20 @@ impl Run<'_> {
             if victims.len() == 1 && self.prng.chance(1, 2) {
                 writers.wait_for(BETWEEN);
             }
-            self.rig.restart(&victims);
+            self.disks.restart(&victims);
             self.check(&writers);
         }
         let written = writers.end();
-        let tree = assert_equal(&self.rig.ensemble);
+        let tree = assert_equal(&self.disks.ensemble);
         written.iter().for_each(|w| w.check(&tree));
         self.tally.writes += written.iter().map(|w| w.count()).sum::<u64>();
     }
 }
 
 /// How often any server has said that it brings this one up to date.
-fn about(rig: &Rig, index: usize) -> usize {
+fn about(disks: &DiskEnsemble, index: usize) -> usize {
     let text = format!("server {}, at ", index + 1);
-    rig.ensemble.servers.iter().map(|s| s.said().matches(&text).count()).sum()
+    disks.ensemble.servers.iter().map(|s| s.log().matches(&text).count()).sum()
 }
 
 #[test]
@@ -242,9 +242,9 @@ fn no_acknowledged_write_is_lost_to_a_power_cut() {
     let mut tally = Tally::default();
     let mut round = 0;
     while tally.cuts < cuts {
-        let rig = Rig::three("power", &settings(&mut prng, round));
+        let disks = DiskEnsemble::three("power", &settings(&mut prng, round));
         let left = cuts - tally.cuts;
-        let mut run = Run { rig, prng: &mut prng, switch: &mut switch, tally: &mut tally };
+        let mut run = Run { disks, prng: &mut prng, switch: &mut switch, tally: &mut tally };
         run.round(left.min(ROUND));
         round += 1;
         eprintln!("{tally:?}: none lost");
@@ -288,14 +288,14 @@ fn a_power_cut_takes_what_was_not_synced() {
 /// check that finds nothing lost above finds it.
 #[test]
 fn servers_that_do_not_sync_lose_writes_to_a_power_cut() {
-    let mut rig = Rig::three("no-sync", "forceSync=no\n");
-    let writers = Writers::start(&rig.ensemble.addresses(), WRITERS);
+    let mut disks = DiskEnsemble::three("no-sync", "forceSync=no\n");
+    let writers = Writers::start(&disks.ensemble.addresses(), WRITERS);
     writers.wait_for(200);
     let written = writers.end();
     let victims = [0, 1, 2];
-    rig.cut(&mut PowerSwitch::new(), &victims);
-    rig.restart(&victims);
-    rig.wait_serving();
-    let tree = dump(&mut Client::of(rig.ensemble.servers[0].address()));
+    disks.cut(&mut PowerSwitch::new(), &victims);
+    disks.restart(&victims);
+    disks.wait_serving();
+    let tree = dump(&mut Client::of(disks.ensemble.servers[0].address()));
     assert!(written.iter().any(|w| w.is_missing_in(&tree)), "nothing was lost without a single sync");
 }

@@ -1,9 +1,9 @@
 //! What must hold when a fault is over: all serve, are equal, and hold what was acknowledged.
 
-use crate::ensemble::Ensemble;
-use crate::ledger;
-use crate::load::Writers;
-use crate::trees::assert_equal;
+use harness::ensemble::Ensemble;
+use harness::ledger;
+use harness::trees::assert_equal;
+use harness::writers::Writers;
 
 /// All are back, hold what was acknowledged, and equal each other; the writers go on.
 pub(crate) fn check(ensemble: &Ensemble, writers: &Writers) {

@@ -1,11 +1,11 @@
 //! Slow writes and syncs are logged with what they have waited for.
 
-use crate::client::Client;
-use crate::ensemble::Ensemble;
-use crate::leftovers::signal;
-use crate::server::Server;
-use crate::state::until;
-use crate::strace::Strace;
+use harness::client::Client;
+use harness::ensemble::Ensemble;
+use harness::run_dir::signal;
+use harness::server::Server;
+use harness::strace::Strace;
+use harness::wait::until;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ fn assert_named(server: &Server, mut client: Client, why: &str) {
     // On a busy machine another write may have been slow before, and then this one is left out.
     let line = until("a slow write is logged", || {
         client.set("/slow", b"x");
-        let said = server.said();
+        let said = server.log();
         said.lines().find(|line| line.contains("slow operation: setData /slow took ")).map(str::to_owned)
     });
     for part in [&format!(" ms, most of it waiting for {why} ("), "; client 127.0.0.1:", ", session 0x"] {
@@ -88,7 +88,7 @@ fn a_slow_sync_is_named() {
             syncing.join()
         });
         syncing.unwrap();
-        let said = leader.said();
+        let said = leader.log();
         said.lines().find(|line| line.contains("slow operation: sync took ")).map(str::to_owned)
     });
     assert!(line.contains(" ms, most of it waiting for answers of the other servers (quorum "), "{line}");

@@ -9,7 +9,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use zkctl::client::{Client, CreateMode, Options};
 
 use super::browser::Browser;
-use super::place::Place;
+use harness::project::Project;
 
 /// Requests in flight while znodes are created.
 const AT_ONCE: usize = 64;
@@ -21,8 +21,8 @@ async fn connect(port: u16) -> Client {
 }
 
 /// Creates `/flat` with this many children, and `/deep` with a hundredth of them, each below the last.
-pub(crate) async fn grow(place: &Place, znodes: usize) {
-    let client = connect(place.ports[0]).await;
+pub(crate) async fn grow(project: &Project, znodes: usize) {
+    let client = connect(project.ports[0]).await;
     client.create("/flat", b"", CreateMode::Persistent).await.unwrap();
     let mut tasks = JoinSet::new();
     for first in 0..AT_ONCE {
@@ -44,14 +44,14 @@ pub(crate) async fn grow(place: &Place, znodes: usize) {
 }
 
 /// Opens sessions at all servers. Each watches a znode, and has an ephemeral.
-pub(crate) async fn gather(place: &Place, sessions: usize) -> Vec<Client> {
-    let first = connect(place.ports[0]).await;
+pub(crate) async fn gather(project: &Project, sessions: usize) -> Vec<Client> {
+    let first = connect(project.ports[0]).await;
     first.create("/members", b"", CreateMode::Persistent).await.unwrap();
     let mut all = vec![first];
     while all.len() < sessions {
         let mut tasks = JoinSet::new();
         for n in all.len()..sessions.min(all.len() + 2 * AT_ONCE) {
-            let port = place.ports[n % 3];
+            let port = project.ports[n % 3];
             tasks.spawn(async move {
                 let client = connect(port).await;
                 let path = format!("/members/worker-{n:05}");

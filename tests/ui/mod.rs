@@ -1,7 +1,7 @@
 //! `zkctl ui` on three servers of this machine: its answers, what it refuses, and the page in Chromium as a person uses it.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
-#![allow(clippy::print_stdout, reason = "figures of docs/performance.md come from here")]
+mod browser;
+mod large_tree;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -12,21 +12,14 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use zkctl::client::{AclItem, Client, CreateMode, NewZnode, Options};
 
-#[path = "ui/browser.rs"]
-mod browser;
-#[path = "ui/crowd.rs"]
-mod crowd;
-#[path = "common/place.rs"]
-mod place;
-
 use browser::{Answer, Browser, http};
-use crowd::Writer;
-use place::Place;
+use harness::project::Project;
+use large_tree::Writer;
 
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
 /// A running `zkctl ui`, which ends with the value.
-struct Page {
+struct WebUi {
     process: Child,
     port: u16,
     /// What opens it, once.
@@ -34,13 +27,13 @@ struct Page {
     cookie: String,
 }
 
-impl Page {
-    fn start(place: &Place, line: &str) -> Page {
-        let mut process = place.command(line).stdout(Stdio::piped()).spawn().unwrap();
+impl WebUi {
+    fn start(project: &Project, line: &str) -> WebUi {
+        let mut process = project.command(line).stdout(Stdio::piped()).spawn().unwrap();
         let mut address = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut address).unwrap();
         let (port, path) = address.trim().strip_prefix("http://127.0.0.1:").unwrap().split_once('/').unwrap();
-        Page { process, port: port.parse().unwrap(), path: format!("/{path}"), cookie: String::new() }
+        WebUi { process, port: port.parse().unwrap(), path: format!("/{path}"), cookie: String::new() }
     }
 
     fn address(&self) -> String {
@@ -69,7 +62,7 @@ impl Page {
     }
 }
 
-impl Drop for Page {
+impl Drop for WebUi {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -77,8 +70,8 @@ impl Drop for Page {
 }
 
 /// A client that stays connected, with an ephemeral and a watch, and znodes of all kinds.
-async fn client_of(place: &Place) -> Client {
-    let servers = place.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect();
+async fn client_of(project: &Project) -> Client {
+    let servers = project.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect();
     let client = Client::connect(servers, Options::default()).await.unwrap();
     let create = async |path: &str, data: &[u8]| {
         client.create(path, data, CreateMode::Persistent).await.unwrap();
@@ -113,14 +106,14 @@ fn runtime() -> tokio::runtime::Runtime {
 
 #[test]
 fn the_page_answers_one_browser_and_no_other_site() {
-    let place = Place::new("ui", 24_000, "manager: process");
-    place.expect("deploy --yes", 0);
+    let project = Project::new("ui");
+    project.expect("deploy --yes", 0);
     let runtime = runtime();
-    let client = runtime.block_on(client_of(&place));
-    let mut page = Page::start(&place, "ui");
+    let client = runtime.block_on(client_of(&project));
+    let mut page = WebUi::start(&project, "ui");
 
     // Who has not opened the address, or comes from elsewhere, gets nothing.
-    let refused = |page: &Page, request: &str, lines: &[&str]| {
+    let refused = |page: &WebUi, request: &str, lines: &[&str]| {
         let answer = page.ask(request, lines, &Value::Null);
         assert_eq!(answer.status, 403, "{request} {lines:?}: {}", answer.body);
         assert!(answer.head.contains("content-security-policy: default-src 'none'"), "{}", answer.head);
@@ -196,14 +189,14 @@ fn picture(browser: &Browser, name: &str) {
 
 #[test]
 fn a_person_reads_and_changes_znodes_in_chromium() {
-    let place = Place::new("ui-person", 24_050, "manager: process");
-    place.expect("deploy --yes", 0);
+    let project = Project::new("ui-person");
+    project.expect("deploy --yes", 0);
     let runtime = runtime();
-    let client = runtime.block_on(client_of(&place));
+    let client = runtime.block_on(client_of(&project));
     if wants_pictures() {
         runtime.block_on(be_busy(&client));
     }
-    let page = Page::start(&place, "ui --allow-changes");
+    let page = WebUi::start(&project, "ui --allow-changes");
     let browser = Browser::start();
     browser.resize(1100, 620, false);
     browser.open(&page.address());
@@ -284,24 +277,25 @@ fn largest_answer(browser: &Browser) -> u64 {
 /// Opens each view with this many znodes and sessions, and says how long that takes. What is sent and drawn does not depend on how
 /// many there are.
 fn visit_crowd(znodes: usize, sessions: usize) {
-    let place = Place::new("ui-crowd", 24_100, "manager: process\nconfig: { maxClientCnxns: 0 }");
-    place.expect("deploy --yes", 0);
+    let project = Project::new("ui-crowd");
+    project.edit("manager: process", "manager: process\nconfig: { maxClientCnxns: 0 }");
+    project.expect("deploy --yes", 0);
     let runtime = runtime();
-    runtime.block_on(crowd::grow(&place, znodes));
-    let clients = runtime.block_on(crowd::gather(&place, sessions));
+    runtime.block_on(large_tree::grow(&project, znodes));
+    let clients = runtime.block_on(large_tree::gather(&project, sessions));
     let writer = Writer::start(&runtime, &clients[0]);
     std::thread::sleep(Duration::from_secs(1));
     writer.end(&runtime, "without the page");
 
     let writer = Writer::start(&runtime, &clients[0]);
-    let page = Page::start(&place, "ui");
+    let page = WebUi::start(&project, "ui");
     let browser = Browser::start();
     browser.resize(1100, 620, false);
     let begun = Instant::now();
     browser.open(&page.address());
     browser.sees("3 of 3 voters serve");
     println!("first view: {} ms", begun.elapsed().as_millis());
-    let time = |what: &str, action: &str, until: &str| crowd::time(&browser, what, action, until);
+    let time = |what: &str, action: &str, until: &str| large_tree::time(&browser, what, action, until);
     let has = |text: &str| format!("document.body.innerText.includes('{text}')");
     let row = |path: &str| format!("document.querySelector('[data-path=\"{path}\"]')");
     let typed = |text: &str| {
@@ -342,7 +336,7 @@ fn many_znodes_and_sessions_are_shown_in_parts() {
     visit_crowd(3000, 300);
 }
 
-/// `cargo test --release --test ui a_million -- --ignored --nocapture`
+/// `cargo test --release --test system ui::a_million -- --ignored --nocapture`
 #[test]
 #[ignore = "measures"]
 fn a_million_znodes_and_ten_thousand_sessions_are_browsed() {
@@ -351,22 +345,23 @@ fn a_million_znodes_and_ten_thousand_sessions_are_browsed() {
 
 #[test]
 fn an_admin_port_shows_its_ensemble_to_anyone_and_changes_nothing() {
-    let place = Place::new("ui-admin", 24_150, "manager: process");
-    let file = place.path.join("inventories/local.yaml");
-    let text = fs::read_to_string(&file).unwrap();
-    fs::write(&file, text.replace("election_port: 24152", "election_port: 24152, admin_port: 24155"))
-        .unwrap();
-    place.expect("deploy --yes", 0);
+    let project = Project::new("ui-admin");
+    let (election, admin) = (project.ports[0] + 2, project.ports[0] + 5);
+    project.edit(
+        &format!("election_port: {election}"),
+        &format!("election_port: {election}, admin_port: {admin}"),
+    );
+    project.expect("deploy --yes", 0);
     let runtime = runtime();
-    let client = runtime.block_on(client_of(&place));
+    let client = runtime.block_on(client_of(&project));
     runtime.block_on(client.add_auth("digest", b"bob:secret")).unwrap();
     runtime.block_on(client.create("/app/closed/below", b"", CreateMode::Persistent)).unwrap();
-    let ask = |request: &str, lines: &[&str]| http(24_155, request, lines, "");
-    let get = |path: &str| ask(&format!("GET /api/{path}"), &["Host: localhost:24155"]).json();
+    let ask = |request: &str, lines: &[&str]| http(admin, request, lines, "");
+    let get = |path: &str| ask(&format!("GET /api/{path}"), &[&format!("Host: localhost:{admin}")]).json();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
 
     // Its answers have the form of those of `zkctl ui`.
-    let mut page = Page::start(&place, "ui");
+    let mut page = WebUi::start(&project, "ui");
     let opened = page.ask(&format!("GET {}", page.path), &[], &Value::Null);
     let cookie = opened.head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
     page.cookie = format!("Cookie: {}", cookie.split(';').next().unwrap());
@@ -388,16 +383,24 @@ fn an_admin_port_shows_its_ensemble_to_anyone_and_changes_nothing() {
 
     // Other sites are kept away, by whatever name they lead here.
     for path in ["/", "/api/about", "/commands/monitor"] {
-        assert_eq!(ask(&format!("GET {path}"), &["Host: evil.example:24155"]).status, 403, "{path}");
-        assert_eq!(ask(&format!("POST {path}"), &["Host: localhost:24155"]).status, 405, "{path}");
+        assert_eq!(
+            ask(&format!("GET {path}"), &[&format!("Host: evil.example:{admin}")]).status,
+            403,
+            "{path}"
+        );
+        assert_eq!(
+            ask(&format!("POST {path}"), &[&format!("Host: localhost:{admin}")]).status,
+            405,
+            "{path}"
+        );
     }
     let browser = Browser::start();
     browser.resize(1100, 620, false);
     // The others are on the same host, and their client ports are in no list. A leader knows all the same.
-    place.expect("lead zk1 --yes", 0);
-    browser.open("http://127.0.0.1:24155/");
+    project.expect("lead zk1 --yes", 0);
+    browser.open(&format!("http://127.0.0.1:{admin}/"));
     browser.sees("all voters follow it");
-    place.expect("stop zk3 --yes", 0);
+    project.expect("stop zk3 --yes", 0);
     browser.sees("1 voter does not follow it");
     browser.click("Tree");
     browser.fill("Find a path", "motd");

@@ -3,8 +3,8 @@
 
 use crate::disk::Disk;
 use crate::members::Members;
+use crate::notation;
 use crate::script::{INIT_MS, ZK1, ZK2, ZK3};
-use crate::text;
 use bytes::Bytes;
 use zkctl::ids::{LinkId, Sid};
 use zkctl::time::Millis;
@@ -59,7 +59,7 @@ impl Follower {
         for action in actions {
             match action {
                 Action::Dial { .. } => self.dials.push(self.now),
-                Action::Send { message, .. } => self.sent.push(text::of_item(&message.into())),
+                Action::Send { message, .. } => self.sent.push(notation::of_item(&message.into())),
                 Action::Serve(service) => self.service = service,
                 Action::Deliver(proposal) => self.shown.push(proposal.zxid),
                 Action::Append { ticket, .. }
@@ -108,7 +108,7 @@ impl Follower {
     }
 
     fn shows(&self, txns: &str) {
-        assert_eq!(self.shown, text::zxids(txns));
+        assert_eq!(self.shown, notation::zxids(txns));
     }
 }
 
@@ -117,11 +117,11 @@ fn new_leader() -> Message {
 }
 
 fn proposals(txns: &str) -> Vec<Message> {
-    text::zxids(txns).into_iter().map(|zxid| Message::Propose(text::txn(zxid))).collect()
+    notation::zxids(txns).into_iter().map(|zxid| Message::Propose(notation::txn(zxid))).collect()
 }
 
 fn commits(txns: &str) -> Vec<Message> {
-    text::zxids(txns).into_iter().map(Message::Commit).collect()
+    notation::zxids(txns).into_iter().map(Message::Commit).collect()
 }
 
 #[test]

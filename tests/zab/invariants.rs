@@ -2,8 +2,8 @@
 //!
 //! Each law looks at one action as it leaves a server, and at the disks as they are at that moment.
 
+use crate::notation::{of_txns, of_zxid};
 use crate::script::{Host, Script};
-use crate::text::{of_txns, of_zxid};
 use zkctl::ids::Sid;
 use zkctl::zab::{Action, Message, Proposal, Service};
 use zkctl::zxid::{Epoch, Zxid};

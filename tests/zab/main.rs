@@ -7,10 +7,10 @@
 #![allow(clippy::print_stderr, reason = "a failing script tells its story")]
 
 mod disk;
-mod laws;
+mod invariants;
 mod members;
+mod notation;
 mod script;
-mod text;
 
 mod apache_leader;
 mod barriers;
@@ -24,13 +24,13 @@ mod diff;
 mod elections;
 mod first_start;
 mod full_disk;
-mod hand_over;
+mod leadership_transfer;
 mod observer_masters;
 mod observers;
 mod promises;
 mod reconfig;
 mod snap;
 mod stalled_disk;
-mod strangers;
 mod trunc;
+mod unauthenticated_peers;
 mod unlisted;

@@ -6,9 +6,9 @@
 //! proves something too.
 
 use crate::disk::{Disk, Write, members_version};
-use crate::laws;
+use crate::invariants;
 use crate::members::Members;
-use crate::text;
+use crate::notation;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zkctl::ids::{LinkId, Sid};
 use zkctl::time::Millis;
@@ -161,14 +161,14 @@ impl Script {
 
     /// `sid`'s disk: both epoch files, and a log.
     pub(crate) fn holds(&mut self, sid: Sid, epoch: u32, log: &str) {
-        let log = text::zxids(log).into_iter().map(text::txn).collect();
+        let log = notation::zxids(log).into_iter().map(notation::txn).collect();
         self.host(sid).disk = Disk::holding(Epoch(epoch), log);
     }
 
     /// As `holds`, with a snapshot before the log, so that its memory begins at the log.
     pub(crate) fn holds_snapshot(&mut self, sid: Sid, epoch: u32, snapshot: &str, log: &str) {
         self.holds(sid, epoch, log);
-        self.host(sid).disk.snapshot = text::zxids(snapshot).into_iter().map(text::txn).collect();
+        self.host(sid).disk.snapshot = notation::zxids(snapshot).into_iter().map(notation::txn).collect();
     }
 
     /// `sid` has written a snapshot of everything, and its log before that was purged.
@@ -321,7 +321,7 @@ impl Script {
     /// The notification under way from `from` to `to` is this one; it arrives.
     #[track_caller]
     pub(crate) fn vote(&mut self, from: Sid, to: Sid, what: &str) {
-        let notification = self.votes.get(&(from, to)).map_or("nothing".into(), text::of_vote);
+        let notification = self.votes.get(&(from, to)).map_or("nothing".into(), notation::of_vote);
         assert_eq!(notification, what, "from {from} to {to}");
         self.deliver_vote(from, to);
     }
@@ -427,7 +427,7 @@ impl Script {
     /// The leader `sid` proposes one txn.
     #[track_caller]
     pub(crate) fn proposes(&mut self, sid: Sid, zxid: &str) {
-        self.proposes_one(sid, zxid, text::txn);
+        self.proposes_one(sid, zxid, notation::txn);
     }
 
     /// The leader `sid` proposes these members.
@@ -441,7 +441,7 @@ impl Script {
         let now = self.now;
         let zab = self.host(sid).zab.as_mut().unwrap();
         let next = zab.next_zxid(now).expect("it cannot propose now");
-        assert_eq!(text::of_zxid(next), zxid, "the next zxid of {sid}");
+        assert_eq!(notation::of_zxid(next), zxid, "the next zxid of {sid}");
         let mut out = Vec::new();
         zab.propose(now, txn(next), &mut out);
         self.carry_out(sid, out);
@@ -507,13 +507,13 @@ impl Script {
     /// What its clients can read.
     #[track_caller]
     pub(crate) fn shows(&self, sid: Sid, txns: &str) {
-        assert_eq!(text::of_txns(&self.hosts[&sid].tree), txns, "what {sid} shows");
+        assert_eq!(notation::of_txns(&self.hosts[&sid].tree), txns, "what {sid} shows");
     }
 
     /// What survives a power cut of it.
     #[track_caller]
     pub(crate) fn keeps(&self, sid: Sid, txns: &str) {
-        assert_eq!(text::of_txns(&self.hosts[&sid].disk.everything()), txns, "what {sid} keeps");
+        assert_eq!(notation::of_txns(&self.hosts[&sid].disk.everything()), txns, "what {sid} keeps");
     }
 
     /// The epoch it leads or follows in.
@@ -531,7 +531,7 @@ impl Script {
     /// Its next disk operation.
     #[track_caller]
     pub(crate) fn awaits(&self, sid: Sid, what: &str) {
-        let next = self.hosts[&sid].pending.front().map_or("nothing".into(), |(_, w)| text::of_write(w));
+        let next = self.hosts[&sid].pending.front().map_or("nothing".into(), |(_, w)| notation::of_write(w));
         assert_eq!(next, what, "the next disk operation of {sid}");
     }
 
@@ -557,7 +557,7 @@ impl Script {
 
     fn on_wire(&self, from: Sid, to: Sid) -> String {
         let end = self.ends.values().find(|e| e.owner == from && e.peer == to);
-        end.and_then(|e| e.sent.front()).map_or("nothing".into(), text::of_item)
+        end.and_then(|e| e.sent.front()).map_or("nothing".into(), notation::of_item)
     }
 
     fn deliver_vote(&mut self, from: Sid, to: Sid) {
@@ -628,7 +628,7 @@ impl Script {
 
     fn carry_out(&mut self, sid: Sid, actions: Vec<Action>) {
         for action in actions {
-            laws::hold(self, sid, &action);
+            invariants::hold(self, sid, &action);
             match action {
                 Action::Notify { to, notification } => {
                     if self.mesh.contains(&pair(sid, to)) {
@@ -769,7 +769,7 @@ impl Script {
 
     fn put(&mut self, link: LinkId, item: Item) {
         if let Some(told) = self.strangers.get_mut(&link) {
-            told.push(text::of_item(&item));
+            told.push(notation::of_item(&item));
         }
         if let Some(end) = self.ends.get_mut(&link) {
             end.sent.push_back(item);

@@ -102,7 +102,7 @@ fn a_slow_disk_that_answers_in_time_stays() {
         z.proposes(ZK3, zxid);
         live_without_zk3_s_disk(&mut z, SYNC_MS / 3);
         // One of many, at a time: each is younger than the limit when its turn comes.
-        let next = z.hosts[&ZK3].pending.front().map(|(_, w)| crate::text::of_write(w)).unwrap();
+        let next = z.hosts[&ZK3].pending.front().map(|(_, w)| crate::notation::of_write(w)).unwrap();
         z.writes(ZK3, &next);
     }
     z.leads(ZK3, 1);

@@ -1,8 +1,9 @@
 //! A client's bytes into a whole standalone server: replies come in the order of the requests, nobody else's
 //! connection suffers, and what was logged can be replayed to the same tree.
 
-use super::stage::{Stage, hello, recovery_options};
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
+use harness::memory::cluster::{MemoryCluster, hello, recovery_options};
 use zkctl::jute::Reader;
 use zkctl::prng::Prng;
 use zkctl::server::Event;
@@ -24,7 +25,7 @@ const STRANGER: u64 = 2;
 
 pub(crate) fn run(data: &[u8]) {
     let Some((how, bytes)) = data.split_first() else { return };
-    let mut stage = Stage::standalone();
+    let mut stage = MemoryCluster::standalone();
     begin_witness(&mut stage, 1);
     stage.open_client(1, STRANGER);
     in_pieces(bytes, *how, |piece| {
@@ -60,7 +61,7 @@ pub(crate) fn in_pieces(mut bytes: &[u8], how: u8, mut each: impl FnMut(&[u8])) 
 }
 
 /// A client opens a session that must not suffer.
-pub(crate) fn begin_witness(stage: &mut Stage, sid: i64) {
+pub(crate) fn begin_witness(stage: &mut MemoryCluster, sid: i64) {
     stage.open_client(sid, WITNESS);
     let mut bytes = Vec::new();
     hello(&mut bytes);
@@ -71,14 +72,14 @@ pub(crate) fn begin_witness(stage: &mut Stage, sid: i64) {
 }
 
 /// It is still answered, reads and writes.
-pub(crate) fn ask_witness(stage: &mut Stage, sid: i64) {
+pub(crate) fn ask_witness(stage: &mut MemoryCluster, sid: i64) {
     let mut bytes = Vec::new();
     let mut prng = Prng::new(1);
     for (n, op) in [OpCode::Exists, OpCode::Create, OpCode::Sync, OpCode::GetChildren].into_iter().enumerate()
     {
         let open = frame::begin(&mut bytes);
         RequestHeader { xid: n as i32 + 1, op: op.wire() }.encode(&mut bytes);
-        draw::body(&mut prng, op, &mut bytes);
+        generate::body(&mut prng, op, &mut bytes);
         open.end(&mut bytes);
     }
     stage.client_says(sid, WITNESS, &bytes);
@@ -102,7 +103,7 @@ fn replies(mut bytes: &[u8]) -> Vec<ReplyHeader> {
 }
 
 /// What the stranger was told, against what it asked.
-fn check_replies(stage: &Stage, asked: &[u8]) {
+fn check_replies(stage: &MemoryCluster, asked: &[u8]) {
     let heard = &stage.clients[&(1, STRANGER)];
     if words::recognise(asked).is_some() {
         // A word's answer has no frames, and ends the connection.
@@ -158,12 +159,12 @@ fn expected_xids(mut bytes: &[u8]) -> (Option<Vec<i32>>, bool) {
 fn sample(prng: &mut Prng) -> Vec<u8> {
     let mut out = vec![prng.next_u64() as u8];
     if prng.chance(1, 12) {
-        out.extend_from_slice(draw::of(prng, words::ALL).text().as_bytes());
+        out.extend_from_slice(generate::of(prng, words::ALL).text().as_bytes());
         return out;
     }
     hello(&mut out);
     for n in 0..prng.between(1, 12) {
-        draw::request(prng, n as i32 + 1, &mut out);
+        generate::request(prng, n as i32 + 1, &mut out);
     }
     out
 }

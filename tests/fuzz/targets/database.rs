@@ -1,8 +1,9 @@
 //! Databases that the product made, and what their trees were behind every txn.
 
-use super::disk::SimDisk;
-use super::stage::Stage;
-use super::{draw, stage};
+use harness::generate;
+use harness::memory::cluster;
+use harness::memory::cluster::MemoryCluster;
+use harness::memory::disk::SimDisk;
 use std::collections::BTreeMap;
 use zkctl::prng::Prng;
 use zkctl::server::Event;
@@ -19,21 +20,21 @@ impl Database {
     /// What a server leaves that served a client and stopped in order.
     pub(crate) fn make(seed: u64) -> Database {
         let mut prng = Prng::new(seed);
-        let mut stage = Stage::standalone();
+        let mut stage = MemoryCluster::standalone();
         let mut digests = BTreeMap::new();
-        let mut note = |stage: &Stage| {
+        let mut note = |stage: &MemoryCluster| {
             let tree = stage.server(1).tree();
             digests.insert(tree.last_zxid().0, tree.digest());
         };
         note(&stage);
         stage.open_client(1, 1);
         let mut bytes = Vec::new();
-        stage::hello(&mut bytes);
+        cluster::hello(&mut bytes);
         stage.client_says(1, 1, &bytes);
         note(&stage);
         for xid in 1..30 {
             let mut bytes = Vec::new();
-            draw::request(&mut prng, xid, &mut bytes);
+            generate::request(&mut prng, xid, &mut bytes);
             stage.client_says(1, 1, &bytes);
             note(&stage);
             if stage.clients[&(1, 1)].closed {

@@ -1,6 +1,7 @@
 //! Member lists, as dynamic files and peers bring them: what we write of one is read to the same.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::config::{MemberList, text_of, version_of_file_name};
 use zkctl::prng::Prng;
 
@@ -27,10 +28,10 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
     let mut out = String::new();
     for sid in 1..=prng.below(6) {
         let host =
-            draw::of(prng, &["zk1", "10.0.0.1", "[::1]", "[fe80::1%eth0]", "a.b.c", "[::ffff:1.2.3.4]"]);
-        let more = draw::of(prng, &["", "|other:4:5", "|[2001:db8::1]:1:2"]);
-        let role = draw::of(prng, &["", ":participant", ":observer", ":PARTICIPANT"]);
-        let client = draw::of(prng, &["", ";2181", ";0.0.0.0:2181", ";2181;2281", ";;[::1]:2281"]);
+            generate::of(prng, &["zk1", "10.0.0.1", "[::1]", "[fe80::1%eth0]", "a.b.c", "[::ffff:1.2.3.4]"]);
+        let more = generate::of(prng, &["", "|other:4:5", "|[2001:db8::1]:1:2"]);
+        let role = generate::of(prng, &["", ":participant", ":observer", ":PARTICIPANT"]);
+        let client = generate::of(prng, &["", ";2181", ";0.0.0.0:2181", ";2181;2281", ";;[::1]:2281"]);
         out.push_str(&format!("server.{sid}={host}:2888:3888{more}{role}{client}\n"));
     }
     if prng.chance(1, 2) {

@@ -1,6 +1,7 @@
 //! Inventories: reading never panics, problems have words, and what an edit writes can be read.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use std::path::Path;
 use zkctl::config::Role;
 use zkctl::ids::Sid;
@@ -55,7 +56,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
         return BOMB.as_bytes().to_vec();
     }
     let mut out = String::from("# an ensemble\nversion: 1\ncluster: test\n");
-    out.push_str(draw::of(
+    out.push_str(generate::of(
         prng,
         &["", "connection: local\n", "ssh:\n  user: zk\n  port: 2222\n", "config:\n  tickTime: 2000\n"],
     ));

@@ -1,9 +1,10 @@
 //! A learner's bytes into a leader that serves: only that link may close.
 
+use super::Target;
 use super::client_stream::{ask_witness, begin_witness, in_pieces};
 use super::peer_messages::message;
-use super::stage::Stage;
-use super::{Target, draw};
+use harness::generate;
+use harness::memory::cluster::MemoryCluster;
 use zkctl::ids::Sid;
 use zkctl::prng::Prng;
 use zkctl::server::PeerPort;
@@ -36,8 +37,8 @@ pub(crate) fn run(data: &[u8]) {
 }
 
 /// Server 2 leads, 1 follows, a client of each has a session; 3 is away.
-pub(crate) fn serving() -> Stage {
-    let mut stage = Stage::ensemble(&[1, 2], None);
+pub(crate) fn serving() -> MemoryCluster {
+    let mut stage = MemoryCluster::ensemble(&[1, 2], None);
     stage.pass(3000);
     check(&stage);
     begin_witness(&mut stage, 1);
@@ -45,14 +46,14 @@ pub(crate) fn serving() -> Stage {
     stage
 }
 
-fn check(stage: &Stage) {
+fn check(stage: &MemoryCluster) {
     assert!(stage.exits.is_empty(), "{:?}", stage.exits);
     let services = [1, 2].map(|sid| stage.server(sid).service());
     assert!(matches!(services, [Service::Following { .. }, Service::Leading(_)]), "{services:?}");
 }
 
 /// Both still serve, and in time too.
-pub(crate) fn goes_on(stage: &mut Stage) {
+pub(crate) fn goes_on(stage: &mut MemoryCluster) {
     check(stage);
     stage.pass(500);
     check(stage);
@@ -65,18 +66,18 @@ pub(crate) fn goes_on(stage: &mut Stage) {
 fn sample(prng: &mut Prng) -> Vec<u8> {
     let mut out = vec![prng.next_u64() as u8];
     let info = LearnerInfo {
-        sid: Sid(draw::of(prng, &[3, 3, 3, 2, 9])),
+        sid: Sid(generate::of(prng, &[3, 3, 3, 2, 9])),
         protocol: PROTOCOL_VERSION,
         config_version: 0,
         zkctl: prng.chance(1, 2),
         joined: None,
     };
-    let accepted_epoch = Epoch(draw::of(prng, &[0, 0, 1, 2, 100]));
+    let accepted_epoch = Epoch(generate::of(prng, &[0, 0, 1, 2, 100]));
     Message::Info { accepted_epoch, info, observer: prng.chance(1, 4) }.encode(&mut out);
     if prng.chance(7, 8) {
         let last =
-            draw::of(prng, &[Some(Zxid(0)), Some(Zxid(0x1_0000_0001)), None, Some(Zxid(0x7_0000_0000))]);
-        let current_epoch = draw::of(prng, &[Some(Epoch(0)), Some(Epoch(1)), None]);
+            generate::of(prng, &[Some(Zxid(0)), Some(Zxid(0x1_0000_0001)), None, Some(Zxid(0x7_0000_0000))]);
+        let current_epoch = generate::of(prng, &[Some(Epoch(0)), Some(Epoch(1)), None]);
         Message::AckEpoch { last, current_epoch }.encode(&mut out);
     }
     if prng.chance(7, 8) {

@@ -1,10 +1,11 @@
 //! A leader's bytes into a learner: it may leave that leader and nothing worse, and its disk stays readable.
 
+use super::Target;
 use super::client_stream::in_pieces;
 use super::peer_messages::message;
-use super::stage::{Stage, recovery_options};
-use super::{Target, draw};
 use bytes::Bytes;
+use harness::generate;
+use harness::memory::cluster::{MemoryCluster, recovery_options};
 use zkctl::prng::Prng;
 use zkctl::storage;
 use zkctl::zab::Message;
@@ -17,7 +18,7 @@ const LEADER: i64 = 3;
 
 pub(crate) fn run(data: &[u8]) {
     let Some((how, bytes)) = data.split_first() else { return };
-    let mut stage = Stage::ensemble(&[1], Some(LEADER));
+    let mut stage = MemoryCluster::ensemble(&[1], Some(LEADER));
     let link = stage.follows_played(1);
     in_pieces(bytes, *how, |piece| {
         stage.peer_says(1, link, piece);
@@ -52,7 +53,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
             super::txns::record(prng, zxid, &mut bytes);
             let proposal = zkctl::zab::Proposal { zxid, bytes: bytes.into() };
             Message::Propose(proposal).encode(&mut out);
-            Message::Commit(draw::of(prng, &[zxid, zxid, zxid, Zxid(zxid.0 + 1)])).encode(&mut out);
+            Message::Commit(generate::of(prng, &[zxid, zxid, zxid, Zxid(zxid.0 + 1)])).encode(&mut out);
             zxid = Zxid(zxid.0 + 1);
         } else {
             message(prng, zxid).encode(&mut out);

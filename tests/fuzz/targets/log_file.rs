@@ -1,7 +1,7 @@
 //! A log's bytes: both readers agree, whatever they take for a record is one, and they end at the damage.
 
-use super::disk::SimDisk;
 use super::{Target, txns};
+use harness::memory::disk::SimDisk;
 use zkctl::format::txn_log;
 use zkctl::prng::Prng;
 use zkctl::storage::{self, Disk, FileRef, LogReader};

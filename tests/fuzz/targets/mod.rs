@@ -1,17 +1,7 @@
 //! The targets: for each, what it does with bytes, and valid bytes to begin with. `fuzz/` includes this
 //! module too.
 
-#![allow(dead_code, reason = "each of the two users needs a part; the simulator's disk can more")]
-
-#[path = "../../sim/disk.rs"]
-mod disk;
-#[path = "../../common/settings.rs"]
-mod settings;
-#[path = "../../common/stage.rs"]
-mod stage;
-
 mod database;
-mod draw;
 
 pub(crate) mod client_stream;
 pub(crate) mod dynamic_config;

@@ -1,6 +1,7 @@
 //! Paths, ACL lists and who they let in, from bytes of a client.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use zkctl::auth::{self, AuthRules};
 use zkctl::jute::{self, Reader};
@@ -53,12 +54,12 @@ fn check_path(text: &str) {
 
 fn sample(prng: &mut Prng) -> Vec<u8> {
     let mut out = Vec::new();
-    jute::put_string(&mut out, draw::path(prng));
+    jute::put_string(&mut out, generate::path(prng));
     let entries = prng.below(4) as usize;
     jute::put_vec_len(&mut out, entries);
     for _ in 0..entries {
         jute::put_i32(&mut out, prng.below(40) as i32);
-        let (scheme, id) = draw::of(
+        let (scheme, id) = generate::of(
             prng,
             &[
                 ("world", "anyone"),
@@ -74,7 +75,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
         jute::put_string(&mut out, scheme);
         jute::put_string(&mut out, id);
     }
-    jute::put_string(&mut out, draw::of(prng, &["digest", "ip", "sasl"]));
+    jute::put_string(&mut out, generate::of(prng, &["digest", "ip", "sasl"]));
     jute::put_buffer(&mut out, b"super:x");
     out
 }

@@ -1,7 +1,9 @@
 //! Packets of the quorum port and what they mean.
 
-use super::{Target, draw, txns};
+use super::Target;
+use super::txns;
 use bytes::Bytes;
+use harness::generate;
 use zkctl::ids::{SessionId, Sid};
 use zkctl::jute::Error;
 use zkctl::prng::Prng;
@@ -100,9 +102,9 @@ pub(crate) fn message(prng: &mut Prng, zxid: Zxid) -> Message {
         },
         15 => Message::Sync(zxid),
         _ => {
-            let op = draw::op(prng);
+            let op = generate::op(prng);
             let mut body = Vec::new();
-            draw::body(prng, op, &mut body);
+            generate::body(prng, op, &mut body);
             let auth = quorum::encode_auth(&[AuthInfo { scheme: "ip".into(), id: "127.0.0.1".into() }]);
             let session = SessionId(prng.below(3) as i64);
             Message::Request {

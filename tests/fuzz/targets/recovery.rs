@@ -1,9 +1,10 @@
 //! A directory with files changed, cut, exchanged or gone: recovery gives a tree that there once was, or says
 //! what is wrong. What was durable is never dropped without a word.
 
+use super::Target;
 use super::database::Database;
-use super::stage::recovery_options;
-use super::{Target, draw};
+use harness::generate;
+use harness::memory::cluster::recovery_options;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use zkctl::prng::Prng;
@@ -89,7 +90,7 @@ fn apply(database: &mut Database, edit: &[u8]) {
 fn sample(prng: &mut Prng) -> Vec<u8> {
     let mut out = vec![prng.next_u64() as u8];
     for _ in 0..prng.between(1, 3) {
-        let offset = draw::of(prng, &[16, 64, 700, 4000]);
+        let offset = generate::of(prng, &[16, 64, 700, 4000]);
         let offset = prng.below(offset) as u16;
         out.extend([prng.next_u64() as u8, prng.next_u64() as u8]);
         out.extend(offset.to_be_bytes());

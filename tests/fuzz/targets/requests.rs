@@ -1,6 +1,7 @@
 //! Frames, the handshake and every request record: what decodes encodes to the bytes that were read.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::jute::Error;
 use zkctl::prng::Prng;
 use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
@@ -102,7 +103,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
     match prng.below(12) {
         0 => {
             let password = &[1; 16];
-            let read_only = draw::of(prng, &[None, Some(false)]);
+            let read_only = generate::of(prng, &[None, Some(false)]);
             ConnectRequest {
                 protocol_version: 0,
                 last_zxid_seen: 0,
@@ -114,9 +115,9 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
             .encode(&mut out);
         }
         1 => ConnectResponse::expired(Some(true)).encode(&mut out),
-        2 => (0..3).for_each(|n| draw::request(prng, n, &mut out)),
+        2 => (0..3).for_each(|n| generate::request(prng, n, &mut out)),
         _ => {
-            draw::request(prng, 5, &mut out);
+            generate::request(prng, 5, &mut out);
             out.drain(..4);
         }
     }

@@ -65,7 +65,7 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
 fn whole(seed: u64) -> Vec<u8> {
     let database = Database::make(seed);
     assert!(database.files.iter().any(|(f, _)| f.dir == Dir::Data && f.name.starts_with("snapshot.")));
-    let options = super::stage::recovery_options();
+    let options = harness::memory::cluster::recovery_options();
     let recovered = zkctl::storage::recover(&mut database.disk(), &options).unwrap();
     let mut tree = recovered.tree;
     let mut out = Vec::new();

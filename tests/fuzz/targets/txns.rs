@@ -1,6 +1,7 @@
 //! Txn records: what decodes encodes to what decodes the same.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::ids::SessionId;
 use zkctl::jute;
 use zkctl::prng::Prng;
@@ -34,7 +35,7 @@ pub(crate) fn run(data: &[u8]) {
 
 /// A change and its type.
 pub(crate) fn plain(prng: &mut Prng) -> (OpCode, Txn<'static>) {
-    let (path, data) = (draw::path(prng), draw::data(prng));
+    let (path, data) = (generate::path(prng), generate::data(prng));
     let version = prng.below(5) as i32;
     match prng.below(10) {
         0..=3 => {
@@ -44,11 +45,20 @@ pub(crate) fn plain(prng: &mut Prng) -> (OpCode, Txn<'static>) {
                 2 => (OpCode::Create, CreateKind::Plain { ephemeral: false }),
                 _ => (OpCode::Create2, CreateKind::Plain { ephemeral: true }),
             };
-            (op, Txn::Create(CreateTxn { path, data, acl: draw::acl(prng), kind, parent_cversion: version }))
+            (
+                op,
+                Txn::Create(CreateTxn {
+                    path,
+                    data,
+                    acl: generate::acl(prng),
+                    kind,
+                    parent_cversion: version,
+                }),
+            )
         }
         4 => (OpCode::Delete, Txn::Delete { path }),
         5 => (OpCode::SetData, Txn::SetData { path, data, version }),
-        6 => (OpCode::SetAcl, Txn::SetAcl { path, acl: draw::acl(prng), version }),
+        6 => (OpCode::SetAcl, Txn::SetAcl { path, acl: generate::acl(prng), version }),
         7 => (OpCode::CreateSession, Txn::CreateSession { timeout_ms: 4000 }),
         8 => (OpCode::CloseSession, Txn::CloseSession { paths: None }),
         _ => (OpCode::Error, Txn::Error { err: ErrorCode::NONODE }),

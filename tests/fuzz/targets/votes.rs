@@ -1,6 +1,7 @@
 //! The election port's bytes: a hello, then notifications of every age.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::ids::Sid;
 use zkctl::prng::Prng;
 use zkctl::wire::vote::{self, Hello, Notification, PeerState};
@@ -42,16 +43,16 @@ fn check(notification: &Notification) {
 
 pub(crate) fn notification(prng: &mut Prng) -> Notification {
     Notification {
-        state: draw::of(
+        state: generate::of(
             prng,
             &[PeerState::Looking, PeerState::Following, PeerState::Leading, PeerState::Observing],
         ),
         leader: Sid(prng.between(1, 4) as i64),
-        zxid: draw::of(prng, &[-1, 0, 1, 0x1_0000_0003, i64::MAX]),
-        round: draw::of(prng, &[0, 1, 2, 5, i64::MAX]),
-        peer_epoch: draw::of(prng, &[0, 1, 2, i64::from(u32::MAX), -1]),
-        version: draw::of(prng, &[2, 2, 2, 1, 0]),
-        config: draw::of(prng, &["", "version=0", "server.1=a:2:3\nversion=0"]).into(),
+        zxid: generate::of(prng, &[-1, 0, 1, 0x1_0000_0003, i64::MAX]),
+        round: generate::of(prng, &[0, 1, 2, 5, i64::MAX]),
+        peer_epoch: generate::of(prng, &[0, 1, 2, i64::from(u32::MAX), -1]),
+        version: generate::of(prng, &[2, 2, 2, 1, 0]),
+        config: generate::of(prng, &["", "version=0", "server.1=a:2:3\nversion=0"]).into(),
         zkctl: prng.chance(1, 2),
         is_new: prng.chance(1, 3),
     }
@@ -71,7 +72,7 @@ pub(crate) fn sample(prng: &mut Prng) -> Vec<u8> {
         notification(prng).encode(&mut out);
         // Older servers end earlier.
         if prng.chance(1, 4) {
-            let len = draw::of(prng, &[28, 36, 40]);
+            let len = generate::of(prng, &[28, 36, 40]);
             out.truncate(from + 4 + len);
             out[from..from + 4].copy_from_slice(&(len as i32).to_be_bytes());
         }

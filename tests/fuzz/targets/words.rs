@@ -1,6 +1,7 @@
 //! Four-letter words: recognised at the server, their reports read by the operator's side.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::prng::Prng;
 use zkctl::wire::words::{self, Latency, Mode, ServerReport};
 
@@ -21,7 +22,7 @@ pub(crate) fn run(data: &[u8]) {
 
 fn sample(prng: &mut Prng) -> Vec<u8> {
     if prng.chance(1, 10) {
-        return format!("{}\r\n", draw::of(prng, words::ALL).text()).into_bytes();
+        return format!("{}\r\n", generate::of(prng, words::ALL).text()).into_bytes();
     }
     let report = ServerReport {
         version: "3.9.5-zkctl, built on x".into(),
@@ -31,9 +32,9 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
         connections: 1,
         outstanding: 0,
         zxid: prng.next_u64() >> 8,
-        mode: draw::of(prng, &[Mode::Leader, Mode::Follower, Mode::Standalone]),
+        mode: generate::of(prng, &[Mode::Leader, Mode::Follower, Mode::Standalone]),
         node_count: 5,
-        proposal_sizes: draw::of(prng, &[None, Some([1, 2, 3])]),
+        proposal_sizes: generate::of(prng, &[None, Some([1, 2, 3])]),
     };
     report.text().into_bytes()
 }

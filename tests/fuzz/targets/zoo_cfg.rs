@@ -1,6 +1,7 @@
 //! zoo.cfg and myid.
 
-use super::{Target, draw};
+use super::Target;
+use harness::generate;
 use zkctl::config::{Draft, DynamicFile, MyId, my_id_from_text, text_of};
 use zkctl::prng::Prng;
 
@@ -59,8 +60,8 @@ fn sample(prng: &mut Prng) -> Vec<u8> {
         out.push('\n');
     }
     for _ in 0..prng.below(8) {
-        out.push_str(draw::of(prng, &LINES));
-        out.push_str(draw::of(prng, &["\n", "\r\n", "\n\n"]));
+        out.push_str(generate::of(prng, &LINES));
+        out.push_str(generate::of(prng, &["\n", "\r\n", "\n\n"]));
     }
     out.into_bytes()
 }

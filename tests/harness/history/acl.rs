@@ -1,12 +1,12 @@
 //! ACLs and identities, as plainly as the original's rules say them: `world`, `digest`, and `auth` in requests.
 
-use zkctl::wire::acl::{AclBuf, AclEntry, AclList};
+use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList};
 
-pub(crate) const READ: i32 = 1;
-pub(crate) const WRITE: i32 = 2;
-pub(crate) const CREATE: i32 = 4;
-pub(crate) const DELETE: i32 = 8;
-pub(crate) const ADMIN: i32 = 16;
+pub const READ: i32 = 1;
+pub const WRITE: i32 = 2;
+pub const CREATE: i32 = 4;
+pub const DELETE: i32 = 8;
+pub const ADMIN: i32 = 16;
 
 const INVALID_ACL: i32 = -114;
 
@@ -19,23 +19,23 @@ struct Entry {
 
 /// Who may do what. Whoever asks is a list of ids of the scheme `digest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Acl(Vec<Entry>);
+pub struct Acl(Vec<Entry>);
 
 impl Acl {
-    pub(crate) fn anyone(perms: i32) -> Acl {
+    pub fn anyone(perms: i32) -> Acl {
         Acl::of(perms, "world", "anyone")
     }
 
-    pub(crate) fn of(perms: i32, scheme: &str, id: &str) -> Acl {
+    pub fn of(perms: i32, scheme: &str, id: &str) -> Acl {
         Acl(vec![Entry { perms, scheme: scheme.into(), id: id.into() }])
     }
 
-    pub(crate) fn and(mut self, other: Acl) -> Acl {
+    pub fn and(mut self, other: Acl) -> Acl {
         self.0.extend(other.0);
         self
     }
 
-    pub(crate) fn read(list: AclList<'_>) -> Acl {
+    pub fn read(list: AclList<'_>) -> Acl {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Acl(list
             .entries()
@@ -43,7 +43,7 @@ impl Acl {
             .collect())
     }
 
-    pub(crate) fn bytes(&self) -> AclBuf {
+    pub fn bytes(&self) -> AclBuf {
         let mut out = AclBuf::new();
         for Entry { perms, scheme, id } in &self.0 {
             out.push(AclEntry { perms: *perms, scheme: scheme.as_bytes(), id: id.as_bytes() });
@@ -52,12 +52,12 @@ impl Acl {
     }
 
     /// Whether one of these permissions is given.
-    pub(crate) fn allows(&self, perms: i32, who: &[String]) -> bool {
+    pub fn allows(&self, perms: i32, who: &[String]) -> bool {
         self.0.iter().any(|e| e.perms & perms != 0 && (e.scheme == "world" || who.contains(&e.id)))
     }
 
     /// What a znode gets: nothing twice, and everybody that the client is in the place of `auth`.
-    pub(crate) fn stored(&self, who: &[String]) -> Result<Acl, i32> {
+    pub fn stored(&self, who: &[String]) -> Result<Acl, i32> {
         let mut stored = Vec::new();
         for (nth, entry) in self.0.iter().enumerate() {
             if self.0[..nth].contains(entry) {
@@ -77,7 +77,7 @@ impl Acl {
     }
 
     /// What getACL shows: the hashes of passwords only to those who may change it.
-    pub(crate) fn shown(&self, who: &[String]) -> Acl {
+    pub fn shown(&self, who: &[String]) -> Acl {
         let mut shown = self.clone();
         if !self.allows(ADMIN, who) {
             for entry in shown.0.iter_mut().filter(|e| e.scheme == "digest") {
@@ -89,6 +89,6 @@ impl Acl {
 }
 
 /// The name before the colon.
-pub(crate) fn user(id: &str) -> &str {
+pub fn user(id: &str) -> &str {
     id.split(':').next().unwrap_or_default()
 }

@@ -3,18 +3,18 @@
 use super::acl::Acl;
 use super::{NotOffered, Op, Outcome, Registered};
 use std::collections::BTreeSet;
-use zkctl::jute::{self, Reader};
-use zkctl::wire::acl::AclList;
-use zkctl::wire::frame;
-use zkctl::wire::opcode::{OpCode, xid};
-use zkctl::wire::reply::Stat;
-use zkctl::wire::request::{
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::{OpCode, xid};
+use zkctl_proto::wire::reply::Stat;
+use zkctl_proto::wire::request::{
     AuthPacket, CreateRequest, MultiOp, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
     WatchedRequest,
 };
 
 /// The xid that an operation's answer bears.
-pub(crate) fn answered_xid(op: &Op, xid: i32) -> i32 {
+pub fn answered_xid(op: &Op, xid: i32) -> i32 {
     match op {
         Op::Ping => xid::PING,
         Op::AddAuth { .. } => xid::AUTH,
@@ -62,7 +62,7 @@ fn code(op: &Op) -> OpCode {
 }
 
 /// A request as one frame.
-pub(crate) fn request(op: &Op, xid: i32) -> Vec<u8> {
+pub fn request(op: &Op, xid: i32) -> Vec<u8> {
     let mut out = Vec::new();
     let open = frame::begin(&mut out);
     jute::put_i32(&mut out, answered_xid(op, xid));
@@ -152,11 +152,11 @@ fn multi(ops: &[Op], out: &mut Vec<u8>) {
             other => panic!("{other:?} cannot stand in a multi"),
         }
     }
-    zkctl::wire::reply::put_multi_end(out);
+    zkctl_proto::wire::reply::put_multi_end(out);
 }
 
 /// A reply's body behind its header.
-pub(crate) fn outcome(op: &Op, err: i32, reader: &mut Reader<'_>) -> Result<Outcome, jute::Error> {
+pub fn outcome(op: &Op, err: i32, reader: &mut Reader<'_>) -> Result<Outcome, jute::Error> {
     if err != 0 {
         return Ok(Outcome::Failed(err));
     }

@@ -20,7 +20,7 @@ const NEVER: u64 = u64::MAX;
 
 /// What is asked of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Ask {
+enum Request {
     Create(Vec<u8>),
     Delete(i32),
     Set(Vec<u8>, i32),
@@ -31,7 +31,7 @@ enum Ask {
 
 /// What was answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Told {
+enum Response {
     Done,
     Version(i32),
     Value(Vec<u8>, i32),
@@ -45,8 +45,8 @@ struct Call {
     invoked: u64,
     /// `NEVER` if the answer was lost.
     returned: u64,
-    ask: Ask,
-    told: Option<Told>,
+    ask: Request,
+    told: Option<Response>,
 }
 
 /// A key's state.
@@ -59,44 +59,44 @@ enum State {
 
 impl State {
     /// What a request does here, and what it answers.
-    fn after(&self, ask: &Ask) -> (State, Told) {
-        let fails = |code| (self.clone(), Told::Failed(code));
+    fn after(&self, ask: &Request) -> (State, Response) {
+        let fails = |code| (self.clone(), Response::Failed(code));
         match (self, ask) {
-            (State::Counted(n), _) => (State::Counted(n + 1), Told::Number(*n)),
-            (State::Absent, Ask::Create(value)) => (State::Holds(value.clone(), 0), Told::Done),
-            (State::Absent, Ask::Next) => (State::Counted(1), Told::Number(0)),
+            (State::Counted(n), _) => (State::Counted(n + 1), Response::Number(*n)),
+            (State::Absent, Request::Create(value)) => (State::Holds(value.clone(), 0), Response::Done),
+            (State::Absent, Request::Next) => (State::Counted(1), Response::Number(0)),
             (State::Absent, _) => fails(NO_NODE),
-            (State::Holds(..), Ask::Create(_)) => fails(NODE_EXISTS),
-            (State::Holds(_, version), Ask::Delete(expected) | Ask::Set(_, expected))
+            (State::Holds(..), Request::Create(_)) => fails(NODE_EXISTS),
+            (State::Holds(_, version), Request::Delete(expected) | Request::Set(_, expected))
                 if *expected != -1 && expected != version =>
             {
                 fails(BAD_VERSION)
             }
-            (State::Holds(..), Ask::Delete(_)) => (State::Absent, Told::Done),
-            (State::Holds(_, version), Ask::Set(value, _)) => {
-                (State::Holds(value.clone(), version + 1), Told::Version(version + 1))
+            (State::Holds(..), Request::Delete(_)) => (State::Absent, Response::Done),
+            (State::Holds(_, version), Request::Set(value, _)) => {
+                (State::Holds(value.clone(), version + 1), Response::Version(version + 1))
             }
-            (State::Holds(value, version), _) => (self.clone(), Told::Value(value.clone(), *version)),
+            (State::Holds(value, version), _) => (self.clone(), Response::Value(value.clone(), *version)),
         }
     }
 }
 
 /// What a search looked at.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Searched {
-    pub(crate) keys: u64,
-    pub(crate) calls: u64,
+pub struct Searched {
+    pub keys: u64,
+    pub calls: u64,
     /// Keys with more calls than are searched.
-    pub(crate) too_long: u64,
+    pub too_long: u64,
     /// Keys with more orders than were tried.
-    pub(crate) given_up: u64,
+    pub given_up: u64,
 }
 
 /// Searches every key.
 ///
 /// # Errors
 /// The first key that no order explains.
-pub(crate) fn check(history: &History) -> Result<Searched, String> {
+pub fn check(history: &History) -> Result<Searched, String> {
     let mut searched = Searched::default();
     for (key, calls) in keys(history) {
         if calls.len() > CALLS_MAX {
@@ -205,7 +205,7 @@ impl Search {
         let left = || self.calls.iter().enumerate().filter(|(nth, _)| !has(done, *nth));
         let first = left().map(|(_, c)| c.returned).min().unwrap_or(0);
         let mut waiting = BTreeSet::new();
-        let mut unknown: Vec<&Ask> = Vec::new();
+        let mut unknown: Vec<&Request> = Vec::new();
         let mut next = Vec::new();
         for (nth, call) in left().take_while(|(_, c)| c.invoked <= first) {
             let may = if call.returned == NEVER {
@@ -253,7 +253,7 @@ fn keys(history: &History) -> BTreeMap<String, Vec<Call>> {
 
 /// Whether the key's first create is in the history, or it is a sequence.
 fn is_born(key: &str, calls: &[Call]) -> bool {
-    key.ends_with('*') || calls.iter().any(|c| matches!(c.ask, Ask::Create(_)))
+    key.ends_with('*') || calls.iter().any(|c| matches!(c.ask, Request::Create(_)))
 }
 
 fn path_of(op: &Op) -> Option<String> {
@@ -266,26 +266,28 @@ fn path_of(op: &Op) -> Option<String> {
 /// A request as one of a key. A read counts from the sync before it.
 fn call(record: &Record, synced: Option<u64>) -> Option<(String, Call)> {
     let (key, ask, invoked) = match &record.op {
-        Op::Create { path, flags, .. } if flags & 2 == 2 => (format!("{path}*"), Ask::Next, record.invoked),
-        Op::Create { path, data, .. } => (path.clone(), Ask::Create(data.clone()), record.invoked),
-        Op::Delete { path, version } => (path.clone(), Ask::Delete(*version), record.invoked),
-        Op::SetData { path, data, version } => {
-            (path.clone(), Ask::Set(data.clone(), *version), record.invoked)
+        Op::Create { path, flags, .. } if flags & 2 == 2 => {
+            (format!("{path}*"), Request::Next, record.invoked)
         }
-        Op::GetData { path, .. } => (path.clone(), Ask::Read, synced?),
+        Op::Create { path, data, .. } => (path.clone(), Request::Create(data.clone()), record.invoked),
+        Op::Delete { path, version } => (path.clone(), Request::Delete(*version), record.invoked),
+        Op::SetData { path, data, version } => {
+            (path.clone(), Request::Set(data.clone(), *version), record.invoked)
+        }
+        Op::GetData { path, .. } => (path.clone(), Request::Read, synced?),
         _ => return None,
     };
     let told = match record.returned.as_ref().map(|back| &back.outcome) {
-        Some(Outcome::Created { path, .. }) if ask == Ask::Next => Some(Told::Number(number(path)?)),
-        Some(Outcome::Created { .. } | Outcome::Done) => Some(Told::Done),
-        Some(Outcome::Stat(stat)) => Some(Told::Version(stat.version)),
-        Some(Outcome::Data { data, stat }) => Some(Told::Value(data.clone(), stat.version)),
+        Some(Outcome::Created { path, .. }) if ask == Request::Next => Some(Response::Number(number(path)?)),
+        Some(Outcome::Created { .. } | Outcome::Done) => Some(Response::Done),
+        Some(Outcome::Stat(stat)) => Some(Response::Version(stat.version)),
+        Some(Outcome::Data { data, stat }) => Some(Response::Value(data.clone(), stat.version)),
         // The parent is not there yet: no number was used.
-        Some(Outcome::Failed(_)) if ask == Ask::Next => return None,
-        Some(Outcome::Failed(code @ (NO_NODE | BAD_VERSION | NODE_EXISTS))) => Some(Told::Failed(*code)),
+        Some(Outcome::Failed(_)) if ask == Request::Next => return None,
+        Some(Outcome::Failed(code @ (NO_NODE | BAD_VERSION | NODE_EXISTS))) => Some(Response::Failed(*code)),
         _ => None,
     };
-    if told.is_none() && ask == Ask::Read {
+    if told.is_none() && ask == Request::Read {
         return None;
     }
     let returned = match &record.returned {
@@ -301,10 +303,10 @@ fn number(path: &str) -> Option<i32> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Ask, Call, History, NEVER, Op, Outcome, Search, State, check};
+    use super::{Call, History, NEVER, Op, Outcome, Request, Search, State, check};
     use crate::history::acl::Acl;
-    use zkctl::prng::Prng;
-    use zkctl::wire::reply::Stat;
+    use zkctl_proto::prng::Prng;
+    use zkctl_proto::wire::reply::Stat;
 
     const KEY: &str = "/r";
 
@@ -486,15 +488,15 @@ mod tests {
             let value = vec![prng.below(3) as u8];
             let expected = prng.below(3) as i32 - 1;
             let ask = match prng.below(5) {
-                0 => Ask::Create(value),
-                1 => Ask::Delete(expected),
-                2 | 3 => Ask::Set(value, expected),
-                _ => Ask::Read,
+                0 => Request::Create(value),
+                1 => Request::Delete(expected),
+                2 | 3 => Request::Set(value, expected),
+                _ => Request::Read,
             };
             let (invoked, returned) =
                 (free[client as usize].max(at * 10 - prng.below(30).min(at * 10)), at * 10 + prng.below(30));
             free[client as usize] = returned + 1;
-            let lost = ask != Ask::Read && prng.chance(1, 5);
+            let lost = ask != Request::Read && prng.chance(1, 5);
             if lost && prng.chance(1, 2) {
                 calls.push(Call { client, invoked, returned: NEVER, ask, told: None });
                 continue;

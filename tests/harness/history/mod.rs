@@ -5,25 +5,24 @@
 //! in zxid order; `watches` follows each client's stream of replies and events; `linear` searches, key by
 //! key, for an order that explains the answers, and trusts no zxid.
 
-pub(crate) mod acl;
-pub(crate) mod codec;
-#[allow(dead_code, reason = "the simulator looks at every step and needs no search")]
-pub(crate) mod linear;
-pub(crate) mod model;
-pub(crate) mod replay;
-pub(crate) mod watches;
+pub mod acl;
+pub mod codec;
+pub mod linear;
+pub mod model;
+pub mod replay;
+pub mod watches;
 
 use acl::Acl;
 use std::collections::{BTreeMap, BTreeSet};
-use zkctl::auth::digest_id;
-use zkctl::jute;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::Stat;
-use zkctl::wire::txn::{Txn, TxnRecord};
+use zkctl_core::auth::digest_id;
+use zkctl_proto::jute;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::Stat;
+use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// What a client asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Op {
+pub enum Op {
     Create {
         path: String,
         data: Vec<u8>,
@@ -112,7 +111,7 @@ pub(crate) enum Op {
 
 impl Op {
     /// Adds whom it proves the client to be.
-    pub(crate) fn prove(&self, proven: &mut Vec<String>) {
+    pub fn prove(&self, proven: &mut Vec<String>) {
         if let Op::AddAuth { scheme, proof } = self {
             let id = digest_id(proof);
             if scheme == "digest" && !proven.contains(&id) {
@@ -122,7 +121,7 @@ impl Op {
     }
 
     /// Whether it becomes a txn.
-    pub(crate) fn is_write(&self) -> bool {
+    pub fn is_write(&self) -> bool {
         matches!(
             self,
             Op::Create { .. }
@@ -139,7 +138,7 @@ impl Op {
 
 /// Which watches checkWatches and removeWatches mean, by the number on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WatcherType {
+pub enum WatcherType {
     Children = 1,
     Data = 2,
     Any = 3,
@@ -148,7 +147,7 @@ pub(crate) enum WatcherType {
 }
 
 impl WatcherType {
-    pub(crate) const ALL: [WatcherType; 5] = [
+    pub const ALL: [WatcherType; 5] = [
         WatcherType::Children,
         WatcherType::Data,
         WatcherType::Any,
@@ -156,14 +155,14 @@ impl WatcherType {
         WatcherType::Recursive,
     ];
 
-    pub(crate) fn means(self, other: WatcherType) -> bool {
+    pub fn means(self, other: WatcherType) -> bool {
         self == other || self == WatcherType::Any
     }
 }
 
 /// What is refused wherever it comes from, by a txn that says so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NotOffered {
+pub enum NotOffered {
     /// Outside a multi.
     Check,
     /// While `extendedTypesEnabled` is off.
@@ -173,22 +172,22 @@ pub(crate) enum NotOffered {
 
 /// The watches a client holds, as it would set them again: paths by kind, and the last zxid it saw.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Registered {
-    pub(crate) since: i64,
-    pub(crate) data: BTreeSet<String>,
-    pub(crate) exist: BTreeSet<String>,
-    pub(crate) child: BTreeSet<String>,
-    pub(crate) persistent: BTreeSet<String>,
-    pub(crate) recursive: BTreeSet<String>,
+pub struct Registered {
+    pub since: i64,
+    pub data: BTreeSet<String>,
+    pub exist: BTreeSet<String>,
+    pub child: BTreeSet<String>,
+    pub persistent: BTreeSet<String>,
+    pub recursive: BTreeSet<String>,
 }
 
 impl Registered {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         [&self.data, &self.exist, &self.child, &self.persistent, &self.recursive].iter().all(|s| s.is_empty())
     }
 
     /// Everything that such a watch may be on.
-    pub(crate) fn paths(&self) -> Vec<&String> {
+    pub fn paths(&self) -> Vec<&String> {
         let sets = [&self.data, &self.exist, &self.child, &self.persistent, &self.recursive];
         sets.into_iter().flatten().collect()
     }
@@ -207,7 +206,7 @@ impl Registered {
     }
 
     /// What an answer leaves behind.
-    pub(crate) fn learn(&mut self, op: &Op, outcome: &Outcome) {
+    pub fn learn(&mut self, op: &Op, outcome: &Outcome) {
         if let (Op::RemoveWatches { path, kind }, Outcome::Done) = (op, outcome) {
             return self.remove(path, *kind);
         }
@@ -226,7 +225,7 @@ impl Registered {
     }
 
     /// One-shot watches are over with their event, as in the original's client.
-    pub(crate) fn heard(&mut self, kind: i32, path: &str) {
+    pub fn heard(&mut self, kind: i32, path: &str) {
         if kind != model::CHILDREN_CHANGED {
             self.data.remove(path);
             self.exist.remove(path);
@@ -239,7 +238,7 @@ impl Registered {
 
 /// What a client was told.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Created {
         path: String,
         stat: Option<Stat>,
@@ -268,7 +267,7 @@ pub(crate) enum Outcome {
 
 impl Witness {
     /// Of a txn's bytes.
-    pub(crate) fn of(bytes: &[u8]) -> Result<Witness, jute::Error> {
+    pub fn of(bytes: &[u8]) -> Result<Witness, jute::Error> {
         let TxnRecord { header, txn, .. } = TxnRecord::decode(bytes)?;
         let error = |txn: &Txn<'_>| if let Txn::Error { err } = txn { err.0 } else { 0 };
         let err = match &txn {
@@ -288,13 +287,13 @@ impl Witness {
 
 impl Outcome {
     /// Which part of a multi is the reason that it was refused.
-    pub(crate) fn culprit(&self) -> usize {
+    pub fn culprit(&self) -> usize {
         let Outcome::Many(parts) = self else { return 0 };
         parts.iter().position(|part| part.error() != 0).unwrap_or(0)
     }
 
     /// Why it was refused, of a multi its culprit's reason; 0 if it was not.
-    pub(crate) fn error(&self) -> i32 {
+    pub fn error(&self) -> i32 {
         match self {
             Outcome::Failed(err) => *err,
             Outcome::Many(parts) => parts.iter().map(Outcome::error).find(|err| *err != 0).unwrap_or(0),
@@ -305,30 +304,30 @@ impl Outcome {
 
 /// One request of one client.
 #[derive(Clone, Debug)]
-pub(crate) struct Record {
-    pub(crate) client: u64,
-    pub(crate) session: i64,
-    pub(crate) xid: i32,
-    pub(crate) op: Op,
+pub struct Record {
+    pub client: u64,
+    pub session: i64,
+    pub xid: i32,
+    pub op: Op,
     /// What the client has proven to be on this connection: ids of the scheme digest.
-    pub(crate) who: Vec<String>,
+    pub who: Vec<String>,
     /// When it was sent; any clock that all clients share.
-    pub(crate) invoked: u64,
+    pub invoked: u64,
     /// The answer; none if the connection was lost first, and then nobody knows.
-    pub(crate) returned: Option<Returned>,
+    pub returned: Option<Returned>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Returned {
-    pub(crate) at: u64,
+pub struct Returned {
+    pub at: u64,
     /// Of the reply's header.
-    pub(crate) zxid: i64,
-    pub(crate) outcome: Outcome,
+    pub zxid: i64,
+    pub outcome: Outcome,
 }
 
 /// What a client's connections brought, in order.
 #[derive(Clone, Debug)]
-pub(crate) enum Arrival {
+pub enum Arrival {
     /// A connection was accepted; watches of earlier ones are gone.
     Connected,
     /// The answer to the request at this place of the history.
@@ -339,39 +338,39 @@ pub(crate) enum Arrival {
 
 /// A txn of the committed sequence, without its content: where a request took its effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Witness {
-    pub(crate) zxid: i64,
-    pub(crate) session: i64,
-    pub(crate) cxid: i32,
+pub struct Witness {
+    pub zxid: i64,
+    pub session: i64,
+    pub cxid: i32,
     /// The leader's wall clock.
-    pub(crate) time: i64,
+    pub time: i64,
     /// The txn's type; -1 is an error txn.
-    pub(crate) kind: i32,
+    pub kind: i32,
     /// Of an error txn, or the culprit's in a multi that failed; else 0.
-    pub(crate) err: i32,
+    pub err: i32,
     /// What the leader removed by itself.
-    pub(crate) removed: Option<String>,
+    pub removed: Option<String>,
 }
 
 /// All of a run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct History {
+pub struct History {
     /// Sessions need no txn to begin or to end.
-    pub(crate) local_sessions: bool,
-    pub(crate) records: Vec<Record>,
+    pub local_sessions: bool,
+    pub records: Vec<Record>,
     /// Of each client.
-    pub(crate) arrivals: BTreeMap<u64, Vec<Arrival>>,
+    pub arrivals: BTreeMap<u64, Vec<Arrival>>,
     /// What clients have proven to be on the connections that they have now.
     proven: BTreeMap<u64, Vec<String>>,
 }
 
 impl History {
-    pub(crate) fn new(local_sessions: bool) -> History {
+    pub fn new(local_sessions: bool) -> History {
         History { local_sessions, ..History::default() }
     }
 
     /// Notes a request; the number is its place.
-    pub(crate) fn invoke(&mut self, client: u64, session: i64, xid: i32, op: Op, at: u64) -> usize {
+    pub fn invoke(&mut self, client: u64, session: i64, xid: i32, op: Op, at: u64) -> usize {
         let proven = self.proven.entry(client).or_default();
         let who = proven.clone();
         op.prove(proven);
@@ -379,14 +378,14 @@ impl History {
         self.records.len() - 1
     }
 
-    pub(crate) fn returned(&mut self, place: usize, at: u64, zxid: i64, outcome: Outcome) {
+    pub fn returned(&mut self, place: usize, at: u64, zxid: i64, outcome: Outcome) {
         let record = &mut self.records[place];
         record.returned = Some(Returned { at, zxid, outcome });
         let client = record.client;
         self.arrived(client, Arrival::Reply(place));
     }
 
-    pub(crate) fn arrived(&mut self, client: u64, arrival: Arrival) {
+    pub fn arrived(&mut self, client: u64, arrival: Arrival) {
         if matches!(arrival, Arrival::Connected) {
             self.proven.remove(&client);
         }

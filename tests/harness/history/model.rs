@@ -9,9 +9,9 @@ use super::{NotOffered, Op, Outcome};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use zkctl::wire::reply::Stat;
+use zkctl_proto::wire::reply::Stat;
 
-pub(crate) const NO_NODE: i32 = -101;
+pub const NO_NODE: i32 = -101;
 const NO_AUTH: i32 = -102;
 const BAD_VERSION: i32 = -103;
 const NO_CHILDREN_FOR_EPHEMERALS: i32 = -108;
@@ -19,23 +19,23 @@ const NODE_EXISTS: i32 = -110;
 const NOT_EMPTY: i32 = -111;
 const AUTH_FAILED: i32 = -115;
 const RUNTIME_INCONSISTENCY: i32 = -2;
-pub(crate) const UNIMPLEMENTED: i32 = -6;
-pub(crate) const NO_WATCHER: i32 = -121;
-pub(crate) const QUOTA_EXCEEDED: i32 = -125;
-pub(crate) const RECONFIG_DISABLED: i32 = -123;
+pub const UNIMPLEMENTED: i32 = -6;
+pub const NO_WATCHER: i32 = -121;
+pub const QUOTA_EXCEEDED: i32 = -125;
+pub const RECONFIG_DISABLED: i32 = -123;
 
 /// No event: only who may hear of others changes.
-pub(crate) const ACL_CHANGED: i32 = 0;
-pub(crate) const CREATED: i32 = 1;
-pub(crate) const DELETED: i32 = 2;
-pub(crate) const DATA_CHANGED: i32 = 3;
-pub(crate) const CHILDREN_CHANGED: i32 = 4;
+pub const ACL_CHANGED: i32 = 0;
+pub const CREATED: i32 = 1;
+pub const DELETED: i32 = 2;
+pub const DATA_CHANGED: i32 = 3;
+pub const CHILDREN_CHANGED: i32 = 4;
 
 /// Where the quotas of the znodes below `/` stand.
-pub(crate) const QUOTAS: &str = "/zookeeper/quota";
+pub const QUOTAS: &str = "/zookeeper/quota";
 
 /// How long the simulator's servers keep a container that never had a child, in milliseconds.
-pub(crate) const NEVER_USED_MS: i64 = 2000;
+pub const NEVER_USED_MS: i64 = 2000;
 
 /// When a znode without children may go by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,20 +68,20 @@ struct Znode {
 
 /// A change that watchers hear of.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Trigger {
-    pub(crate) zxid: i64,
-    pub(crate) path: String,
-    pub(crate) kind: i32,
+pub struct Trigger {
+    pub zxid: i64,
+    pub path: String,
+    pub kind: i32,
     /// Of the znode it is about, then: who may not read that does not hear.
-    pub(crate) acl: Arc<Acl>,
+    pub acl: Arc<Acl>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Model {
+pub struct Model {
     znodes: BTreeMap<String, Znode>,
     /// Ephemerals by session.
     owned: BTreeMap<i64, BTreeSet<String>>,
-    pub(crate) triggers: Vec<Trigger>,
+    pub triggers: Vec<Trigger>,
     /// How to take back what the multi under way has done.
     undo: Option<Vec<Undo>>,
 }
@@ -109,12 +109,12 @@ struct Content {
 
 /// Where and when a txn stands, and who asked for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place<'a> {
-    pub(crate) zxid: i64,
-    pub(crate) time: i64,
-    pub(crate) session: i64,
+pub struct TxnContext<'a> {
+    pub zxid: i64,
+    pub time: i64,
+    pub session: i64,
     /// Ids of the scheme digest.
-    pub(crate) who: &'a [String],
+    pub who: &'a [String],
 }
 
 type Answer = Result<Outcome, i32>;
@@ -147,7 +147,7 @@ impl Znode {
         }
     }
 
-    fn new(data: &[u8], acl: Acl, owner: i64, at: Place<'_>) -> Znode {
+    fn new(data: &[u8], acl: Acl, owner: i64, at: TxnContext<'_>) -> Znode {
         Znode {
             data: data.to_vec(),
             acl: Arc::new(acl),
@@ -168,7 +168,8 @@ impl Znode {
 
 impl Default for Model {
     fn default() -> Model {
-        let given = Znode::new(&[], Acl::anyone(31), 0, Place { zxid: 0, time: 0, session: 0, who: &[] });
+        let given =
+            Znode::new(&[], Acl::anyone(31), 0, TxnContext { zxid: 0, time: 0, session: 0, who: &[] });
         let znodes = ["/", QUOTAS].map(|path| (path.to_owned(), given.clone())).into();
         Model { znodes, owned: BTreeMap::new(), triggers: Vec::new(), undo: None }
     }
@@ -176,7 +177,7 @@ impl Default for Model {
 
 impl Model {
     /// Does a write. A refused one changes nothing.
-    pub(crate) fn write(&mut self, op: &Op, at: Place<'_>) -> Outcome {
+    pub fn write(&mut self, op: &Op, at: TxnContext<'_>) -> Outcome {
         match op {
             Op::Multi(ops) => Outcome::Many(self.multi(ops, at, None)),
             Op::CloseSession => {
@@ -191,14 +192,14 @@ impl Model {
 
     /// What a write answers that was refused for a quota. Which of a multi's parts that is, the server says: it goes by
     /// what it has applied, and that may be less than stands before this write.
-    pub(crate) fn refuse(&mut self, op: &Op, part: usize, at: Place<'_>) -> Outcome {
+    pub fn refuse(&mut self, op: &Op, part: usize, at: TxnContext<'_>) -> Outcome {
         match op {
             Op::Multi(ops) => Outcome::Many(self.multi(ops, at, Some(part))),
             single => self.multi(std::slice::from_ref(single), at, Some(0)).remove(0),
         }
     }
 
-    fn multi(&mut self, ops: &[Op], at: Place<'_>, over_quota: Option<usize>) -> Vec<Outcome> {
+    fn multi(&mut self, ops: &[Op], at: TxnContext<'_>, over_quota: Option<usize>) -> Vec<Outcome> {
         let triggers = self.triggers.len();
         self.undo = Some(Vec::new());
         let mut out = Vec::new();
@@ -280,7 +281,7 @@ impl Model {
         }
     }
 
-    fn one(&mut self, op: &Op, at: Place<'_>) -> Answer {
+    fn one(&mut self, op: &Op, at: TxnContext<'_>) -> Answer {
         match op {
             Op::Create { path, data, flags, ttl_ms, acl, with_stat } => {
                 let life = match (flags, ttl_ms) {
@@ -325,12 +326,18 @@ impl Model {
         }
     }
 
-    fn changeable(&mut self, path: &str, perm: i32, at: Place<'_>) -> Result<&mut Znode, i32> {
+    fn changeable(&mut self, path: &str, perm: i32, at: TxnContext<'_>) -> Result<&mut Znode, i32> {
         let node = self.znodes.get_mut(path).ok_or(NO_NODE)?;
         if node.acl.allows(perm, at.who) { Ok(node) } else { Err(NO_AUTH) }
     }
 
-    fn create(&mut self, path: &str, data: &[u8], how: (i32, Life, &Acl, bool), at: Place<'_>) -> Answer {
+    fn create(
+        &mut self,
+        path: &str,
+        data: &[u8],
+        how: (i32, Life, &Acl, bool),
+        at: TxnContext<'_>,
+    ) -> Answer {
         let (flags, life, acl, with_stat) = how;
         let acl = acl.stored(at.who)?;
         let above = parent(path).to_owned();
@@ -356,7 +363,7 @@ impl Model {
         Ok(Outcome::Created { path, stat })
     }
 
-    fn delete(&mut self, path: &str, version: i32, at: Place<'_>) -> Answer {
+    fn delete(&mut self, path: &str, version: i32, at: TxnContext<'_>) -> Answer {
         let above = parent(path).to_owned();
         self.changeable(&above, DELETE, at)?;
         let node = self.znodes.get(path).ok_or(NO_NODE)?;
@@ -368,7 +375,7 @@ impl Model {
         Ok(Outcome::Done)
     }
 
-    fn remove(&mut self, path: &str, at: Place<'_>) {
+    fn remove(&mut self, path: &str, at: TxnContext<'_>) {
         let above = parent(path).to_owned();
         let Some(node) = self.detach(path) else { return };
         let acl = node.acl.clone();
@@ -382,14 +389,14 @@ impl Model {
     }
 
     /// A session ends: its ephemerals go.
-    pub(crate) fn close(&mut self, at: Place<'_>) {
+    pub fn close(&mut self, at: TxnContext<'_>) {
         for path in self.ephemerals(at.session) {
             self.remove(&path, at);
         }
     }
 
     /// The leader removes a container or TTL znode by itself; says why it must not, if so.
-    pub(crate) fn expire(&mut self, path: &str, at: Place<'_>) -> Result<(), String> {
+    pub fn expire(&mut self, path: &str, at: TxnContext<'_>) -> Result<(), String> {
         let node = self.znodes.get(path).ok_or("it does not exist")?;
         let age = at.time - node.mtime;
         let due = match node.life {
@@ -404,22 +411,22 @@ impl Model {
         Ok(())
     }
 
-    fn trigger(&mut self, at: Place<'_>, path: &str, kind: i32, acl: Arc<Acl>) {
+    fn trigger(&mut self, at: TxnContext<'_>, path: &str, kind: i32, acl: Arc<Acl>) {
         self.triggers.push(Trigger { zxid: at.zxid, path: path.to_owned(), kind, acl });
     }
 
-    fn tell_above(&mut self, at: Place<'_>, path: &str) {
+    fn tell_above(&mut self, at: TxnContext<'_>, path: &str) {
         if let Some(acl) = self.znodes.get(parent(path)).map(|node| node.acl.clone()) {
             self.trigger(at, parent(path), CHILDREN_CHANGED, acl);
         }
     }
 
-    pub(crate) fn ephemerals(&self, session: i64) -> Vec<String> {
+    pub fn ephemerals(&self, session: i64) -> Vec<String> {
         self.owned.get(&session).into_iter().flatten().cloned().collect()
     }
 
     /// What a read answers now; `None` where the model knows nothing about it.
-    pub(crate) fn read(&self, op: &Op, session: i64, who: &[String]) -> Option<Outcome> {
+    pub fn read(&self, op: &Op, session: i64, who: &[String]) -> Option<Outcome> {
         let answer = match op {
             Op::MultiRead(ops) => Ok(Outcome::Many(
                 ops.iter()
@@ -497,7 +504,7 @@ impl Model {
     }
 
     /// All znodes that clients made: path, data, ACL, and stat.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&str, Cow<'_, [u8]>, &Acl, Stat)> {
+    pub fn all(&self) -> impl Iterator<Item = (&str, Cow<'_, [u8]>, &Acl, Stat)> {
         let made = self.znodes.iter().filter(|(path, _)| !["/", QUOTAS].contains(&path.as_str()));
         made.map(|(path, node)| {
             let (data, stat) = self.shown(path, node);

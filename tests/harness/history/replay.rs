@@ -5,7 +5,7 @@
 //! the zxid of its reply); what was acknowledged is in the sequence, once; sync makes the next read as fresh
 //! as anything acknowledged before the sync began, over changes of leaders too (ZOOKEEPER-1675).
 
-use super::model::{Model, NO_WATCHER, Place, QUOTA_EXCEEDED, RECONFIG_DISABLED, UNIMPLEMENTED};
+use super::model::{Model, NO_WATCHER, QUOTA_EXCEEDED, RECONFIG_DISABLED, TxnContext, UNIMPLEMENTED};
 use super::{Arrival, History, Op, Outcome, Record, Witness};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,21 +19,21 @@ const SESSION_MOVED: i32 = -118;
 
 /// What a replay looked at.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Checked {
-    pub(crate) writes: u64,
-    pub(crate) reads: u64,
+pub struct Checked {
+    pub writes: u64,
+    pub reads: u64,
     /// Requests whose connection was lost: found in the sequence, and not.
-    pub(crate) placed: u64,
-    pub(crate) dropped: u64,
+    pub placed: u64,
+    pub dropped: u64,
     /// Containers and TTL znodes that the leader removed.
-    pub(crate) expired: u64,
+    pub expired: u64,
 }
 
 /// Replays. Returns the model behind the last txn.
 ///
 /// # Errors
 /// The first broken promise, by name.
-pub(crate) fn check(history: &History, sequence: &[Witness]) -> Result<(Model, Checked), String> {
+pub fn check(history: &History, sequence: &[Witness]) -> Result<(Model, Checked), String> {
     let mut replay = Replay::new(history);
     for witness in sequence {
         replay.reads_before(witness.zxid)?;
@@ -122,7 +122,7 @@ impl<'a> Replay<'a> {
             return Err(format!("TotalOrder: {:#x} behind {:#x}", witness.zxid, self.last));
         }
         self.last = witness.zxid;
-        let at = Place { zxid: witness.zxid, time: witness.time, session: witness.session, who: &[] };
+        let at = TxnContext { zxid: witness.zxid, time: witness.time, session: witness.session, who: &[] };
         if witness.kind == CREATE_SESSION {
             if !self.alive.insert(witness.session) {
                 return Err(format!("Sessions: {:#x} is created twice", witness.session));
@@ -157,7 +157,7 @@ impl<'a> Replay<'a> {
         self.request(witness, at, place)
     }
 
-    fn request(&mut self, witness: &Witness, at: Place<'_>, place: usize) -> Result<(), String> {
+    fn request(&mut self, witness: &Witness, at: TxnContext<'_>, place: usize) -> Result<(), String> {
         let record = &self.history.records[place];
         let session_is_over = matches!(witness.err, SESSION_EXPIRED | SESSION_MOVED);
         if session_is_over {
@@ -171,7 +171,7 @@ impl<'a> Replay<'a> {
                 name(record)
             ));
         }
-        let at = Place { who: &record.who, ..at };
+        let at = TxnContext { who: &record.who, ..at };
         let expected = match (witness.err, &record.returned) {
             (QUOTA_EXCEEDED, None) => return Ok(()),
             (QUOTA_EXCEEDED, Some(back)) => self.model.refuse(&record.op, back.outcome.culprit(), at),

@@ -71,7 +71,7 @@ struct Armed {
 ///
 /// # Errors
 /// The first broken promise.
-pub(crate) fn check(history: &History, triggers: &[Trigger]) -> Result<u64, String> {
+pub fn check(history: &History, triggers: &[Trigger]) -> Result<u64, String> {
     let mut events = 0;
     let mut by_path = ByPath::new();
     for (nth, trigger) in triggers.iter().enumerate() {

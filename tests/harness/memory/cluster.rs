@@ -7,33 +7,33 @@ use super::disk::SimDisk;
 use super::settings::{ELECTION, member_list, settings};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
-use zkctl::ids::{ConnId, LinkId, SessionId, Sid};
-use zkctl::server::{
+use zkctl_core::server::{
     Action, Event, Front, FrontClient, PeerPort, ProcessFacts, Server, ServerParts, Settings,
 };
-use zkctl::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
-use zkctl::time::{Millis, Now, WallMillis};
-use zkctl::tree::ExtendedTypes;
-use zkctl::wire::connect::ConnectRequest;
-use zkctl::wire::frame;
-use zkctl::wire::vote::{Hello, Notification, PeerState};
-use zkctl::zab;
+use zkctl_core::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
+use zkctl_core::tree::ExtendedTypes;
+use zkctl_core::zab;
+use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
+use zkctl_proto::time::{Millis, Now, WallMillis};
+use zkctl_proto::wire::connect::ConnectRequest;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::vote::{Hello, Notification, PeerState};
 
-pub(crate) fn recovery_options() -> RecoveryOptions {
+pub fn recovery_options() -> RecoveryOptions {
     RecoveryOptions { seed: 7, extended_types: ExtendedTypes::On, may_begin: true, trust_empty: false }
 }
 
 /// What a server sent to a client or an outside peer, and whether it has closed that.
 #[derive(Debug, Default)]
-pub(crate) struct Heard {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) closed: bool,
+pub struct Received {
+    pub bytes: Vec<u8>,
+    pub closed: bool,
     /// Gets the permits of a client that was moved to a front.
-    pub(crate) at_front: FrontClient,
+    pub at_front: FrontClient,
 }
 
 /// What waits to be handed to a server.
-enum Due {
+enum Pending {
     Disk(BatchDone),
     Accepted(LinkId, PeerPort),
     Dialled(LinkId),
@@ -45,34 +45,34 @@ enum Due {
     Facts,
 }
 
-pub(crate) struct Stage {
+pub struct MemoryCluster {
     servers: BTreeMap<i64, (Server, SimDisk)>,
     now: u64,
     next: u64,
-    due: VecDeque<(i64, Due)>,
+    due: VecDeque<(i64, Pending)>,
     wires: BTreeMap<(i64, LinkId), (i64, LinkId)>,
     /// Ends of servers' links that are not on the stage.
-    pub(crate) outside: BTreeMap<(i64, LinkId), Heard>,
+    pub outside: BTreeMap<(i64, LinkId), Received>,
     /// Server, its dialled link, whom it dialled: waits for `answer`.
-    pub(crate) dialling: Vec<(i64, LinkId, i64, PeerPort)>,
+    pub dialling: Vec<(i64, LinkId, i64, PeerPort)>,
     listening: BTreeSet<i64>,
     /// Who is played by the target: dials to it wait, others are refused.
-    pub(crate) played: Option<i64>,
-    pub(crate) clients: BTreeMap<(i64, u64), Heard>,
+    pub played: Option<i64>,
+    pub clients: BTreeMap<(i64, u64), Received>,
     /// Exit codes and reasons.
-    pub(crate) exits: BTreeMap<i64, (u8, String)>,
+    pub exits: BTreeMap<i64, (u8, String)>,
     /// Whether batches of the bulk lane wait in `held` for `release_bulk`.
-    pub(crate) holds_bulk: bool,
+    pub holds_bulk: bool,
     held: VecDeque<(i64, Batch)>,
     /// Clients that do not read what they are sent.
-    pub(crate) not_reading: BTreeSet<(i64, u64)>,
+    pub not_reading: BTreeSet<(i64, u64)>,
     /// What the servers have logged.
-    pub(crate) log: Vec<String>,
+    pub log: Vec<String>,
 }
 
-impl Stage {
-    fn empty(played: Option<i64>) -> Stage {
-        Stage {
+impl MemoryCluster {
+    fn empty(played: Option<i64>) -> MemoryCluster {
+        MemoryCluster {
             servers: BTreeMap::new(),
             now: 1000,
             next: 1000,
@@ -92,30 +92,30 @@ impl Stage {
     }
 
     /// One server that serves alone.
-    pub(crate) fn standalone() -> Stage {
-        Stage::standalone_made(Server::new)
+    pub fn standalone() -> MemoryCluster {
+        MemoryCluster::standalone_made(Server::new)
     }
 
     /// One server that serves alone, made by `make`.
-    pub(crate) fn standalone_made(make: fn(ServerParts) -> Server) -> Stage {
-        let mut stage = Stage::empty(None);
+    pub fn standalone_made(make: fn(ServerParts) -> Server) -> MemoryCluster {
+        let mut stage = MemoryCluster::empty(None);
         stage.begin(1, &[1], true, make);
         stage.start();
         stage
     }
 
     /// These servers of an ensemble of three, with clean disks.
-    pub(crate) fn ensemble(on_stage: &[i64], played: Option<i64>) -> Stage {
-        Stage::ensemble_made(on_stage, played, Server::new)
+    pub fn ensemble(on_stage: &[i64], played: Option<i64>) -> MemoryCluster {
+        MemoryCluster::ensemble_made(on_stage, played, Server::new)
     }
 
     /// As `ensemble`, with servers made by `make`.
-    pub(crate) fn ensemble_made(
+    pub fn ensemble_made(
         on_stage: &[i64],
         played: Option<i64>,
         make: fn(ServerParts) -> Server,
-    ) -> Stage {
-        let mut stage = Stage::empty(played);
+    ) -> MemoryCluster {
+        let mut stage = MemoryCluster::empty(played);
         for sid in on_stage {
             stage.begin(*sid, &[1, 2, 3], false, make);
         }
@@ -124,8 +124,8 @@ impl Stage {
     }
 
     /// The only voter of an ensemble.
-    pub(crate) fn one_voter(make: fn(ServerParts) -> Server) -> Stage {
-        let mut stage = Stage::empty(None);
+    pub fn one_voter(make: fn(ServerParts) -> Server) -> MemoryCluster {
+        let mut stage = MemoryCluster::empty(None);
         stage.begin(1, &[1], false, make);
         stage.start();
         stage
@@ -153,35 +153,35 @@ impl Stage {
         self.pump();
     }
 
-    pub(crate) fn clock(&self) -> Now {
+    pub fn clock(&self) -> Now {
         Now::at(Millis(self.now), WallMillis(1_000_000 + self.now as i64))
     }
 
-    pub(crate) fn server(&self, sid: i64) -> &Server {
+    pub fn server(&self, sid: i64) -> &Server {
         &self.servers[&sid].0
     }
 
-    pub(crate) fn add_front(&mut self, sid: i64) -> Front {
+    pub fn add_front(&mut self, sid: i64) -> Front {
         self.servers.get_mut(&sid).unwrap().0.add_front()
     }
 
-    pub(crate) fn disk(&mut self, sid: i64) -> &mut SimDisk {
+    pub fn disk(&mut self, sid: i64) -> &mut SimDisk {
         &mut self.servers.get_mut(&sid).unwrap().1
     }
 
     /// The disk of a server that is over.
-    pub(crate) fn take_disk(&mut self, sid: i64) -> SimDisk {
+    pub fn take_disk(&mut self, sid: i64) -> SimDisk {
         self.servers.remove(&sid).unwrap().1
     }
 
     /// Hands in an event and carries out what follows from it, until nothing does.
-    pub(crate) fn give(&mut self, sid: i64, event: Event<'_>) {
+    pub fn give(&mut self, sid: i64, event: Event<'_>) {
         self.hand(sid, event);
         self.pump();
     }
 
     /// Hands in an event. What follows from it happens with the next call of `give`.
-    pub(crate) fn hand(&mut self, sid: i64, event: Event<'_>) {
+    pub fn hand(&mut self, sid: i64, event: Event<'_>) {
         let now = self.clock();
         let Some((server, _)) = self.servers.get_mut(&sid) else { return };
         let mut actions = Vec::new();
@@ -199,17 +199,17 @@ impl Stage {
             steps += 1;
             assert!(steps < 200_000, "the servers never come to rest");
             match due {
-                Due::Disk(done) => self.hand(sid, Event::Disk(done)),
-                Due::Accepted(link, port) => {
+                Pending::Disk(done) => self.hand(sid, Event::Disk(done)),
+                Pending::Accepted(link, port) => {
                     self.hand(sid, Event::PeerAccepted { link, port, from: [127, 0, 0, 1].into() })
                 }
-                Due::Dialled(link) => self.hand(sid, Event::PeerDialled(link)),
-                Due::Refused(link) => self.hand(sid, Event::PeerDialFailed { link, refused: true }),
-                Due::Bytes(link, bytes) => self.hand(sid, Event::PeerBytes { link, bytes: &bytes }),
-                Due::Drained(link) => self.hand(sid, Event::PeerDrained(link)),
-                Due::ClientDrained(conn) => self.hand(sid, Event::ClientDrained(conn)),
-                Due::Closed(link) => self.hand(sid, Event::PeerClosed(link)),
-                Due::Facts => self.hand(sid, Event::Facts(ProcessFacts::default())),
+                Pending::Dialled(link) => self.hand(sid, Event::PeerDialled(link)),
+                Pending::Refused(link) => self.hand(sid, Event::PeerDialFailed { link, refused: true }),
+                Pending::Bytes(link, bytes) => self.hand(sid, Event::PeerBytes { link, bytes: &bytes }),
+                Pending::Drained(link) => self.hand(sid, Event::PeerDrained(link)),
+                Pending::ClientDrained(conn) => self.hand(sid, Event::ClientDrained(conn)),
+                Pending::Closed(link) => self.hand(sid, Event::PeerClosed(link)),
+                Pending::Facts => self.hand(sid, Event::Facts(ProcessFacts::default())),
             }
         }
     }
@@ -220,7 +220,7 @@ impl Stage {
                 Action::ClientSend { conn, bytes, tell, .. } => {
                     self.clients.entry((sid, conn.0)).or_default().bytes.extend(bytes);
                     if tell && !self.not_reading.contains(&(sid, conn.0)) {
-                        self.due.push_back((sid, Due::ClientDrained(conn)));
+                        self.due.push_back((sid, Pending::ClientDrained(conn)));
                     }
                 }
                 Action::ClientPermit { conn, permit } => {
@@ -230,17 +230,17 @@ impl Stage {
                 Action::PeerDial { link, places } => self.dial(sid, link, &places[0].host, places[0].port),
                 Action::PeerSend { link, bytes, tell } => {
                     match self.wires.get(&(sid, link)).copied() {
-                        Some((to, theirs)) => self.due.push_back((to, Due::Bytes(theirs, bytes))),
+                        Some((to, theirs)) => self.due.push_back((to, Pending::Bytes(theirs, bytes))),
                         None => self.outside.entry((sid, link)).or_default().bytes.extend(bytes),
                     }
                     if tell {
-                        self.due.push_back((sid, Due::Drained(link)));
+                        self.due.push_back((sid, Pending::Drained(link)));
                     }
                 }
                 Action::PeerClose(link) => match self.wires.remove(&(sid, link)) {
                     Some(end) => {
                         self.wires.remove(&end);
-                        self.due.push_back((end.0, Due::Closed(end.1)));
+                        self.due.push_back((end.0, Pending::Closed(end.1)));
                     }
                     None => self.outside.entry((sid, link)).or_default().closed = true,
                 },
@@ -248,7 +248,7 @@ impl Stage {
                     self.held.push_back((sid, batch));
                 }
                 Action::Disk(batch) => self.execute(sid, batch),
-                Action::GatherFacts => self.due.push_back((sid, Due::Facts)),
+                Action::GatherFacts => self.due.push_back((sid, Pending::Facts)),
                 Action::SaveMembers { .. } | Action::Answer { .. } | Action::Audit(_) => {}
                 Action::Exit { code, reason } => drop(self.exits.insert(sid, (code, reason))),
                 Action::Listen(_) => drop(self.listening.insert(sid)),
@@ -261,11 +261,11 @@ impl Stage {
     fn execute(&mut self, sid: i64, batch: Batch) {
         let Some((_, disk)) = self.servers.get_mut(&sid) else { return };
         let done = storage::execute(disk, batch);
-        self.due.push_back((sid, Due::Disk(done)));
+        self.due.push_back((sid, Pending::Disk(done)));
     }
 
     /// Executes the oldest batch that is held back. False if there is none.
-    pub(crate) fn release_bulk(&mut self) -> bool {
+    pub fn release_bulk(&mut self) -> bool {
         let Some((sid, batch)) = self.held.pop_front() else { return false };
         self.execute(sid, batch);
         self.pump();
@@ -280,23 +280,23 @@ impl Stage {
             let theirs = self.link();
             self.wires.insert((sid, link), (to, theirs));
             self.wires.insert((to, theirs), (sid, link));
-            self.due.push_back((to, Due::Accepted(theirs, kind)));
-            self.due.push_back((sid, Due::Dialled(link)));
+            self.due.push_back((to, Pending::Accepted(theirs, kind)));
+            self.due.push_back((sid, Pending::Dialled(link)));
         } else if self.played == Some(to) {
             self.dialling.push((sid, link, to, kind));
         } else {
-            self.due.push_back((sid, Due::Refused(link)));
+            self.due.push_back((sid, Pending::Refused(link)));
         }
     }
 
     /// A link's name as the runtime gives them.
-    pub(crate) fn link(&mut self) -> LinkId {
+    pub fn link(&mut self) -> LinkId {
         self.next += 1;
         LinkId(self.next << 1)
     }
 
     /// Moves time on, through every deadline.
-    pub(crate) fn pass(&mut self, ms: u64) {
+    pub fn pass(&mut self, ms: u64) {
         let until = self.now + ms;
         let mut at_once = 0;
         loop {
@@ -313,32 +313,32 @@ impl Stage {
     }
 
     /// All servers are suspended for a while: time moves on and nobody notices.
-    pub(crate) fn suspend(&mut self, ms: u64) {
+    pub fn suspend(&mut self, ms: u64) {
         self.now += ms;
     }
 
     /// A client connects and sends what it sends.
-    pub(crate) fn open_client(&mut self, sid: i64, conn: u64) {
+    pub fn open_client(&mut self, sid: i64, conn: u64) {
         let ip = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 1));
-        self.clients.insert((sid, conn), Heard::default());
+        self.clients.insert((sid, conn), Received::default());
         self.give(sid, Event::ClientOpened { conn: ConnId(conn), ip, port: 1, is_secure: false });
     }
 
-    pub(crate) fn client_says(&mut self, sid: i64, conn: u64, bytes: &[u8]) {
+    pub fn client_says(&mut self, sid: i64, conn: u64, bytes: &[u8]) {
         if !self.clients[&(sid, conn)].closed {
             self.give(sid, Event::ClientBytes { conn: ConnId(conn), bytes });
         }
     }
 
     /// A peer that is not on the stage connects.
-    pub(crate) fn open_peer(&mut self, sid: i64, port: PeerPort) -> LinkId {
+    pub fn open_peer(&mut self, sid: i64, port: PeerPort) -> LinkId {
         let link = self.link();
-        self.outside.insert((sid, link), Heard::default());
+        self.outside.insert((sid, link), Received::default());
         self.give(sid, Event::PeerAccepted { link, port, from: [127, 0, 0, 1].into() });
         link
     }
 
-    pub(crate) fn peer_says(&mut self, sid: i64, link: LinkId, bytes: &[u8]) {
+    pub fn peer_says(&mut self, sid: i64, link: LinkId, bytes: &[u8]) {
         if self.outside.get(&(sid, link)).is_none_or(|h| !h.closed) {
             self.give(sid, Event::PeerBytes { link, bytes });
         }
@@ -351,7 +351,7 @@ fn small_settings(sid: i64, standalone: bool) -> Settings {
     Settings { frame_max: 1 << 16, txn_max: 2 << 16, seed: 7, zab, ..base }
 }
 
-impl Stage {
+impl MemoryCluster {
     /// The played server answers the first dial to a port of its own; the link.
     fn answer_dial(&mut self, port: PeerPort) -> Option<LinkId> {
         let at = self.dialling.iter().position(|d| d.3 == port)?;
@@ -361,7 +361,7 @@ impl Stage {
     }
 
     /// Lets `sid` follow the played server, which server 2 follows too. Returns the learner's link to it.
-    pub(crate) fn follows_played(&mut self, sid: i64) -> LinkId {
+    pub fn follows_played(&mut self, sid: i64) -> LinkId {
         let leader = self.played.expect("the test plays a server");
         for (voter, state) in [(leader, PeerState::Leading), (2, PeerState::Following)] {
             let mut bytes =
@@ -393,12 +393,12 @@ impl Stage {
 }
 
 /// What a client sends first, to open a session.
-pub(crate) fn hello(out: &mut Vec<u8>) {
+pub fn hello(out: &mut Vec<u8>) {
     hello_of(SessionId(0), &[0; 16], out);
 }
 
 /// What a client sends first, to go on with its session.
-pub(crate) fn hello_of(session: SessionId, password: &[u8; 16], out: &mut Vec<u8>) {
+pub fn hello_of(session: SessionId, password: &[u8; 16], out: &mut Vec<u8>) {
     let open = frame::begin(out);
     ConnectRequest {
         protocol_version: 0,

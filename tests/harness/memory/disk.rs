@@ -8,10 +8,10 @@
 //! written as far as it goes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use zkctl::prng::Prng;
-use zkctl::storage::{
+use zkctl_core::storage::{
     self, Dir, Disk, DiskError, DurableMark, FileRef, SnapshotName, Space, Spaces, write_zeros,
 };
+use zkctl_proto::prng::Prng;
 
 const SECTOR: usize = 512;
 /// The small files of a server.
@@ -66,7 +66,7 @@ const MARK: &str = "zkctl.durable";
 
 /// What can be done to a disk, by kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Write,
     Sync,
     SyncDir,
@@ -80,23 +80,23 @@ impl Kind {
     const RARE: [Kind; 5] = [Kind::SetLen, Kind::SetLen, Kind::SyncDir, Kind::Rename, Kind::Remove];
 
     /// One of them, or none in particular: what is rare would hardly ever be hit by counting all alike.
-    pub(crate) fn draw(prng: &mut Prng) -> Option<Kind> {
+    pub fn draw(prng: &mut Prng) -> Option<Kind> {
         Kind::RARE.get(prng.below(8) as usize).copied()
     }
 }
 
 /// When the power goes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Fuse {
+pub struct Fuse {
     /// Not before one of this kind.
-    pub(crate) behind: Option<Kind>,
+    pub behind: Option<Kind>,
     /// Operations that still succeed then.
-    pub(crate) left: u64,
+    pub left: u64,
 }
 
 /// What a disk does wrong while its power is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DiskFault {
+pub enum DiskFault {
     /// One operation fails, of this kind if it must be one.
     Error(Option<Kind>),
     /// From one write on, all fail.
@@ -136,18 +136,18 @@ impl Volumes {
 }
 
 #[derive(Debug)]
-pub(crate) struct SimDisk {
+pub struct SimDisk {
     files: BTreeMap<u64, File>,
     dirs: BTreeMap<Dir, Directory>,
     next_file: u64,
     volumes: Volumes,
-    pub(crate) fuse: Option<Fuse>,
+    pub fuse: Option<Fuse>,
     /// The power went in the middle of something.
-    pub(crate) dead: bool,
+    pub dead: bool,
     /// What will go wrong, after so many operations that it could hit.
-    pub(crate) fault: Option<(u64, DiskFault)>,
+    pub fault: Option<(u64, DiskFault)>,
     /// What went wrong, as the server was told.
-    pub(crate) erred: Option<String>,
+    pub erred: Option<String>,
 }
 
 /// What kind of file this is.
@@ -156,7 +156,7 @@ fn stem(name: &str) -> &str {
 }
 
 impl SimDisk {
-    pub(crate) fn new() -> SimDisk {
+    pub fn new() -> SimDisk {
         let dirs = [Dir::Data, Dir::Log, Dir::Base].map(|d| (d, Directory::default())).into();
         SimDisk {
             files: BTreeMap::new(),
@@ -208,7 +208,7 @@ impl SimDisk {
     }
 
     /// Whether this is about what went wrong here.
-    pub(crate) fn explains(&self, reason: &str) -> bool {
+    pub fn explains(&self, reason: &str) -> bool {
         !self.dead && self.erred.as_ref().is_some_and(|why| reason.contains(why.as_str()))
     }
 
@@ -237,7 +237,7 @@ impl SimDisk {
     }
 
     /// The power goes: what survives is decided here.
-    pub(crate) fn crash(&mut self, prng: &mut Prng) {
+    pub fn crash(&mut self, prng: &mut Prng) {
         self.restart();
         for directory in self.dirs.values_mut() {
             let keep = prng.below(directory.changes.len() as u64 + 1) as usize;
@@ -281,7 +281,7 @@ impl SimDisk {
     }
 
     /// What a power cut now would leave for certain: what is synced, under the names that are.
-    pub(crate) fn surviving(&self) -> SimDisk {
+    pub fn surviving(&self) -> SimDisk {
         let mut left = SimDisk::new();
         for (dir, directory) in &self.dirs {
             for (name, id) in &directory.durable {
@@ -298,7 +298,7 @@ impl SimDisk {
     }
 
     /// The process dies, the machine does not: the page cache survives.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.restart();
     }
 
@@ -327,7 +327,7 @@ impl SimDisk {
 
     /// What was durable changes: a bit of a file of the log or a snapshot, a bit of each file of one of these
     /// directories, or a sector that was never written or holds another's bytes. Says what, if anything could.
-    pub(crate) fn rot(&mut self, prng: &mut Prng) -> Option<String> {
+    pub fn rot(&mut self, prng: &mut Prng) -> Option<String> {
         let dir = if prng.chance(1, 2) { Dir::Log } else { Dir::Data };
         let mut files = self.durable_files(dir).filter(|files| !files.is_empty())?;
         let one = files[prng.below(files.len() as u64) as usize].clone();
@@ -367,7 +367,7 @@ impl SimDisk {
     /// One of the small files rots: a bit of it, or all of it becomes zeros. In an epoch file, whose form is Apache's
     /// and has no checksum, a digit that becomes another digit can be noticed by nobody: there only a byte that is
     /// none comes to be.
-    pub(crate) fn rot_small(&mut self, prng: &mut Prng) -> Option<String> {
+    pub fn rot_small(&mut self, prng: &mut Prng) -> Option<String> {
         let (file, id) = self.one_of(prng, &SMALL)?;
         let bytes = &mut self.files.get_mut(&id)?.now;
         let at = prng.below(bytes.len().max(1) as u64) as usize;
@@ -393,7 +393,7 @@ impl SimDisk {
     /// - `zkctl.untrusted`, whose removal is how an operator accepts a loss.
     ///
     /// Without any snapshot beside a log the server refuses to start: it could be ZooKeeper 3.4's, and all of them.
-    pub(crate) fn delete(&mut self, prng: &mut Prng) -> Option<String> {
+    pub fn delete(&mut self, prng: &mut Prng) -> Option<String> {
         let file = match prng.below(8) {
             0 => {
                 let names: Vec<String> = self.dirs[&Dir::Log].now.keys().cloned().collect();
@@ -466,7 +466,7 @@ impl SimDisk {
     }
 
     /// Removes both directories with all their files. `initialize` lies beside them, and stays if it is still there.
-    pub(crate) fn wipe(&mut self) {
+    pub fn wipe(&mut self) {
         let may_begin = self.dirs[&Dir::Base].now.contains_key("initialize");
         *self = SimDisk { volumes: self.volumes, ..SimDisk::new() };
         if may_begin {
@@ -475,12 +475,12 @@ impl SimDisk {
     }
 
     /// Data and log share a file system, or not.
-    pub(crate) fn share(&mut self, shared: bool) {
+    pub fn share(&mut self, shared: bool) {
         self.volumes.shared = shared;
     }
 
     /// Others' files take all but so many bytes of the data's and of the log's file system.
-    pub(crate) fn fill(&mut self, leave: [Option<u64>; 2], blind: bool) {
+    pub fn fill(&mut self, leave: [Option<u64>; 2], blind: bool) {
         self.volumes.blind = blind;
         for (volume, leave) in leave.into_iter().enumerate() {
             self.volumes.capacity[volume] = leave.map(|free| self.used(volume) + free);
@@ -510,13 +510,13 @@ impl SimDisk {
 
     /// Whether a power cut now would leave a database that may be voted with: a snapshot's name becomes
     /// durable behind its bytes, and the mark of a database that was lost lies beside it.
-    pub(crate) fn keeps_a_trusted_database(&self) -> bool {
+    pub fn keeps_a_trusted_database(&self) -> bool {
         let data = &self.dirs[&Dir::Data];
         let marked = [&data.durable, &data.now].iter().any(|d| d.contains_key("zkctl.untrusted"));
         data.durable.keys().any(|name| SnapshotName::parse(name).is_some()) && !marked
     }
 
-    pub(crate) fn touch_initialize(&mut self) {
+    pub fn touch_initialize(&mut self) {
         let file = FileRef { dir: Dir::Base, name: "initialize".into() };
         self.write(&file, 0, b"").unwrap();
         self.sync_dir(Dir::Base).unwrap();

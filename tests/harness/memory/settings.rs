@@ -1,22 +1,22 @@
 //! The settings of servers that run over disks and links of memory, with time that is told: small and quick.
 
-use zkctl::auth::AuthRules;
-use zkctl::config::{DEFAULTS, MemberList, Role, Throttles, Whitelist};
-use zkctl::ids::Sid;
-use zkctl::limits;
-use zkctl::server::{ConfFacts, ExpirySettings, Settings};
-use zkctl::session::password::Passwords;
-use zkctl::storage::{RecoveryOptions, StorageOptions};
-use zkctl::zab;
-use zkctl::zxid::Zxid;
+use zkctl_core::auth::AuthRules;
+use zkctl_core::server::{ConfFacts, ExpirySettings, Settings};
+use zkctl_core::session::password::Passwords;
+use zkctl_core::storage::{RecoveryOptions, StorageOptions};
+use zkctl_core::zab;
+use zkctl_proto::config::{DEFAULTS, MemberList, Role, Throttles, Whitelist};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::limits;
+use zkctl_proto::zxid::Zxid;
 
-pub(crate) const ELECTION: u16 = 3888;
-pub(crate) const QUORUM: u16 = 2888;
-pub(crate) const OBSERVERS: u16 = 2889;
-pub(crate) const TICK_MS: u64 = 200;
+pub const ELECTION: u16 = 3888;
+pub const QUORUM: u16 = 2888;
+pub const OBSERVERS: u16 = 2889;
+pub const TICK_MS: u64 = 200;
 
 /// A member list whose hosts are named by their ids; those that are no `voters` observe.
-pub(crate) fn member_list(listed: impl IntoIterator<Item = i64>, voters: &[i64]) -> MemberList {
+pub fn member_list(listed: impl IntoIterator<Item = i64>, voters: &[i64]) -> MemberList {
     let line = |n: i64| {
         let role = if voters.contains(&n) { Role::Participant } else { Role::Observer };
         format!("server.{n}={n}:{QUORUM}:{ELECTION}:{role}\n")
@@ -26,7 +26,7 @@ pub(crate) fn member_list(listed: impl IntoIterator<Item = i64>, voters: &[i64])
 }
 
 /// One server's settings. What a test draws it changes.
-pub(crate) fn settings(me: i64, recovery: RecoveryOptions) -> Settings {
+pub fn settings(me: i64, recovery: RecoveryOptions) -> Settings {
     Settings {
         me: Sid(me),
         tick_ms: TICK_MS,
@@ -82,7 +82,7 @@ pub(crate) fn settings(me: i64, recovery: RecoveryOptions) -> Settings {
 }
 
 /// Storage that does nothing by itself: snapshots are rare, nothing is prepared or purged.
-pub(crate) fn storage_options(recovery: RecoveryOptions, seed: u64) -> StorageOptions {
+pub fn storage_options(recovery: RecoveryOptions, seed: u64) -> StorageOptions {
     StorageOptions {
         snap_count: Some(1000),
         snap_bytes: u64::MAX,

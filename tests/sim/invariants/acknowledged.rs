@@ -3,8 +3,8 @@
 //! Told by zxid: that it is the same txn is `Broadcast`'s and `Agreement`'s.
 
 use super::{Check, Invariant, Seen};
-use zkctl::zab::Service;
-use zkctl::zxid::Epoch;
+use zkctl_core::zab::Service;
+use zkctl_proto::zxid::Epoch;
 
 /// The last epoch whose leader was looked at.
 #[derive(Default)]

@@ -6,8 +6,8 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl::server::Server;
-use zkctl::zxid::Zxid;
+use zkctl_core::server::Server;
+use zkctl_proto::zxid::Zxid;
 
 /// The tree's digest and the sessions' behind each zxid, and who got there first.
 #[derive(Default)]

@@ -2,8 +2,8 @@
 
 use super::{Check, Invariant, SAMPLE, Seen};
 use std::collections::BTreeMap;
-use zkctl::zab::Service;
-use zkctl::zxid::Zxid;
+use zkctl_core::zab::Service;
+use zkctl_proto::zxid::Zxid;
 
 /// Incarnation and last delivered zxid of each server.
 #[derive(Default)]

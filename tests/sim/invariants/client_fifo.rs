@@ -1,7 +1,7 @@
 //! ClientFifo: replies come in the order of the requests, and zxids never go back. (Item 14.)
 
 use super::Check;
-use zkctl::wire::reply::ReplyHeader;
+use zkctl_proto::wire::reply::ReplyHeader;
 
 /// Looks at a reply: which xid was due, and the last zxid that this client saw, on whatever server.
 pub(crate) fn check(client: u64, header: &ReplyHeader, due: Option<i32>, last_zxid: i64) -> Check {

@@ -2,8 +2,8 @@
 
 use crate::world::World;
 use std::collections::BTreeSet;
-use zkctl::server::Server;
-use zkctl::zab::Service;
+use zkctl_core::server::Server;
+use zkctl_core::zab::Service;
 
 /// Whether all servers serve, and every client has made progress since `before`.
 pub(crate) fn serves(world: &World, before: &[u64]) -> bool {

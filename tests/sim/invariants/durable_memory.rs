@@ -5,8 +5,8 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl::zab::DatabaseState;
-use zkctl::zxid::Zxid;
+use zkctl_core::zab::DatabaseState;
+use zkctl_proto::zxid::Zxid;
 
 /// Incarnation, and how far its disk reached, of each server when it was last seen.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl::zxid::Epoch;
+use zkctl_proto::zxid::Epoch;
 
 /// currentEpoch and acceptedEpoch as each disk had them.
 #[derive(Default)]

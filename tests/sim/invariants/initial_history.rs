@@ -5,8 +5,8 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl::zab::{DatabaseState, Service};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{DatabaseState, Service};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The end of each epoch's initial history.
 #[derive(Default)]

@@ -2,8 +2,8 @@
 
 use super::{Check, Invariant, Seen};
 use std::collections::BTreeMap;
-use zkctl::zab::Service;
-use zkctl::zxid::Epoch;
+use zkctl_core::zab::Service;
+use zkctl_proto::zxid::Epoch;
 
 /// Who led each epoch.
 #[derive(Default)]

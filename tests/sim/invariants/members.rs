@@ -5,7 +5,7 @@
 use super::sequence::Sequence;
 use super::{Check, Seen};
 use std::collections::{BTreeMap, BTreeSet};
-use zkctl::zxid::Zxid;
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Default)]
 pub(super) struct Members {

@@ -27,9 +27,9 @@ use durable_memory::DurableMemory;
 use quorum_durability::QuorumDurability;
 use sequence::Sequence;
 use std::collections::BTreeMap;
-use zkctl::config::MemberList;
-use zkctl::server::Server;
-use zkctl::zxid::Zxid;
+use zkctl_core::server::Server;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::zxid::Zxid;
 
 pub(crate) type Check = Result<(), String>;
 

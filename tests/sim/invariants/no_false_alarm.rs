@@ -2,8 +2,8 @@
 //! up its vote for nothing may be the one that a majority lacks. (The other side of item 20.)
 
 use super::Check;
-use crate::disk::SimDisk;
-use zkctl::storage::{FileRef, read_all};
+use harness::memory::disk::SimDisk;
+use zkctl_core::storage::{FileRef, read_all};
 
 /// Looks at what a server has just read back: its mark tells what it believes to have lost, and its notes whether
 /// it believes that something is missing.

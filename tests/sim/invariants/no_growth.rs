@@ -1,7 +1,7 @@
 //! NoGrowth: when all clients have gone and their sessions ended, no server keeps anything of them. (Item 19.)
 
 use crate::world::World;
-use zkctl::server::Server;
+use zkctl_core::server::Server;
 
 /// Whether queues and tables are empty everywhere, and all trees equal.
 pub(crate) fn holds(world: &World) -> bool {

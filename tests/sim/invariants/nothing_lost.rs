@@ -4,9 +4,9 @@
 //! be the tree, znode by znode: what was recovered, installed and replayed is what was acknowledged.
 
 use super::Check;
-use crate::history::{replay, watches};
 use crate::world::World;
-use zkctl::tree::Tree;
+use harness::history::{replay, watches};
+use zkctl_core::tree::Tree;
 
 pub(crate) fn check(world: &mut World) -> Check {
     let sequence = world.invariants.sequence.witnesses();
@@ -22,7 +22,7 @@ pub(crate) fn check(world: &mut World) -> Check {
     Ok(())
 }
 
-fn same(tree: &Tree, model: &crate::history::model::Model) -> Check {
+fn same(tree: &Tree, model: &harness::history::model::Model) -> Check {
     let mut count = 0;
     for (path, data, acl, stat) in model.all() {
         count += 1;

@@ -7,9 +7,9 @@
 use super::{Check, Invariant, SAMPLE, Seen};
 use crate::votes;
 use std::collections::BTreeMap;
-use zkctl::config::MemberList;
-use zkctl::zab::{DatabaseState, Service};
-use zkctl::zxid::Zxid;
+use zkctl_core::zab::{DatabaseState, Service};
+use zkctl_proto::config::MemberList;
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Default)]
 pub(super) struct QuorumDurability {

@@ -6,10 +6,10 @@
 //! `Agreement`. The oracle keeps the sequence for the judgement of the clients' history.
 
 use super::{Check, Invariant, Seen};
-use crate::history::Witness;
+use harness::history::Witness;
 use std::collections::BTreeMap;
-use zkctl::zab::{Proposal, Service};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{Proposal, Service};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 struct Known {
     bytes: Vec<u8>,

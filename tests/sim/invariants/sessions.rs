@@ -4,7 +4,7 @@
 //! clients' (`client.rs`).
 
 use super::{Check, Seen};
-use crate::history::Witness;
+use harness::history::Witness;
 
 const CLOSE_SESSION: i32 = -11;
 

@@ -5,7 +5,7 @@
 //! Place 0 is the clients', and the calling thread's; place N is server N's. Named after this process, so that a
 //! later run removes what a killed one left.
 
-use crate::server::enter;
+use harness::server::enter;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -121,7 +121,7 @@ impl Drop for Lan {
 #[cfg(test)]
 mod tests {
     use super::{Lan, address};
-    use crate::server::enter;
+    use harness::server::enter;
     use std::net::UdpSocket;
     use std::time::Duration;
 

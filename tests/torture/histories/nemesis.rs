@@ -2,8 +2,8 @@
 
 use super::lan::Lan;
 use super::network::Network;
-use crate::ensemble::Ensemble;
-use crate::leftovers::signal;
+use harness::ensemble::Ensemble;
+use harness::run_dir::signal;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::thread;
@@ -17,7 +17,7 @@ pub(crate) type Faults = BTreeMap<&'static str, u64>;
 #[derive(Debug)]
 pub(crate) enum Field {
     /// This process, byte by byte.
-    Doors(Network),
+    Proxies(Network),
     /// The kernel, packet by packet.
     Hosts(Lan),
 }
@@ -25,14 +25,14 @@ pub(crate) enum Field {
 impl Field {
     fn hold(&self, from: usize, to: usize) {
         match self {
-            Field::Doors(network) => network.hold(from, to),
+            Field::Proxies(network) => network.hold(from, to),
             Field::Hosts(lan) => lan.hold(from, to),
         }
     }
 
     fn heal(&self) {
         match self {
-            Field::Doors(network) => network.heal(),
+            Field::Proxies(network) => network.heal(),
             Field::Hosts(lan) => lan.heal(),
         }
     }
@@ -72,14 +72,14 @@ impl Nemesis {
             (4 | 5, _) => self.pause(ensemble),
             (6, Field::Hosts(_)) => self.cut_clients(ensemble, field),
             (_, Field::Hosts(_)) => self.cut(ensemble, field),
-            (_, Field::Doors(network)) if ensemble.servers.len() == 1 => {
+            (_, Field::Proxies(network)) if ensemble.servers.len() == 1 => {
                 self.disturb_clients(ensemble, network);
             }
-            (6, Field::Doors(network)) => self.disturb_clients(ensemble, network),
+            (6, Field::Proxies(network)) => self.disturb_clients(ensemble, network),
             (7 | 8, _) => self.cut(ensemble, field),
-            (9, Field::Doors(network)) => self.delay(ensemble, network),
-            (10, Field::Doors(network)) => self.reset(ensemble, network),
-            (_, Field::Doors(network)) => self.cut_at_byte(ensemble, network),
+            (9, Field::Proxies(network)) => self.delay(ensemble, network),
+            (10, Field::Proxies(network)) => self.reset(ensemble, network),
+            (_, Field::Proxies(network)) => self.cut_at_byte(ensemble, network),
         }
         field.heal();
     }
@@ -201,12 +201,5 @@ impl Nemesis {
                 self.last();
             }
         }
-    }
-}
-
-impl Ensemble {
-    /// Which server leads, or the only one.
-    fn leader_or_alone(&self) -> usize {
-        if self.servers.len() == 1 { 0 } else { self.leader() }
     }
 }

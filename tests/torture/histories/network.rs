@@ -44,7 +44,7 @@ impl Default for Pipe {
 }
 
 #[derive(Debug)]
-struct Door {
+struct Proxy {
     from: usize,
     to: usize,
     listener: TcpListener,
@@ -73,21 +73,21 @@ pub(crate) struct Network {
 
 /// Doors before the network begins.
 #[derive(Debug, Default)]
-pub(crate) struct Doors(Vec<Door>);
+pub(crate) struct Proxies(Vec<Proxy>);
 
-impl Doors {
+impl Proxies {
     /// A door for `from`, behind which stands `port` of `to`; returns the door's port.
     pub(crate) fn open(&mut self, from: usize, to: usize, port: u16) -> u16 {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         listener.set_nonblocking(true).unwrap();
         let door = listener.local_addr().unwrap().port();
-        self.0.push(Door { from, to, listener, behind: SocketAddr::from(([127, 0, 0, 1], port)) });
+        self.0.push(Proxy { from, to, listener, behind: SocketAddr::from(([127, 0, 0, 1], port)) });
         door
     }
 }
 
 impl Network {
-    pub(crate) fn begin(doors: Doors) -> Network {
+    pub(crate) fn begin(doors: Proxies) -> Network {
         let mut shared = Shared::default();
         for door in &doors.0 {
             shared.pipes.entry((door.from, door.to)).or_default();
@@ -159,7 +159,7 @@ impl Drop for Network {
 }
 
 /// Opens to whoever knocks, unless the way is cut: then they wait outside, as behind a lost SYN.
-fn attend(doors: &[Door], shared: &Arc<Shared>) {
+fn attend(doors: &[Proxy], shared: &Arc<Shared>) {
     while !shared.over.load(Ordering::SeqCst) {
         let mut idle = true;
         for door in doors {
@@ -179,7 +179,7 @@ fn attend(doors: &[Door], shared: &Arc<Shared>) {
     }
 }
 
-fn join(door: &Door, near: TcpStream, shared: &Arc<Shared>) -> std::io::Result<()> {
+fn join(door: &Proxy, near: TcpStream, shared: &Arc<Shared>) -> std::io::Result<()> {
     let far = TcpStream::connect_timeout(&door.behind, DIAL)?;
     let over = Arc::new(AtomicBool::new(false));
     for stream in [&near, &far] {
@@ -249,7 +249,7 @@ fn burn(pipe: &Pipe, count: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Doors, Network};
+    use super::{Network, Proxies};
     use std::io::{ErrorKind, Read, Write};
     use std::net::{TcpListener, TcpStream};
     use std::time::Duration;
@@ -257,13 +257,13 @@ mod tests {
     /// The two ends of a connection from place 1 to place 2.
     fn ends() -> (Network, TcpStream, TcpStream) {
         let behind = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut doors = Doors::default();
+        let mut doors = Proxies::default();
         let door = doors.open(1, 2, behind.local_addr().unwrap().port());
         let network = Network::begin(doors);
         let near = TcpStream::connect(("127.0.0.1", door)).unwrap();
         let far = behind.accept().unwrap().0;
         let known = || (!network.shared.live.lock().unwrap().is_empty()).then_some(());
-        crate::state::until("the porter has joined the two ends", known);
+        harness::wait::until("the porter has joined the two ends", known);
         (network, near, far)
     }
 

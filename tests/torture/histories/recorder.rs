@@ -4,8 +4,8 @@
 //! under way unknown; the next one, to the next server, takes up the session and sets its watches again, as
 //! the original's client does.
 
-use crate::framed::Framed;
-use crate::history::{Arrival, History, Op, Outcome, Registered, codec};
+use harness::framed::Framed;
+use harness::history::{Arrival, History, Op, Outcome, Registered, codec};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;

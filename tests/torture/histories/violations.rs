@@ -1,9 +1,9 @@
 //! The checkers see what is wrong: a good history is spoilt in one place, and the violation is named.
 
 use super::{witnesses, workloads};
-use crate::history::acl::Acl;
-use crate::history::model::{Model, NO_WATCHER, Place};
-use crate::history::{Arrival, History, Op, Outcome, WatcherType, Witness, linear, replay, watches};
+use harness::history::acl::Acl;
+use harness::history::model::{Model, NO_WATCHER, TxnContext};
+use harness::history::{Arrival, History, Op, Outcome, WatcherType, Witness, linear, replay, watches};
 use std::collections::BTreeMap;
 use zkctl::ids::SessionId;
 use zkctl::wire::opcode::OpCode;
@@ -25,10 +25,10 @@ impl Stage {
         self.sequence.last().map_or(0, |w| w.zxid)
     }
 
-    fn commit(&mut self, session: i64, cxid: i32, kind: i32) -> Place<'static> {
+    fn commit(&mut self, session: i64, cxid: i32, kind: i32) -> TxnContext<'static> {
         let (zxid, time) = (self.zxid() + 1, 1000 + self.time as i64);
         self.sequence.push(Witness { zxid, session, cxid, time, kind, err: 0, removed: None });
-        Place { zxid, time, session, who: &[] }
+        TxnContext { zxid, time, session, who: &[] }
     }
 
     /// A request from asking to answer; returns its place.
@@ -44,7 +44,7 @@ impl Stage {
         let who = self.history.records[place].who.clone();
         let outcome = if op.is_write() {
             let at = self.commit(session, xid, OpCode::SetData.wire());
-            let outcome = self.model.write(&op, Place { who: &who, ..at });
+            let outcome = self.model.write(&op, TxnContext { who: &who, ..at });
             self.sequence.last_mut().unwrap().err = outcome.error();
             outcome
         } else {
@@ -67,7 +67,7 @@ impl Stage {
         linear::check(&self.history).map(|_| ())
     }
 
-    fn back(&mut self, place: usize) -> &mut crate::history::Returned {
+    fn back(&mut self, place: usize) -> &mut harness::history::Returned {
         self.history.records[place].returned.as_mut().unwrap()
     }
 }
@@ -150,7 +150,7 @@ fn swapped_results_are_seen() {
 fn a_stale_read_behind_a_sync_is_seen() {
     let Good { mut stage, before, synced, .. } = good();
     let stale = stage.back(before).clone();
-    *stage.back(synced) = crate::history::Returned { at: stage.back(synced).at, ..stale };
+    *stage.back(synced) = harness::history::Returned { at: stage.back(synced).at, ..stale };
     is_named(stage.judge(), "SyncIsFresh");
     is_named(stage.search(), "BlackBox");
 }

@@ -4,8 +4,8 @@
 //! the same bytes under the same zxid, and together they are one sequence without holes. Only before a hole may a log have txns that
 //! were never committed: the snapshot has replaced them.
 
-use crate::history::Witness;
-use crate::server::Server;
+use harness::history::Witness;
+use harness::server::Server;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use zkctl::format::txn_log;

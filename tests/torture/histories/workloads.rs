@@ -5,8 +5,8 @@
 //! are then left, so that each has a history that the black-box search can take in.
 
 use super::recorder::Recorder;
-use crate::history::acl::Acl;
-use crate::history::{History, Op, Outcome};
+use harness::history::acl::Acl;
+use harness::history::{History, Op, Outcome};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -79,7 +79,7 @@ pub(crate) fn prepare(recorder: &mut Recorder) {
     let mut ops = vec![create("/w".into(), vec![], 0)];
     ops.extend(["/w/q", "/w/l"].map(|p| create(p.into(), vec![], 0)));
     ops.extend((0..ACCOUNTS).map(|n| create(account(n), money(BALANCE, n), 0)));
-    crate::state::until("the first znodes are made", || {
+    harness::wait::until("the first znodes are made", || {
         let places = recorder.exchange(ops.clone(), 0);
         let answered = |place| recorder.answer(place).is_some();
         (!places.is_empty() && places.into_iter().all(answered)).then_some(())
@@ -118,7 +118,7 @@ impl Worker {
             self.shared.moved.fetch_add(u64::from(moves), Ordering::SeqCst);
             self.go(ops, unread);
         }
-        crate::state::until("a session is closed", || {
+        harness::wait::until("a session is closed", || {
             if self.recorder.session() == 0 {
                 return Some(());
             }

@@ -1,0 +1,42 @@
+//! What the tests share.
+//!
+//! | modules | provide |
+//! |---|---|
+//! | `memory` | servers over simulated disks and links |
+//! | `history` | recorded client histories, and their checkers |
+//! | `server` `ensemble` `engine` | `zkctl serve` and Apache ZooKeeper as processes on loopback |
+//! | `project` | a directory with an inventory, and the operator's commands in it |
+//! | `client` `framed` `writers` `write_latency` `trees` `generate` | blocking clients, loads and their checks |
+//! | `script` `dialogue` `kafka` `apache` `certificates` `strace` `command` | other programs |
+//! | `paths` `ports` `run_dir` `wait` `ledger` | the environment of a run |
+//!
+//! Tests run concurrently, so each takes its directory from `run_dir` and its ports from `ports`. A test waits for a
+//! state (`wait::until`), never for a time to pass.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
+
+pub mod apache;
+pub mod certificates;
+pub mod client;
+pub mod command;
+pub mod dialogue;
+pub mod engine;
+pub mod ensemble;
+pub mod framed;
+pub mod generate;
+pub mod history;
+pub mod kafka;
+pub mod ledger;
+pub mod memory;
+pub mod paths;
+pub mod ports;
+pub mod project;
+pub mod run_dir;
+pub mod script;
+pub mod server;
+pub mod strace;
+pub mod trees;
+pub mod wait;
+pub mod write_latency;
+pub mod writers;
