@@ -23,7 +23,7 @@ pub(super) struct Init {
     /// The hosts, as ssh reaches them; none for three servers on this machine
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1.., value_parser = host)]
     hosts: Vec<String>,
-    /// Three servers on this machine, without ssh
+    /// Three servers on this machine, without ssh; NAME is local by default
     #[arg(long, conflicts_with_all = ["hosts", "user", "sudo"])]
     local: bool,
     /// The login name on the hosts; that of your ssh configuration unless given
@@ -51,7 +51,7 @@ pub(super) fn host(text: &str) -> Result<String, String> {
 
 /// Writes a new inventory; answers the exit code.
 pub(super) fn init(wanted: &Init, file: Option<&Path>, yes: bool, json: bool) -> u8 {
-    let draft = match draft(wanted, Prompt::can_ask(yes)) {
+    let mut draft = match draft(wanted, Prompt::can_ask(yes) && !wanted.local) {
         Ok(draft) => draft,
         Err(error) if error.kind() == io::ErrorKind::Interrupted => {
             return refuse(exit::INTERRUPTED, "interrupted; nothing was written");
@@ -60,6 +60,10 @@ pub(super) fn init(wanted: &Init, file: Option<&Path>, yes: bool, json: bool) ->
     };
     let file =
         file.map_or_else(|| PathBuf::from(format!("inventories/{}.yaml", draft.cluster)), Path::to_owned);
+    // The default, `../.zkctl`, lies outside the project if the file is not in `inventories`.
+    if draft.hosts.is_empty() && !file.parent().is_some_and(|dir| dir.ends_with("inventories")) {
+        draft.base.get_or_insert_with(|| format!(".zkctl/{}", draft.cluster));
+    }
     let text = match draft.text(&file) {
         Ok(text) => text,
         Err(error) => {
@@ -79,6 +83,8 @@ pub(super) fn init(wanted: &Init, file: Option<&Path>, yes: bool, json: bool) ->
     let shown = file.display();
     if json {
         out(&format!("{}\n", json!({ "schema": 1, "file": shown.to_string(), "cluster": draft.cluster })));
+    } else if draft.hosts.is_empty() {
+        out(&format!("wrote {shown}\nnext: zkctl deploy {shown}, then zkctl status\n"));
     } else {
         out(&format!("wrote {shown}\nnext: zkctl check {shown}, then zkctl deploy {shown}\n"));
     }
@@ -94,7 +100,7 @@ pub(super) fn schema() -> u8 {
 /// What the flags say, and at a terminal what the operator answers to the rest.
 fn draft(wanted: &Init, ask: bool) -> io::Result<Draft> {
     let mut draft = Draft {
-        cluster: wanted.cluster.clone().unwrap_or_default(),
+        cluster: wanted.cluster.clone().or(wanted.local.then(|| "local".into())).unwrap_or_default(),
         hosts: wanted.hosts.clone(),
         user: wanted.user.clone(),
         sudo: wanted.sudo,
@@ -120,7 +126,7 @@ fn complete(wanted: &Init, draft: &mut Draft) -> io::Result<()> {
         let input = Input::<String>::new().with_prompt("Name of the ensemble").default("prod".into());
         draft.cluster = answer(input.validate_with(|text: &String| refuse_name(text)).interact_text())?;
     }
-    if wanted.local || !wanted.hosts.is_empty() {
+    if !wanted.hosts.is_empty() {
         return Ok(());
     }
     let hosts = Input::<String>::new()
