@@ -1,10 +1,8 @@
 //! `zkctl backup` and `zkctl restore`: their flags and output, and the files on this machine.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use jiff::civil::DateTime;
@@ -14,10 +12,11 @@ use serde_json::json;
 use super::arguments::{Dry, Output};
 use super::operate::Screen;
 use super::{complete, err, out, refuse, show};
-use zkctl_ops::backup::archive::{pack, unpack};
+use zkctl_ops::backup::archive::unpack;
 use zkctl_ops::backup::manifest::Manifest;
+use zkctl_ops::backup::store::{Stage, purge, write_archive};
 use zkctl_ops::failure::{Failure, exit};
-use zkctl_ops::verbs::{self, Context, Outcome};
+use zkctl_ops::verbs::{Context, Outcome};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::{Database, Until};
@@ -80,43 +79,6 @@ fn time(text: &str) -> Result<i64, String> {
     Ok(time.as_second() * 1000 + 999)
 }
 
-/// A directory for files that are not complete, removed with its value.
-struct Stage(PathBuf);
-
-impl Stage {
-    const PREFIX: &str = ".zkctl-backup-";
-
-    /// Makes one in `dir`. Removes those that killed processes have left there.
-    fn new(dir: &Path) -> Result<Stage, Failure> {
-        let failed = |e: io::Error| Failure::new(exit::FAILED, format!("{}: {e}", dir.display()));
-        for entry in fs::read_dir(dir).map_err(failed)?.flatten() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let process = name.strip_prefix(Stage::PREFIX).and_then(|rest| rest.parse::<u32>().ok());
-            let day = Duration::from_secs(86_400);
-            let is_old = || {
-                entry
-                    .metadata()
-                    .is_ok_and(|m| m.modified().is_ok_and(|at| at.elapsed().is_ok_and(|age| age > day)))
-            };
-            // Another machine's processes may share the directory.
-            if process.is_some_and(|process| !Path::new(&format!("/proc/{process}")).exists()) && is_old() {
-                let _ = fs::remove_dir_all(entry.path());
-            }
-        }
-        let path = dir.join(format!("{}{}", Stage::PREFIX, std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        use std::os::unix::fs::DirBuilderExt as _;
-        fs::DirBuilder::new().mode(0o700).create(&path).map_err(failed)?;
-        Ok(Stage(path))
-    }
-}
-
-impl Drop for Stage {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
 fn failed(why: impl ToString) -> Failure {
     Failure::new(exit::FAILED, why.to_string())
 }
@@ -149,7 +111,7 @@ pub(super) async fn backup(context: &Context, wanted: &Backup, screen: &Screen) 
     let dir = if to_stdout { std::env::temp_dir() } else { context.directory.join(to) };
     fs::create_dir_all(&dir).map_err(|e| failed(format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
-    let manifest = verbs::backup(context, wanted.node.as_deref(), &stage.0, read).await?;
+    let manifest = zkctl_ops::backup::backup(context, wanted.node.as_deref(), &stage.0, read).await?;
     let (staged, told) = (stage.0.clone(), manifest.clone());
     let (name, archive) = aside(move || {
         let name = format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""));
@@ -178,42 +140,11 @@ pub(super) async fn backup(context: &Context, wanted: &Backup, screen: &Screen) 
     Ok(0)
 }
 
-/// Writes an archive, and reads it back.
-fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -> Result<(), Failure> {
-    let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
-    // Whoever may read it sees all znodes, whatever their ACLs say.
-    let file =
-        File::options().write(true).create(true).truncate(true).mode(0o600).open(archive).map_err(io)?;
-    pack(stage, name, manifest, BufWriter::new(&file)).map_err(failed)?;
-    file.sync_all().map_err(io)?;
-    unpack(BufReader::new(File::open(archive).map_err(io)?), None).map_err(failed)?;
-    Ok(())
-}
-
 /// Nothing comes out before the backup is known to be whole. A reader that goes too early fails the backup.
 fn copy_out(archive: &Path) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     let copied = File::open(archive).and_then(|mut file| io::copy(&mut file, &mut stdout));
     copied.and_then(|_| stdout.flush()).map_err(|e| failed(format!("writing to standard output: {e}")))
-}
-
-/// Deletes all but the newest `keep` backups of a cluster.
-fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
-    let is_time = |text: &str| {
-        let digit = |at: usize, byte: u8| if at == 8 { byte == b'T' } else { byte.is_ascii_digit() };
-        text.len() == 15 && text.bytes().enumerate().all(|(at, byte)| digit(at, byte))
-    };
-    let io = |e: io::Error| failed(format!("{}: {e}", dir.display()));
-    let mut all: Vec<PathBuf> = fs::read_dir(dir).map_err(io)?.flatten().map(|entry| entry.path()).collect();
-    all.retain(|path| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let time = name.strip_prefix(cluster).and_then(|rest| rest.strip_prefix('-'));
-        time.and_then(|rest| rest.strip_suffix("Z.tar.gz")).is_some_and(is_time)
-    });
-    all.sort();
-    all.truncate(all.len().saturating_sub(keep));
-    all.iter().try_for_each(fs::remove_file).map_err(io)?;
-    Ok(all)
 }
 
 /// What is in a backup, for people.
@@ -280,7 +211,7 @@ pub(super) async fn restore(context: &Context, wanted: &Restore) -> Result<Outco
     let (manifest, database) = aside(move || open(&file, &dir, until)).await?;
     let dir = stage.0.clone();
     let write = move |epoch| database.write_beginning(epoch, &dir).map_err(|e| e.to_string());
-    verbs::restore(context, &manifest, wanted.dry.dry_run, Box::new(write)).await
+    zkctl_ops::backup::restore(context, &manifest, wanted.dry.dry_run, Box::new(write)).await
 }
 
 #[cfg(test)]
@@ -292,24 +223,5 @@ mod tests {
         assert_eq!(time("1970-01-01T00:00:10Z"), Ok(10_999));
         assert_eq!(time("1970-01-01T01:00:10+01:00"), Ok(10_999));
         assert!(time("2026-12-17 10:00").is_ok() && time("yesterday").is_err());
-    }
-
-    #[test]
-    fn only_the_oldest_backups_of_the_same_cluster_go() {
-        let dir = std::env::temp_dir().join(format!("zkctl-keep-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
-        let names = [
-            "prod-20261221T040000Z.tar.gz",
-            "prod-20261222T040000Z.tar.gz",
-            "prod-20261223T040000Z.tar.gz",
-            "prod-eu-20261201T040000Z.tar.gz",
-            "prod-keep-this.tar.gz",
-        ];
-        names.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
-        assert_eq!(purge(&dir, "prod", 3).unwrap(), [""; 0].map(PathBuf::from));
-        assert_eq!(purge(&dir, "prod", 2).unwrap(), [dir.join(names[0])]);
-        assert_eq!(fs::read_dir(&dir).unwrap().count(), 4);
-        fs::remove_dir_all(dir).unwrap();
     }
 }

@@ -4,13 +4,13 @@ use serde_json::json;
 
 use super::operate::Screen;
 use super::{out, show};
-use zkctl_ops::check::{Finding, Severity, exit_code};
+use zkctl_ops::check::{Checked, Finding, Severity, exit_code};
 use zkctl_ops::failure::Failure;
-use zkctl_ops::verbs::{self, Checked, Context};
+use zkctl_ops::verbs::Context;
 
 /// Checks the hosts and shows each finding with its fix.
 pub(super) async fn check(context: &Context, names: &[String], screen: &Screen) -> Result<u8, Failure> {
-    let checked = verbs::check(context, names).await?;
+    let checked = zkctl_ops::check::check(context, names).await?;
     if screen.json {
         let Checked { cluster, hosts, findings } = &checked;
         out(&show::json(&json!({

@@ -11,8 +11,8 @@ use super::operate::Screen;
 use super::{err, out, show};
 use zkctl_ops::agent::protocol::Answer;
 use zkctl_ops::failure::{Failure, exit};
-use zkctl_ops::import::{Finding, Found, Login, Weight, has_secrets, version};
-use zkctl_ops::verbs::{self, Context, ImportOptions};
+use zkctl_ops::import::{Finding, Found, ImportOptions, Login, Weight, has_secrets, version};
+use zkctl_ops::verbs::Context;
 
 /// `import`.
 #[derive(Debug, Args)]
@@ -44,7 +44,7 @@ pub(super) async fn import(context: &Context, wanted: &Import, screen: &Screen) 
         login: Login { user: wanted.user.clone(), sudo: wanted.sudo },
         file: context.argument.clone().filter(|_| !to_stdout),
     };
-    let import = verbs::import(context, &options).await?;
+    let import = zkctl_ops::import::import(context, &options).await?;
     let (shown, findings) = (import.file.display(), &import.findings);
     if screen.json {
         out(&show::json(&json!({
@@ -71,7 +71,7 @@ pub(super) async fn import(context: &Context, wanted: &Import, screen: &Screen) 
 }
 
 /// What the operator can do now.
-fn next(import: &verbs::Import) -> String {
+fn next(import: &zkctl_ops::import::Import) -> String {
     let plan = &import.plan;
     if plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() {
         let file = import.file.display();
@@ -126,7 +126,7 @@ fn nodes(members: &[Found]) -> String {
 }
 
 /// What is not known, and what was left out.
-fn others(import: &verbs::Import) -> String {
+fn others(import: &zkctl_ops::import::Import) -> String {
     let mut out = String::new();
     for found in &import.imported.members {
         if let Err(reason) = &found.server {

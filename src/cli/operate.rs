@@ -63,7 +63,7 @@ pub(super) fn servers(
     }
     let tls = match given {
         Some(given) => Some(given),
-        None => verbs::client_tls(&inventory.ensemble).map_err(failed)?,
+        None => zkctl_ops::certificates::client_tls(&inventory.ensemble).map_err(failed)?,
     };
     Ok((ServerList { servers: inventory.ensemble.client_ports(), chroot: String::new() }, tls))
 }

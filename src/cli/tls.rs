@@ -82,7 +82,7 @@ async fn check(context: &Context, screen: &Screen) -> Result<u8, Failure> {
 }
 
 fn client(context: &Context, name: &str, to: &Path, screen: &Screen) -> Result<u8, Failure> {
-    let made = verbs::client_certificate(context, name)?;
+    let made = zkctl_ops::certificates::client_certificate(context, name)?;
     let (own, authority) = (to.join(format!("{name}.pem")), to.join("ca.pem"));
     write(&own, &made.pem, 0o600)?;
     // It is the same for all clients of the cluster.

@@ -3,8 +3,6 @@
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-use super::plan::Refusal;
-
 /// Exit codes of the operator commands.
 pub mod exit {
     pub const FAILED: u8 = 1;
@@ -87,15 +85,6 @@ impl Failure {
     pub fn also(mut self, more: &str) -> Failure {
         self.next.get_or_insert_default().push_str(more);
         self
-    }
-
-    /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
-    pub(super) fn refused(refusals: &[Refusal]) -> Option<Failure> {
-        let exit = refusals.first()?.exit;
-        let lines: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
-        let mut failure = Failure::new(exit, lines.join("\n"));
-        failure.state = Some("nothing was changed".into());
-        Some(failure)
     }
 }
 

@@ -28,31 +28,30 @@
 //! are the truth.
 
 pub mod agent;
-mod archive;
+
 pub mod audit;
-pub mod authority;
+
 pub mod backup;
+pub mod certificates;
 pub mod check;
+mod clock;
 pub mod event;
 pub mod execute;
 pub mod facts;
 pub mod failure;
 pub mod files;
-mod found_file;
+
 pub mod import;
 pub mod inventory;
+mod job;
 mod jvm_settings;
 mod monitoring;
-mod named_files;
+pub mod pem;
 pub mod plan;
 pub mod render;
+#[cfg(test)]
+mod simulated;
 pub mod status;
 mod template;
 pub mod transport;
 pub mod verbs;
-
-/// Seconds since 1970.
-fn unix_seconds() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.map_or(0, |since| since.as_secs())
-}

@@ -3,6 +3,7 @@
 //!
 //! Deliberately absent: decisions about other nodes.
 
+mod admin_commands;
 mod apache;
 mod apply;
 mod changes;
@@ -11,7 +12,6 @@ mod control;
 mod drop_in;
 mod java;
 mod logs;
-mod orders;
 mod owner;
 mod probe;
 mod process;
@@ -21,13 +21,13 @@ mod srvr;
 mod state;
 mod units;
 
+pub(crate) use admin_commands::time_for;
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub use changes::Change;
 pub use client_port::ask;
 pub use drop_in::{DropIn, client_address_of, drop_in};
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
-pub(crate) use orders::time_for;
 pub use probe::{ARCHIVE, free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};
@@ -53,9 +53,9 @@ pub async fn answer(request: Request) -> Response {
             control::stop(&node).await.and_then(|_| apply::retire(&node).map(Response::Applied))
         }
         Request::Destroy { node, data } => apply::destroy(&node, data).map(Response::Applied),
-        Request::Order { node, order } => orders::give(&node, &order).await.map(Response::Ordered),
+        Request::Order { node, order } => admin_commands::give(&node, &order).await.map(Response::Ordered),
         Request::Reconfigure { node, members } => {
-            orders::reconfigure(&node, members).await.map(Response::Ordered)
+            admin_commands::reconfigure(&node, members).await.map(Response::Ordered)
         }
         Request::ReconfigureAsClient { node, auth, members } => {
             reconfig::as_client(&node, auth.as_deref(), members.as_deref()).await.map(Response::Ordered)

@@ -13,9 +13,9 @@ use super::protocol::{
 };
 use super::state::{self, State, sha256};
 use super::{Mode, apache, java, process, units};
-use crate::authority::{certificates_in, seconds_left};
+use crate::clock::unix_seconds;
 use crate::inventory::{Apache, Engine};
-use crate::unix_seconds;
+use crate::pem::{certificates_in, seconds_left};
 use zkctl_proto::config::Tls;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::wire::words::{ReportError, ServerReport};

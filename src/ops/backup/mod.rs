@@ -13,4 +13,12 @@ pub mod archive;
 pub mod fetch;
 pub mod manifest;
 pub mod replace;
+mod restore;
 pub mod source;
+pub mod store;
+mod take;
+#[cfg(test)]
+mod tests;
+
+pub use restore::{Write, restore};
+pub use take::{Read, backup};

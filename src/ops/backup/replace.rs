@@ -139,7 +139,7 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::transport::simulated::run_here;
+    use crate::transport::run_here;
 
     #[test]
     fn the_latest_epoch_is_found_wherever_it_stands() {

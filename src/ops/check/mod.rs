@@ -2,21 +2,23 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `questions` | the scripts that hosts run, and their parsers |
+//! | `host_scripts` | the scripts that hosts run, and their parsers |
 //! | `host` | findings about one host: clock, disks, limits, service |
 //! | `network` | findings between hosts: names, ports |
 //!
 //! The reasons to refuse a deploy come from `plan::converge`, so that `check` and `deploy` agree.
 
 mod host;
+mod host_scripts;
 mod network;
-mod questions;
+mod run;
 #[cfg(test)]
 mod tests;
 
 use serde::Serialize;
 
-pub use questions::{Dial, HostReport, Listener, Place, Reach, clock, dial, disks, read, ways};
+pub use host_scripts::{Dial, HostReport, Listener, Place, Reach, clock, dial, disks, read, ways};
+pub use run::{Checked, check};
 
 use super::facts::{NodeView, Service};
 use super::failure::{Failure, exit};

@@ -3,6 +3,7 @@
 //! A fact is known, or it is unknown with a reason. Nothing is concluded from what is unknown.
 
 mod cluster_file;
+pub(crate) mod named_files;
 
 use std::collections::BTreeMap;
 use std::fmt;

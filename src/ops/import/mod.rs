@@ -9,15 +9,17 @@
 //! | here | from hosts to one ensemble |
 
 mod findings;
-mod questions;
-mod text;
+mod host_scripts;
+mod inventory_text;
+mod run;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub use findings::{Finding, Weight, findings, version};
-pub use questions::{Files, HostReport, Place, Process, Wanted, files, read_files, read_servers, servers};
-pub use text::{Login, has_secrets, text};
+pub use host_scripts::{Files, HostReport, Place, Process, Wanted, files, read_files, read_servers, servers};
+pub use inventory_text::{Login, has_secrets, text};
+pub use run::{Import, ImportOptions, import};
 
 use super::agent::protocol::Answer;
 use super::agent::srvr_answer;
@@ -346,7 +348,7 @@ pub(super) mod tests {
         );
         let command =
             format!("java -Dzookeeper.log.dir={dir}/bin/../logs -Xmx1000m {MAIN} {dir}/bin/../conf/zoo.cfg");
-        let mut process = questions::tests::process(&command, &zoo_cfg);
+        let mut process = host_scripts::tests::process(&command, &zoo_cfg);
         process.unit = None;
         let wanted = wanted(&process, "me").unwrap();
         let script = Some(format!("{dir}/bin/zkServer.sh"));

@@ -8,6 +8,7 @@ use super::connections::{self, Adopted, Progress};
 use super::differences::{self, Need, NodePlan};
 use super::membership::Change;
 use super::model::{Effect, Registry, each};
+use super::zoo_cfg_edit::edited;
 use super::{
     Action, Obstacle, Plan, Refusal, Seen, Step, apache, arithmetic, first_on_each_host, identity,
     several_leaders, split,
@@ -16,7 +17,6 @@ use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::agent::{Java, sha256};
 use crate::facts::{ClusterFile, NodeView, Service, Unreachable, live_members};
 use crate::failure::exit;
-use crate::found_file::edited;
 use crate::inventory::{Engine, Ensemble, Node, Scope, secrets};
 use crate::jvm_settings;
 use crate::render::{RenderError, Rendered, Renderer};

@@ -22,6 +22,7 @@ mod differences;
 mod identity;
 pub mod membership;
 pub mod model;
+mod zoo_cfg_edit;
 
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ use model::{Effect, Life, Model, Registry, Set, bit, each, set_of};
 
 use super::agent::Mode;
 use super::facts::{NodeView, Service};
+use super::failure::Failure;
 use super::inventory::Node;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -47,6 +49,17 @@ pub struct Refusal {
     pub exit: u8,
     /// What is in the way, and the way out.
     pub message: String,
+}
+
+impl Failure {
+    /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
+    pub(crate) fn refused(refusals: &[Refusal]) -> Option<Failure> {
+        let exit = refusals.first()?.exit;
+        let lines: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
+        let mut failure = Failure::new(exit, lines.join("\n"));
+        failure.state = Some("nothing was changed".into());
+        Some(failure)
+    }
 }
 
 /// What keeps a node from becoming what the inventory says, and the way out.

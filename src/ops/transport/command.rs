@@ -118,6 +118,20 @@ fn without_command(said: &str) -> String {
     parts.unwrap_or_else(|| said.to_owned())
 }
 
+/// Runs a script on this machine, without waiting for its disks.
+#[cfg(test)]
+pub(crate) fn run_here(command: &Command) -> Output {
+    let [program, flag, script, values @ ..] = command.words.as_slice() else { panic!("no script") };
+    let input = match &command.input {
+        Input::File(path) => std::fs::File::open(path).unwrap().into(),
+        _ => std::process::Stdio::null(),
+    };
+    let mut here = std::process::Command::new(program);
+    here.arg(flag).arg(format!("sync() {{ :; }}\n{script}")).args(values).stdin(input);
+    let output = here.output().unwrap();
+    Output { code: output.status.code(), stdout: output.stdout, stderr: output.stderr }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

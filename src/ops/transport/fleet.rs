@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::lock::{HostLock, LockError};
-use super::program::Program;
 use super::ssh::Target;
+use super::upload::Program;
 use super::{Command, Host, Output, Transport};
 use crate::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
 use crate::inventory::{Ensemble, Node};

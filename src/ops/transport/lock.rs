@@ -53,7 +53,7 @@ pub struct HostLock {
 }
 
 /// A handle that keeps a lock held on its host.
-pub(super) trait Hold: Send + Sync {
+pub(crate) trait Hold: Send + Sync {
     /// Asks the host whether the lock is still held.
     fn is_held(&self) -> Reply<'_, bool>;
 }
@@ -68,7 +68,7 @@ pub enum LockError {
 
 impl HostLock {
     /// A lock that is released when `held` is dropped.
-    pub(super) fn held_by(held: impl Hold + 'static) -> HostLock {
+    pub(crate) fn held_by(held: impl Hold + 'static) -> HostLock {
         HostLock { held: Box::new(held) }
     }
 

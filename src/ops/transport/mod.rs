@@ -4,14 +4,13 @@
 //! Every argument is quoted by the transport. Scripts are constant and take values as positional parameters.
 //! Deliberately absent: what to run when.
 
+mod audit_log;
 mod command;
-mod explain;
 mod fleet;
-mod journal;
 mod lock;
-mod program;
-#[cfg(test)]
-pub(crate) mod simulated;
+mod ssh_errors;
+mod upload;
+
 mod ssh;
 mod ssh_config;
 mod survey;
@@ -20,11 +19,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(test)]
+pub(crate) use command::run_here;
 pub use command::{Command, Input, Output};
 pub use fleet::{Fleet, Found, NoFacts, Patience, by_host};
+#[cfg(test)]
+pub(crate) use lock::Hold;
 pub use lock::{HostLock, LockError};
-pub use program::{Program, ProgramError};
 pub use ssh::{OwnSsh, Remote, RemoteError, Target};
+pub use upload::{Program, ProgramError};
 
 use super::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 

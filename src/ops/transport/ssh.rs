@@ -14,11 +14,11 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::timeout;
 
 use super::command::{Command, Input, Output};
-use super::explain::Attempt;
 use super::lock::{Hold, HostLock, LockError};
-use super::program::Program;
 use super::ssh_config::{self, whole_seconds};
-use super::{Host, Reply, Transport, journal, survey};
+use super::ssh_errors::Attempt;
+use super::upload::Program;
+use super::{Host, Reply, Transport, audit_log, survey};
 use crate::agent::ask;
 use crate::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 use crate::inventory::{self, Become, Ensemble, HostKeys, Node, Ssh};
@@ -194,11 +194,11 @@ impl Host for Remote {
     }
 
     fn note<'a>(&'a self, base: &'a str, line: &'a str) -> Reply<'a, Result<(), String>> {
-        Box::pin(journal::append(self, base, line))
+        Box::pin(audit_log::append(self, base, line))
     }
 
     fn notes<'a>(&'a self, base: &'a str) -> Reply<'a, Result<String, String>> {
-        Box::pin(journal::read(self, base))
+        Box::pin(audit_log::read(self, base))
     }
 
     fn run(&self, command: Command) -> Reply<'_, Result<Output, String>> {

@@ -9,8 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::command::{Command, TIMED_OUT};
-use super::program::Program;
 use super::ssh::Remote;
+use super::upload::Program;
 use crate::agent::protocol::{
     Answer, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::converge::Outcome;
-use super::{Context, Job, chosen};
 use crate::event::{Event, Question};
 use crate::execute::Planner;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
+use crate::job::{Context, Job, Outcome, chosen};
 use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::plan::model::Effect;

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use super::converge::Outcome;
-use super::{Context, Job, changed_since};
 use crate::event::{Event, Question};
 use crate::execute::Planner;
 use crate::facts::NodeView;
 use crate::failure::Failure;
 use crate::inventory::forget_nodes;
+use crate::job::{Context, Job, Outcome, changed_since};
 use crate::plan::control::destroy as plan_for;
 
 /// Removes programs, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.

@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::converge::renderer;
-use super::{Context, chosen};
 use crate::agent::Srvr;
 use crate::agent::protocol::Answer;
 use crate::event::Event;
 use crate::facts;
 use crate::failure::{Failure, exit};
 use crate::inventory::{self, Connection, Ensemble, InventoryError};
+use crate::job::{Context, chosen, renderer};
 use crate::monitoring;
 use crate::render::Renderer;
 use crate::status::{Status, status};

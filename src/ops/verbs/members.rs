@@ -4,9 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::converge::{ConvergeOptions, Outcome, Wish, converge};
-use super::gone::refuse_if_alive;
-use super::{Context, Job, no_such_node};
+use super::deploy::{ConvergeOptions, Wish, converge};
+use super::liveness::refuse_if_alive;
 use crate::event::Event;
 use crate::execute::Planner;
 use crate::facts::{NodeView, acknowledges_writes, known_elsewhere};
@@ -15,6 +14,7 @@ use crate::inventory::{
     Connection, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of, of_text,
     remove_node, set_host, set_role,
 };
+use crate::job::{Context, Job, Outcome, no_such_node};
 use crate::plan::Plan;
 use crate::plan::control::leave;
 use crate::status::NodeState;

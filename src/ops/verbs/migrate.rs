@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-use super::converge::{ConvergeOptions, Outcome, Wish, converge};
-use super::passwords::{self, Steps, edited};
-use super::{Context, Job, chosen};
+use super::deploy::{ConvergeOptions, Wish, converge};
+use super::session_key::{self, Steps, edited};
 use crate::event::Event;
 use crate::facts::{self, ANSWER};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Engine, Inventory, Node, forget_apache, set_engine};
+use crate::job::{Context, Job, Outcome, chosen};
 use crate::transport::Patience;
 
 /// The data directory of Debian's package.
@@ -26,9 +26,9 @@ pub async fn migrate(
     context.warn(&inventory.warnings);
     let nodes = chosen(&inventory.ensemble, names)?;
     refuse(&nodes, engine)?;
-    if engine == Engine::Apache && nodes.iter().any(passwords::has_key) {
+    if engine == Engine::Apache && nodes.iter().any(session_key::has_key) {
         let steps = Steps { context, options, path: &path };
-        if let Some(outcome) = passwords::are_the_originals(&steps, &inventory).await? {
+        if let Some(outcome) = session_key::are_the_originals(&steps, &inventory).await? {
             return Ok(outcome);
         }
     }
@@ -141,7 +141,7 @@ pub async fn finish_migration(
         "the inventory forgets how Apache's servers are started, and new sessions get passwords that need a key. Every server \
          restarts twice for that",
     );
-    let outcome = passwords::need_the_key(&steps, &inventory.text, forgotten).await?;
+    let outcome = session_key::need_the_key(&steps, &inventory.text, forgotten).await?;
     if outcome.is_everywhere(options) {
         let text = format!("Apache ZooKeeper can be removed from the hosts{purge}");
         context.reporter.report(&Event::Note(text));

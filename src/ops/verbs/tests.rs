@@ -6,17 +6,21 @@ mod audit;
 mod connections;
 mod lost;
 mod reconfig;
-mod restore;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use super::*;
 use crate::agent::protocol::ProcessFacts;
+use crate::check::check;
+use crate::event::Event;
 use crate::event::{Approval, Approver, Question, Reporter};
+use crate::failure::{Failure, exit};
 use crate::inventory::Engine;
+use crate::job::read;
 use crate::plan::converge::AllowedChanges;
-use crate::transport::simulated::{Fault, Hosts};
+use crate::simulated::{Fault, Hosts};
+use crate::transport::Program;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
@@ -45,9 +49,9 @@ impl Approver for Told {
 }
 
 /// Hosts, and a directory with an inventory for them.
-struct World {
-    place: PathBuf,
-    hosts: Hosts,
+pub(crate) struct World {
+    pub(crate) place: PathBuf,
+    pub(crate) hosts: Hosts,
     told: Arc<Told>,
 }
 
@@ -58,7 +62,7 @@ impl Drop for World {
 }
 
 /// An inventory of nodes such as `zk1 zk2 zk3o`, where `o` makes an observer.
-fn inventory(nodes: &str, more: &str) -> String {
+pub(crate) fn inventory(nodes: &str, more: &str) -> String {
     let node = |word: &str| {
         let (name, role) = word.strip_suffix('o').map_or((word, ""), |name| (name, ", role: observer"));
         let id: i64 = name[2..].parse().unwrap();
@@ -68,7 +72,7 @@ fn inventory(nodes: &str, more: &str) -> String {
 }
 
 impl World {
-    fn new(name: &str, nodes: &str) -> World {
+    pub(crate) fn new(name: &str, nodes: &str) -> World {
         let place = std::env::temp_dir().join(format!("zkctl-verbs-{}-{name}", std::process::id()));
         let _ = std::fs::remove_dir_all(&place);
         std::fs::create_dir_all(place.join("inventories")).unwrap();
@@ -81,11 +85,11 @@ impl World {
         self.place.join("inventories/prod.yaml")
     }
 
-    fn write(&self, text: &str) {
+    pub(crate) fn write(&self, text: &str) {
         std::fs::write(self.file(), text).unwrap();
     }
 
-    fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         Context {
             directory: self.place.clone(),
             argument: None,
@@ -99,7 +103,7 @@ impl World {
         }
     }
 
-    fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
         runtime.unwrap().block_on(work)
     }
@@ -239,7 +243,7 @@ fn replace(name: &str, host: &str) -> Doing {
     Doing::Members(MemberChange::Replace { name, host, address: None, ports: [None; 3] })
 }
 
-fn deployed(world: &World) {
+pub(crate) fn deployed(world: &World) {
     world.run(&Doing::Deploy).unwrap();
 }
 
@@ -915,7 +919,7 @@ fn an_open_view_stays_with_its_inventory() {
     let other = world.place.join("inventories/test.yaml");
     std::fs::write(&other, inventory("zk2", "")).unwrap();
     std::fs::create_dir_all(world.place.join(".zkctl")).unwrap();
-    std::fs::write(inventory::current_file(&world.place), other.display().to_string()).unwrap();
+    std::fs::write(crate::inventory::current_file(&world.place), other.display().to_string()).unwrap();
     assert_eq!(world.context().load().unwrap().0, other);
     assert_eq!(context.load().unwrap().0, world.file());
 }

@@ -34,10 +34,11 @@ use guard::Guard;
 use sessions::Told;
 use tree::Tree;
 use zkctl_client::Tls;
+use zkctl_ops::certificates::client_tls;
 use zkctl_ops::event::{Event, Reporter};
 use zkctl_ops::failure::{Failure, exit};
 use zkctl_ops::inventory::Ensemble;
-use zkctl_ops::verbs::{Context, client_tls};
+use zkctl_ops::verbs::Context;
 use zkctl_web_assets::FILES;
 
 /// What the answers are made from.

@@ -1,7 +1,7 @@
 //! Apache ZooKeeper from an archive, on simulated hosts.
 
 use super::*;
-use crate::archive::example;
+use crate::job::apache_archive::example;
 
 const APACHE: &str = "zk1/3 of Apache zk2/3 of Apache zk3/3 of Apache";
 

@@ -1,5 +1,7 @@
 //! Hosts, connections and locks that are lost while a verb runs, and what was done before it ran.
 
+use std::sync::atomic::Ordering;
+
 use super::*;
 use crate::agent::protocol::NodeFacts;
 use crate::transport::Output;

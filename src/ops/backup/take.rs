@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Context, Job, chosen, utc_now};
-use crate::backup::fetch::{Fetched, fetch};
-use crate::backup::manifest::{Manifest, VERSION};
-use crate::backup::source::{choose, last_txn};
+use super::fetch::{Fetched, fetch};
+use super::manifest::{Manifest, VERSION};
+use super::source::{choose, last_txn};
 use crate::event::Event;
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
+use crate::job::{Context, Job, chosen, utc_now};
 use crate::transport::Patience;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};

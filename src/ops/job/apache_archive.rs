@@ -9,8 +9,8 @@ use flate2::read::GzDecoder;
 use sha2::{Digest, Sha256, Sha512};
 use thiserror::Error;
 
-use super::inventory::{APACHE_RELEASE, Apache};
-use super::transport::Program;
+use crate::inventory::{APACHE_RELEASE, Apache};
+use crate::transport::Program;
 
 /// Why an archive cannot be used, and what to do.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -159,7 +159,7 @@ fn version(archive: &[u8]) -> Result<String, NoServer> {
 
 /// Writes an archive that looks like one of this version into a directory, and its SHA-512 beside it.
 #[cfg(test)]
-pub(super) fn example(directory: &Path, version: &str) -> PathBuf {
+pub(crate) fn example(directory: &Path, version: &str) -> PathBuf {
     let file = directory.join(format!("apache-zookeeper-{version}-bin.tar.gz"));
     let bytes = tests::archive("x", &["bin/zkServer.sh", &format!("lib/zookeeper-{version}.jar")]);
     fs::write(beside(&file), hex::encode(Sha512::digest(&bytes))).unwrap();

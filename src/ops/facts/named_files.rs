@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::facts::NodeView;
-use super::inventory::{Ensemble, Node};
-use super::transport::{Command, Fleet, by_host};
+use crate::facts::NodeView;
+use crate::inventory::{Ensemble, Node};
+use crate::transport::{Command, Fleet, by_host};
 
 /// Takes two arguments per file: the user that must read it (empty for the current user), and its path. Prints the
 /// index of each missing or unreadable file.
@@ -45,7 +45,7 @@ fn named(node: &Node) -> Vec<(&str, &str)> {
 }
 
 /// Checks the files and records problems in each node's facts. Nothing is recorded for a host that does not respond.
-pub(super) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, views: &mut [NodeView]) {
+pub(crate) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, views: &mut [NodeView]) {
     let mut tasks = JoinSet::new();
     for (_, here) in by_host(ensemble, &ensemble.nodes) {
         let nodes: Vec<Node> = here.into_iter().filter(|node| !named(node).is_empty()).cloned().collect();
@@ -123,7 +123,7 @@ mod tests {
         let ask = || {
             let values =
                 named(&nodes[0]).into_iter().flat_map(|(_, path)| ["nobody".to_owned(), path.to_owned()]);
-            let said = crate::transport::simulated::run_here(&Command::script(SCRIPT, values));
+            let said = crate::transport::run_here(&Command::script(SCRIPT, values));
             problems(&nodes, &said.stdout).into_iter().map(|(_, what, _)| what).collect::<Vec<_>>()
         };
         set_mode(0o600);

@@ -7,16 +7,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::task::JoinSet;
 
-use super::{Context, Job, Outcome, utc_now};
+use super::manifest::Manifest;
+use super::replace;
+use super::source::zxid_of;
 use crate::agent::protocol::Answer;
-use crate::backup::manifest::Manifest;
-use crate::backup::replace;
-use crate::backup::source::zxid_of;
 use crate::event::{Event, Question, Reporter};
 use crate::execute::{Executor, Planner, keeps_locks};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
+use crate::job::{Context, Job, Outcome, utc_now};
 use crate::plan::control::{Control, Verb, control, restore as plan_for};
 use crate::plan::converge::{FIRST_LOG_BYTES, lacks_room};
 use crate::plan::model::Effect;

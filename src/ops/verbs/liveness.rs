@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::Job;
 use crate::check::{Dial, HostReport, Reach, dial, read};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
+use crate::job::Job;
 use crate::transport::by_host;
 
 /// Refuses to take a server for gone that runs, or that can be started. Where ssh does not reach its host, the other hosts try

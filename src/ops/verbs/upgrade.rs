@@ -5,14 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::converge::{Outcome, archive, program};
-use super::{Context, Job, chosen};
 use crate::agent::protocol::NodeFacts;
 use crate::event::Event;
 use crate::execute::{Executor, Planner};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Engine, Ensemble, Node};
+use crate::job::{Context, Job, Outcome, archive, chosen, program};
 use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::status::status;

@@ -11,6 +11,7 @@ use rcgen::{
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::pem::certificates_in;
 use zkctl_security::{check_identity, check_names, validity};
 
 const DAY: u64 = 24 * 60 * 60;
@@ -113,24 +114,6 @@ fn valid_for(params: &mut CertificateParams, now: u64, days: u64) {
     params.not_after = at(now + days * DAY);
 }
 
-/// The certificates in a PEM file, without any private key.
-pub fn certificates_in(text: &str) -> String {
-    let mut inside = false;
-    let lines = text.lines().filter(|line| {
-        let begins = line.starts_with("-----BEGIN CERTIFICATE");
-        let was_inside = inside || begins;
-        inside = was_inside && !line.starts_with("-----END");
-        was_inside
-    });
-    lines.flat_map(|line| [line, "\n"]).collect()
-}
-
-/// Seconds until the first certificate in a PEM file expires; negative once it has expired.
-pub fn seconds_left(pem: &str, now: u64) -> Option<i64> {
-    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
-    Some(validity(&certificate)?.end as i64 - now as i64)
-}
-
 /// Why the first certificate in this PEM file must be renewed; `None` if it is still good.
 pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> {
     let Ok(certificate) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
@@ -151,6 +134,7 @@ pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pem::seconds_left;
     use zkctl_security::subject;
 
     const NOW: u64 = 1_800_000_000;

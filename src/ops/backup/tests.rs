@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::*;
+use super::restore;
 use crate::agent::protocol::{NodeFacts, TakenPort};
 use crate::backup::manifest::Manifest;
+use crate::failure::Failure;
+use crate::job::Outcome;
 use crate::transport::Output;
-use crate::transport::simulated::run_here;
+use crate::transport::run_here;
+use crate::verbs::tests::{World, deployed, inventory};
 
 const NODES: [&str; 3] = ["zk1", "zk2", "zk3"];
 

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use super::converge::{ConvergeOptions, Outcome, Wish, converge};
-use super::{Context, read, stem};
+use super::deploy::{ConvergeOptions, Wish, converge};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node, secrets};
+use crate::job::{Context, Outcome, read, stem};
 
 /// Moves the ensemble of the inventory `from` to the nodes of the present one.
 pub async fn move_ensemble(

@@ -1,25 +1,23 @@
 //! `deploy`, and all other verbs that make nodes what the inventory says.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::certificates::{self, NewAuthority};
-use super::gone::refuse_if_alive;
+use super::liveness::refuse_if_alive;
 use super::members::Leaving;
-use super::{Context, Job, changed_since, replace_file};
-use crate::archive;
+use crate::certificates::{self, NewAuthority};
+use crate::job::{Context, Job, Outcome, archive, changed_since, goal, program, renderer};
+
 use crate::event::{Event, Question};
 use crate::execute::{Executor, Planner};
-use crate::facts::{self, ClusterFile, NodeView};
+use crate::facts::NodeView;
+use crate::facts::named_files;
 use crate::failure::{Failure, exit};
-use crate::inventory::{Ensemble, Inventory, refuse_second, remember, remember_nodes, secrets};
-use crate::named_files;
+use crate::inventory::{Inventory, refuse_second, remember, remember_nodes};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal};
-use crate::render::{RenderError, Renderer};
-use crate::status::{Status, status};
-use crate::transport::Program;
+use crate::status::status;
 
 /// How to converge.
 #[derive(Clone, Debug, Default)]
@@ -31,18 +29,6 @@ pub struct ConvergeOptions {
     /// Templates to use instead of the embedded ones.
     pub template_dir: Option<PathBuf>,
     pub allowed: AllowedChanges,
-}
-
-/// What came of it.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    pub plan: Plan,
-    /// Whether it was carried out.
-    pub done: bool,
-    /// How things are now; absent after `--dry-run` and refusals.
-    pub status: Option<Status>,
-    /// Why it was not carried out.
-    pub refused: Option<Failure>,
 }
 
 /// What is to be made true.
@@ -69,29 +55,6 @@ pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outc
     converge(context, options, Wish::new("deploy", path, inventory)).await
 }
 
-/// Templates and secrets, read once and checked for every node.
-pub(super) fn renderer(
-    ensemble: &mut Ensemble,
-    templates: Option<&std::path::Path>,
-) -> Result<Renderer, Failure> {
-    let keys = secrets::look_up(ensemble).map_err(|why| Failure::new(exit::INVALID, why))?;
-    let invalid = |e: RenderError| Failure::new(exit::INVALID, e.to_string());
-    let renderer = Renderer::new(templates).map_err(invalid)?.hide(keys);
-    for node in &ensemble.nodes {
-        renderer.render(ensemble, node, &ensemble.members()).map_err(invalid)?;
-    }
-    Ok(renderer)
-}
-
-/// The cluster's id, as its nodes have it.
-fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
-    let files = views.iter().filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
-    let own = files.filter_map(ClusterFile::read).filter(|file| file.name == ensemble.name);
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    own.for_each(|file| *counts.entry(file.id).or_default() += 1);
-    counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
-}
-
 pub(super) async fn converge(
     context: &Context,
     options: &ConvergeOptions,
@@ -113,45 +76,6 @@ pub(super) async fn converge(
     let goal = Arc::new(Goal { archive, certificates, ..goal });
     let outcome = carry_out(&job, options, &Wish { authority, ..wish }, goal, views).await;
     job.end(outcome).await
-}
-
-/// What is to be true of the job's ensemble, of which `views` are the facts.
-pub(super) fn goal(
-    job: &Job<'_>,
-    renderer: Renderer,
-    program: Arc<Program>,
-    allowed: AllowedChanges,
-    views: &[NodeView],
-) -> Goal {
-    Goal {
-        cluster_id: cluster_id(&job.ensemble, views),
-        ensemble: Goal::known(&job.ensemble, views),
-        renderer: Arc::new(renderer),
-        program,
-        archive: None,
-        allowed,
-        certificates: BTreeMap::new(),
-        adopted: BTreeMap::new(),
-    }
-}
-
-/// The archive of Apache ZooKeeper, if nodes of this ensemble get it.
-pub(super) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<Arc<Program>>, Failure> {
-    let Some(node) = ensemble.nodes.iter().find(|node| node.gets_apache()) else { return Ok(None) };
-    let downloading = |url: &str| context.reporter.report(&Event::Note(format!("downloading {url}")));
-    let program = archive::read(&node.apache, downloading).map_err(|refused| {
-        Failure::new(exit::INVALID, refused.what).next(refused.fix).state("nothing was changed")
-    })?;
-    Ok(Some(Arc::new(program)))
-}
-
-/// The program in `file`, or the one that runs now.
-pub(super) fn program(file: Option<&std::path::Path>) -> Result<Arc<Program>, Failure> {
-    let program = match file {
-        Some(file) => Program::of(Some(file)).map(Arc::new),
-        None => Program::own(),
-    };
-    program.map_err(|e| Failure::new(exit::USAGE, e.to_string()))
 }
 
 /// What the operator is asked. To agree to a loss, the cluster's name is typed.
@@ -275,5 +199,52 @@ impl Wish<'_> {
             );
             context.reporter.report(&Event::Warning(text));
         }
+    }
+}
+
+/// Gives an inventory its new text, unless somebody has changed it since `before` was read. A link stays one.
+fn replace_file(path: &Path, before: &str, text: &str) -> Result<(), Failure> {
+    let failed = |e: std::io::Error| {
+        Failure::new(exit::FAILED, format!("{} could not be written: {e}", path.display()))
+    };
+    let path = std::fs::canonicalize(path).map_err(failed)?;
+    let now = std::fs::read_to_string(&path).map_err(failed)?;
+    if now == text {
+        return Ok(());
+    }
+    if now != before {
+        let what = format!("{} was changed by somebody else meanwhile; nothing was done", path.display());
+        return Err(Failure::new(exit::FAILED, what).next("run the command again"));
+    }
+    let mut part = path.clone().into_os_string();
+    part.push(".part");
+    let mode = std::fs::metadata(&path).map_err(failed)?.permissions();
+    std::fs::write(&part, text).map_err(failed)?;
+    std::fs::set_permissions(&part, mode).map_err(failed)?;
+    std::fs::rename(part, path).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edit_keeps_what_others_wrote_meanwhile_and_links() {
+        let place = std::env::temp_dir().join(format!("zkctl-replace-{}", std::process::id()));
+        let _ = std::fs::remove_dir_all(&place);
+        std::fs::create_dir_all(place.join("real")).unwrap();
+        let (file, link) = (place.join("real/inv.yaml"), place.join("inv.yaml"));
+        std::fs::write(&file, "a").unwrap();
+        std::os::unix::fs::symlink("real/inv.yaml", &link).unwrap();
+        replace_file(&link, "a", "b").unwrap();
+        assert!(link.is_symlink() && !file.is_symlink());
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), "b");
+        // Twice the same is no change by somebody else.
+        replace_file(&link, "a", "b").unwrap();
+        std::fs::write(&file, "b and mine").unwrap();
+        let refused = replace_file(&link, "b", "c").unwrap_err();
+        assert!(refused.what.contains("changed by somebody else meanwhile"), "{refused}");
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), "b and mine");
+        std::fs::remove_dir_all(place).unwrap();
     }
 }

@@ -9,11 +9,11 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::converge::{ConvergeOptions, Outcome, Wish, converge};
-use super::{Context, utc_now};
+use super::deploy::{ConvergeOptions, Wish, converge};
 use crate::event::{Approval, Approver, Event, Question};
 use crate::failure::{Failure, exit};
 use crate::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
+use crate::job::{Context, Outcome, utc_now};
 
 /// The secret from which passwords are made.
 const KEY: &str = "zkctl.session.key";
@@ -42,7 +42,7 @@ impl Steps<'_> {
     async fn next(&self, settings: &[(&str, &str)]) -> Result<Outcome, Failure> {
         let approver = Arc::new(Agreed(Arc::clone(&self.context.approver)));
         let context = Context { approver, ..self.context.clone() };
-        let inventory = super::read(self.path)?;
+        let inventory = crate::job::read(self.path)?;
         let new = edited(self.path, &inventory, |file, text, base| set_config(file, text, base, settings))?;
         self.take(&context, &inventory.text, new).await
     }
@@ -108,7 +108,7 @@ pub(super) async fn need_the_key(
         new
     };
     let outcome = steps.take(steps.context, before, first).await;
-    let inventory = super::read(steps.path)?;
+    let inventory = crate::job::read(steps.path)?;
     if made && !inventory.ensemble.nodes.iter().any(has_key) {
         // Nothing was begun.
         let _ = fs::remove_file(&file);

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::{Context, Job, chosen};
 use crate::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::agent::{time_for, time_of};
 use crate::event::Event;
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
+use crate::job::{Context, Job, Said, chosen};
 use crate::plan::Plan;
 use crate::render::settings;
 use crate::transport::{Command, Fleet, Output, Patience, Program, by_host};
@@ -26,13 +26,6 @@ const COMMAND: Duration = Duration::from_secs(3600);
 const ASK: Duration = Duration::from_secs(10);
 /// After this long, the operator is told which servers have not answered yet.
 const SLOW: Duration = Duration::from_secs(3);
-
-/// What came from one node, or from the host of several.
-#[derive(Clone, Debug)]
-pub struct Said<T> {
-    pub node: String,
-    pub result: Result<T, String>,
-}
 
 /// Runs a command on every host, once for each. `told` gets each result as it comes.
 pub async fn exec(

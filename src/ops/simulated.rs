@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use super::lock::Hold;
-use super::{Command, Host, HostLock, Input, LockError, Output, Program, Reply, Target, Transport};
 use crate::agent::protocol::{
     Answer, ApplyRequest, AwaitRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts,
     Request, Response, SCHEMA, Started,
 };
 use crate::agent::{Java, Mode, Srvr, allows_reconfig, client, configuration, settings_sha256, sha256};
-use crate::authority::certificates_in;
 use crate::inventory::Engine;
+use crate::pem::certificates_in;
 use crate::plan::model::{Life, Model, Registry, bit};
+use crate::transport::{Command, Hold, Host, HostLock, LockError, Output, Program, Reply, Target, Transport};
 use zkctl_proto::config::{Draft, MemberList, MyId, names_members, without};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::order::{self, Order};
@@ -74,19 +73,6 @@ struct State {
 
 /// Answers a host's commands.
 type Shell = Arc<dyn Fn(&str, &Command) -> Output + Send + Sync>;
-
-/// Runs a script on this machine, without waiting for its disks.
-pub(crate) fn run_here(command: &Command) -> Output {
-    let [program, flag, script, values @ ..] = command.words.as_slice() else { panic!("no script") };
-    let input = match &command.input {
-        Input::File(path) => std::fs::File::open(path).unwrap().into(),
-        _ => std::process::Stdio::null(),
-    };
-    let mut here = std::process::Command::new(program);
-    here.arg(flag).arg(format!("sync() {{ :; }}\n{script}")).args(values).stdin(input);
-    let output = here.output().unwrap();
-    Output { code: output.status.code(), stdout: output.stdout, stderr: output.stderr }
-}
 
 /// All hosts that there are.
 #[derive(Clone, Default)]

@@ -1,5 +1,7 @@
 //! Certificates for `tls` in an inventory: where the authority's key is kept, which nodes get a new certificate, and those of clients.
 
+pub mod authority;
+
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::IpAddr;
@@ -10,15 +12,16 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::Context;
-use crate::authority::{Authority, Holder, certificates_in, reason_to_renew};
+use self::authority::{Authority, Holder, reason_to_renew};
+use crate::clock::unix_seconds;
 use crate::event::Event;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::tls::{Certificates, for_node, own_authority};
 use crate::inventory::{self, Ensemble, Node, secrets};
+use crate::job::Context;
+use crate::pem::certificates_in;
 use crate::plan::converge::Certificate;
-use crate::unix_seconds;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use zkctl_client::{Tls, takes_only_tls};
@@ -34,14 +37,14 @@ const OTHERS: Duration = Duration::from_millis(200);
 
 /// An authority that has no file yet.
 #[derive(Clone, Debug)]
-pub(super) struct NewAuthority {
+pub(crate) struct NewAuthority {
     file: PathBuf,
     text: String,
 }
 
 impl NewAuthority {
     /// Writes the file, which only this user may read.
-    pub(super) fn save(&self, context: &Context) -> Result<(), Failure> {
+    pub(crate) fn save(&self, context: &Context) -> Result<(), Failure> {
         let file = self.file.display();
         let text = format!(
             "the key of the cluster's certificate authority is in {file}: keep it, keep it secret, and out of git"
@@ -81,7 +84,7 @@ fn hosts(node: &Node) -> Vec<String> {
 }
 
 /// The certificate for each node whose facts are known, and the authority if it is a new one. Nothing is written.
-pub(super) fn issue(
+pub(crate) fn issue(
     ensemble: &Ensemble,
     views: &[NodeView],
 ) -> Result<(BTreeMap<Sid, Certificate>, Option<NewAuthority>), Failure> {

@@ -7,16 +7,15 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::converge::{goal, program, renderer};
-use super::{Context, Job};
-use crate::event::Event;
-use crate::facts::{self, ANSWER};
-use crate::failure::{Failure, exit};
-use crate::import::{
+use super::{
     Asked, Finding, Imported, Login, Seen, Server, assemble, files, findings, read_files, read_servers,
     servers, text, wanted,
 };
+use crate::event::Event;
+use crate::facts::{self, ANSWER};
+use crate::failure::{Failure, exit};
 use crate::inventory::{Become, Ensemble, Ssh, parse};
+use crate::job::{Context, Job, goal, program, renderer};
 use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
 use crate::transport::{Fleet, Output, Patience, Target};
@@ -88,7 +87,8 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
     })?;
     let mut ensemble = Ensemble { file: file.to_owned(), ..ensemble };
     let renderer = renderer(&mut ensemble, None).map_err(|failure| invalid(failure.what.clone()))?;
-    let job = Job { fleet: Arc::clone(fleet), ..Job::new(context, ensemble) };
+    let mut job = Job::new(context, ensemble);
+    job.fleet = Arc::clone(fleet);
     let views = facts::gather(&job.fleet, &job.ensemble, false, Patience::ForAnswers(ANSWER)).await;
     Ok(converge(&goal(&job, renderer, program(None)?, AllowedChanges::default(), &views), &views))
 }

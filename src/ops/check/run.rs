@@ -6,16 +6,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
-use super::converge::{archive, goal, program, renderer};
-use super::{Context, Job, certificates, chosen};
-use crate::check::{
-    CheckedHost, Finding, HostReport, Trouble, clock, disks, findings, lacks_quorum, read, ways,
-};
+use super::{CheckedHost, Finding, HostReport, Trouble, clock, disks, findings, lacks_quorum, read, ways};
+use crate::certificates;
 use crate::event::Event;
+use crate::facts::named_files;
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::Failure;
 use crate::inventory::{Ensemble, Node};
-use crate::named_files;
+use crate::job::{Context, Job, archive, chosen, goal, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, Patience, by_host};
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::agent::configuration;
-use super::inventory::secrets::is_secret;
+use crate::agent::configuration;
+use crate::inventory::secrets::is_secret;
 use zkctl_proto::config::{Properties, names_members};
 
 /// Apache ZooKeeper's defaults for the settings that every inventory has.

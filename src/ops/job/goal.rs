@@ -1,0 +1,75 @@
+//! What `deploy`, `check` and `import` plan from: templates, binaries and the goal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Context, Job, apache_archive};
+use crate::event::Event;
+use crate::facts::{self, ClusterFile, NodeView};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Ensemble, secrets};
+use crate::plan::converge::{AllowedChanges, Goal};
+use crate::render::{RenderError, Renderer};
+use crate::transport::Program;
+
+/// Templates and secrets, read once and checked for every node.
+pub(crate) fn renderer(
+    ensemble: &mut Ensemble,
+    templates: Option<&std::path::Path>,
+) -> Result<Renderer, Failure> {
+    let keys = secrets::look_up(ensemble).map_err(|why| Failure::new(exit::INVALID, why))?;
+    let invalid = |e: RenderError| Failure::new(exit::INVALID, e.to_string());
+    let renderer = Renderer::new(templates).map_err(invalid)?.hide(keys);
+    for node in &ensemble.nodes {
+        renderer.render(ensemble, node, &ensemble.members()).map_err(invalid)?;
+    }
+    Ok(renderer)
+}
+
+/// The cluster's id, as its nodes have it.
+fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
+    let files = views.iter().filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
+    let own = files.filter_map(ClusterFile::read).filter(|file| file.name == ensemble.name);
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    own.for_each(|file| *counts.entry(file.id).or_default() += 1);
+    counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
+}
+
+/// What is to be true of the job's ensemble, of which `views` are the facts.
+pub(crate) fn goal(
+    job: &Job<'_>,
+    renderer: Renderer,
+    program: Arc<Program>,
+    allowed: AllowedChanges,
+    views: &[NodeView],
+) -> Goal {
+    Goal {
+        cluster_id: cluster_id(&job.ensemble, views),
+        ensemble: Goal::known(&job.ensemble, views),
+        renderer: Arc::new(renderer),
+        program,
+        archive: None,
+        allowed,
+        certificates: BTreeMap::new(),
+        adopted: BTreeMap::new(),
+    }
+}
+
+/// The archive of Apache ZooKeeper, if nodes of this ensemble get it.
+pub(crate) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<Arc<Program>>, Failure> {
+    let Some(node) = ensemble.nodes.iter().find(|node| node.gets_apache()) else { return Ok(None) };
+    let downloading = |url: &str| context.reporter.report(&Event::Note(format!("downloading {url}")));
+    let program = apache_archive::read(&node.apache, downloading).map_err(|refused| {
+        Failure::new(exit::INVALID, refused.what).next(refused.fix).state("nothing was changed")
+    })?;
+    Ok(Some(Arc::new(program)))
+}
+
+/// The program in `file`, or the one that runs now.
+pub(crate) fn program(file: Option<&std::path::Path>) -> Result<Arc<Program>, Failure> {
+    let program = match file {
+        Some(file) => Program::of(Some(file)).map(Arc::new),
+        None => Program::own(),
+    };
+    program.map_err(|e| Failure::new(exit::USAGE, e.to_string()))
+}

@@ -1,0 +1,271 @@
+//! What all commands share: their context, the connections and locks of one run, and its outcome.
+
+pub(crate) mod apache_archive;
+mod audit_log;
+mod goal;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(crate) use goal::{archive, goal, program, renderer};
+
+use super::event::{Approval, Approver, Event, Question, Reporter};
+use super::execute::{Executor, Planner};
+use super::facts::{self, NodeView};
+use super::failure::{Failure, exit};
+use super::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
+use super::plan::Plan;
+use super::plan::converge::Goal;
+use super::status::Status;
+use super::transport::{Fleet, HostLock, LockError, Program, Transport};
+use zkctl_proto::config::nearest;
+use zkctl_proto::time::rfc3339;
+
+/// What every verb works with.
+#[derive(Clone)]
+pub struct Context {
+    /// The directory the operator is in.
+    pub directory: PathBuf,
+    /// The inventory named on the command line.
+    pub argument: Option<PathBuf>,
+    /// `ZKCTL_INVENTORY`.
+    pub environment: Option<PathBuf>,
+    /// How hosts are reached.
+    pub transport: Arc<dyn Transport>,
+    /// Who is told.
+    pub reporter: Arc<dyn Reporter>,
+    /// Who is asked.
+    pub approver: Arc<dyn Approver>,
+    /// Set when the operator wants to stop: the step under way is finished, no other begins.
+    pub interrupted: Arc<AtomicBool>,
+    /// Whether anything may have been changed yet.
+    pub changes: Arc<AtomicBool>,
+    /// The command as it was typed.
+    pub command: String,
+}
+
+/// What came of it.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    pub plan: Plan,
+    /// Whether it was carried out.
+    pub done: bool,
+    /// How things are now; absent after `--dry-run` and refusals.
+    pub status: Option<Status>,
+    /// Why it was not carried out.
+    pub refused: Option<Failure>,
+}
+
+/// What came from one node, or from the host of several.
+#[derive(Clone, Debug)]
+pub struct Said<T> {
+    pub node: String,
+    pub result: Result<T, String>,
+}
+
+/// Reads an inventory.
+pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
+    inventory::load(path).map_err(|e| {
+        let code = match e {
+            inventory::InventoryError::Unreadable { .. } => exit::USAGE,
+            inventory::InventoryError::Invalid(_) => exit::INVALID,
+        };
+        let failure = Failure::new(code, e.to_string());
+        // `zkctl deploy zk1`, say.
+        let is_yaml = path.extension().is_some_and(|end| end == "yaml" || end == "yml");
+        if code == exit::USAGE && !is_yaml {
+            failure.next("name an inventory, such as inventories/prod.yaml; it says what each node is to be")
+        } else {
+            failure
+        }
+    })
+}
+
+/// What an operator is told who interrupts a verb early.
+pub const NOT_BEGUN: &str = "interrupted; nothing was changed";
+
+impl Context {
+    /// Finds and reads the inventory, and says which one it is.
+    pub fn load(&self) -> Result<(PathBuf, Inventory), Failure> {
+        let (path, why) = locate(&self.directory, self.argument.as_deref(), self.environment.as_deref())
+            .map_err(|e| Failure::new(exit::USAGE, e.to_string()))?;
+        self.reporter.report(&Event::Inventory { file: path.display().to_string(), why: why.remark() });
+        let full = self.directory.join(&path);
+        let inventory = read(&full)?;
+        Ok((full, inventory))
+    }
+
+    /// This context, from now on with the inventory that `load` finds now. Another one may be deployed while a view is open.
+    pub fn settled(&self) -> Result<Context, Failure> {
+        let (file, _) = self.load()?;
+        Ok(Context { argument: Some(file), ..self.clone() })
+    }
+
+    /// Reports what in an inventory is worth a second look.
+    pub(crate) fn warn(&self, warnings: &[InventoryProblem]) {
+        self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
+    }
+
+    pub(crate) fn report_all(
+        &self,
+        texts: impl IntoIterator<Item = String>,
+        event: fn(String) -> Event<'static>,
+    ) {
+        texts.into_iter().for_each(|text| self.reporter.report(&event(text)));
+    }
+
+    /// Asks a yes-or-no question, and turns anything but yes into a failure.
+    pub(crate) fn agree(&self, text: &str) -> Result<(), Failure> {
+        self.agree_to(&Question::plain(text))
+    }
+
+    /// Asks, and turns anything but yes into a failure.
+    pub fn agree_to(&self, question: &Question) -> Result<(), Failure> {
+        match self.approver.approve(question) {
+            Approval::Yes => Ok(()),
+            Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
+            Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
+            Approval::CannotAsk => {
+                Err(Failure::new(exit::DECLINED, "this needs a confirmation, and there is no terminal").next(
+                    match question.typed.as_ref().filter(|_| question.certain) {
+                        Some(name) => format!("pass --confirm {name} to agree beforehand"),
+                        None => "pass --yes to agree beforehand".into(),
+                    },
+                ))
+            }
+        }
+    }
+}
+
+/// What a verb needs to plan for an ensemble and to act on it.
+pub(crate) struct Job<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) ensemble: Arc<Ensemble>,
+    pub(crate) fleet: Arc<Fleet>,
+    /// What the audit log has of this verb so far.
+    noted: tokio::sync::Mutex<Option<audit_log::Noted>>,
+}
+
+impl Job<'_> {
+    pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
+        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
+        Job { context, ensemble: Arc::new(ensemble), fleet, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// The facts, once the servers that run have found their leader or have had some seconds for it.
+    pub(crate) async fn settled_facts(&self) -> Vec<NodeView> {
+        let interrupted = || self.context.interrupted.load(Ordering::Relaxed);
+        let tell = |text| self.context.reporter.report(&Event::Note(text));
+        facts::gather_settled(&self.fleet, &self.ensemble, interrupted, tell).await
+    }
+
+    /// `program` is for servers that get a program; this one unless named.
+    pub(crate) fn executor(
+        &self,
+        planner: Planner,
+        goal: Option<Arc<Goal>>,
+        program: Option<Arc<Program>>,
+    ) -> Result<Executor, Failure> {
+        let agent = goal::program(None)?;
+        Ok(Executor {
+            ensemble: Arc::clone(&self.ensemble),
+            fleet: Arc::clone(&self.fleet),
+            planner,
+            goal,
+            program: program.unwrap_or_else(|| Arc::clone(&agent)),
+            archive: None,
+            agent,
+            reporter: Arc::clone(&self.context.reporter),
+            interrupted: Arc::clone(&self.context.interrupted),
+        })
+    }
+
+    /// The locks of every node whose host can be reached: what is done to one node concerns the others. Changes begin
+    /// with them.
+    pub(crate) async fn lock(
+        &self,
+        views: &[NodeView],
+        verb: &str,
+        plan: &Plan,
+    ) -> Result<Vec<Arc<HostLock>>, Failure> {
+        self.context.changes.store(true, Ordering::Relaxed);
+        let nodes: Vec<Node> = views.iter().filter(|v| v.facts.is_ok()).map(|v| v.node.clone()).collect();
+        let locks = self.fleet.lock(&self.ensemble, &nodes, &holder(verb)).await;
+        let locks = locks.map_err(|(node, error)| match error {
+            LockError::Taken(who) => {
+                Failure::new(exit::LOCKED, format!("somebody else is operating {node}: {who}"))
+                    .next("wait until that is done; the lock goes with the process that holds it")
+            }
+            LockError::Failed(why) => {
+                let mut failure = Failure::new(exit::FAILED, format!("{node}: its lock could not be taken"));
+                failure.answer = Some(why);
+                failure
+            }
+        })?;
+        self.note_begin(nodes, plan).await;
+        Ok(locks)
+    }
+}
+
+/// The nodes with these names; all when none is named.
+pub(crate) fn chosen(ensemble: &Ensemble, names: &[String]) -> Result<Vec<Node>, Failure> {
+    if let Some(name) = names.iter().find(|name| ensemble.node(name).is_none()) {
+        return Err(no_such_node(ensemble, name));
+    }
+    let named = |node: &&Node| names.is_empty() || names.contains(&node.name);
+    Ok(ensemble.nodes.iter().filter(named).cloned().collect())
+}
+
+/// A node that the inventory does not have: those it has, and the one that was probably meant. Names that
+/// differ in their number only are no slip: whoever types zk4 does not mean zk1.
+pub(crate) fn no_such_node(ensemble: &Ensemble, name: &str) -> Failure {
+    let names: Vec<&str> = ensemble.nodes.iter().map(|n| n.name.as_str()).collect();
+    let near = nearest(name, names.iter().copied().filter(|n| stem(n) != stem(name)));
+    let near = near.map(|n| format!("did you mean {n}? ")).unwrap_or_default();
+    let next = format!("{near}nodes: {}", names.join(", "));
+    Failure::new(exit::USAGE, format!("there is no node {name} in the inventory")).next(next)
+}
+
+pub(crate) fn stem(name: &str) -> &str {
+    name.trim_end_matches(|c: char| c.is_ascii_digit())
+}
+
+/// Facts gathered after the locks were taken lead to other steps than the operator has agreed to.
+pub(crate) fn changed_since() -> Failure {
+    let what = "something changed on the hosts since the plan was made; nothing was done";
+    Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
+}
+
+/// Who holds a lock, for the operator who finds it taken.
+fn holder(verb: &str) -> String {
+    format!("{}, process {}, `zkctl {verb}` since {}", operator_here(), std::process::id(), utc_now())
+}
+
+/// Who runs this verb, on which machine.
+fn operator_here() -> String {
+    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    format!("{}@{machine}", operator(|name| std::env::var(name).ok()))
+}
+
+/// The person or the CI job that runs this verb. `SUDO_USER` names the person where `USER` is root; cron sets only
+/// `LOGNAME`.
+fn operator(variable: impl Fn(&str) -> Option<String>) -> String {
+    let first = |names: &[&str]| names.iter().find_map(|name| variable(name).filter(|text| !text.is_empty()));
+    let account = || {
+        let uid = uzers::get_current_uid();
+        uzers::get_user_by_uid(uid)
+            .map_or_else(|| format!("user {uid}"), |user| user.name().to_string_lossy().into_owned())
+    };
+    let user = first(&["SUDO_USER", "USER", "LOGNAME"]).unwrap_or_else(account);
+    // Jenkins, GitLab, GitHub.
+    match first(&["BUILD_URL", "CI_JOB_URL", "GITHUB_WORKFLOW"]) {
+        Some(job) => format!("job {job}, {user}"),
+        None => user,
+    }
+}
+
+/// This moment as RFC 3339.
+pub(crate) fn utc_now() -> String {
+    rfc3339(crate::clock::unix_seconds())
+}
