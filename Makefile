@@ -37,11 +37,11 @@ bench-operator:
 mutants:
 	cargo test --release --locked --features mutants --test sim mutants::hunt -- --ignored --nocapture
 
-# Writes what tests/sim/mutants.txt holds into docs/testing.md.
+# Writes what tests/sim/mutants.txt holds into docs/internals/mutants.md.
 mutants-page:
 	MUTANT_PAGE=1 cargo test --locked --features mutants --test sim mutants::the_page
 
-# Makes docs/reliability.md of docs/reliability.jsonl, to which runs add their lines.
+# Drops the runs of other sources from tests/reliability.jsonl, and writes the rest into docs/reliability.md.
 reliability:
 	./tests/reliability
 

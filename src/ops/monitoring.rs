@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn alerts_and_dashboard_use_metrics_that_exist() {
-        let tables = include_str!("../../docs/compatibility-tables.md");
+        let tables = include_str!("../../docs/reference/metrics.md");
         let (_, rows) = tables.split_once("\n## Metrics\n").unwrap();
         let rows = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
         let has = |name: &str| {

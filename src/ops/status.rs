@@ -171,7 +171,7 @@ fn add_remarks(
     }
     // Apache servers log some txns twice, which they also count as digest mismatches.
     if facts.digest_mismatches > 0 && !view.runs_apache() {
-        add_remark(row, "its znodes are not the leader's; docs/operations.md says how it takes them anew");
+        add_remark(row, "its znodes are not the leader's; see docs/operating/disaster-recovery.md");
     }
     let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
         (Some(..0), _) => Some("has ended".to_owned()),

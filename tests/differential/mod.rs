@@ -2,7 +2,7 @@
 //! of events must be the same, byte for byte, but for times and session ids.
 //!
 //! Several sessions take turns, each with a few requests under way at once. `DIFFERENTIAL_OPS` and `DIFFERENTIAL_SEED`
-//! ask for more or others. A difference is mended, or it is a row of docs/compatibility.md and stands in `known`.
+//! ask for more or others. A difference is mended, or it is a row of docs/reference/compatibility.md and stands in `known`.
 
 mod audit;
 mod pair;
@@ -24,7 +24,7 @@ const SESSIONS: usize = 4;
 /// Requests that one session has under way at once.
 const BATCH_MAX: u64 = 8;
 
-/// Operations whose answer, or end of the connection, is known to differ; each is a row of docs/compatibility.md.
+/// Operations whose answer, or end of the connection, is known to differ; each is a row of docs/reference/compatibility.md.
 fn known(op: OpCode) -> bool {
     // What clients may not ask for, SASL and reconfig, a check outside a multi, and changes of znodes that a client may
     // not READ, of which setWatches tells.
@@ -144,10 +144,10 @@ fn compare(name: &str, ops: u64, draw: fn(&mut Prng, i64) -> Request) {
     assert!(pair.compared() > asked * 9 / 10, "void: too few answers");
 }
 
-/// docs/compatibility-tables.md calls an operation the same only if it is compared here.
+/// docs/reference/feature-tables.md calls an operation the same only if it is compared here.
 #[test]
 fn operations_that_are_called_the_same_are_compared() {
-    let page = include_str!("../../docs/compatibility-tables.md");
+    let page = include_str!("../../docs/reference/feature-tables.md");
     let (_, table) = page.split_once("\n## Operations\n").unwrap();
     let rows = table.lines().take_while(|line| !line.starts_with("## "));
     let mut same = 0;

@@ -8,6 +8,7 @@
 //! | `project` | a directory with an inventory, and the operator's commands in it |
 //! | `client` `framed` `writers` `write_latency` `trees` `generate` | blocking clients, loads and their checks |
 //! | `script` `dialogue` `kafka` `apache` `certificates` `strace` `command` | other programs |
+//! | `examples` | the manual's `console` blocks |
 //! | `paths` `ports` `run_dir` `wait` `ledger` | the environment of a run |
 //!
 //! Tests run concurrently, so each takes its directory from `run_dir` and its ports from `ports`. A test waits for a
@@ -23,6 +24,7 @@ pub mod command;
 pub mod dialogue;
 pub mod engine;
 pub mod ensemble;
+pub mod examples;
 pub mod framed;
 pub mod generate;
 pub mod history;

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use crate::hosts::doc_examples::{blocks, commands, fits, run};
+use crate::hosts::doc_examples::run;
 use crate::hosts::manual_apache::{ManualApache, members};
 use crate::hosts::ssh_hosts::SshHosts;
 use crate::hosts::{HOSTS, prod};
+use harness::examples::{blocks, commands, fits};
 use harness::wait::until;
 
 /// An Apache ensemble on three hosts, set up as the article tells it.
@@ -36,17 +37,15 @@ fn files(world: &SshHosts) -> Vec<String> {
     HOSTS.iter().map(|(name, _, _)| world.on(name, script)).collect()
 }
 
-/// The first page of docs/operations.md, executed.
+/// Runs the examples of docs/operating/import-and-migrate.md.
 #[test]
 fn an_apache_ensemble_is_imported_from_one_host() {
     let world = typed_by_hand();
     let before = files(&world);
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations.md")).unwrap();
-    let (_, page) = page.split_once("## You have a ZooKeeper ensemble already").unwrap();
-    let page = page.split("\n## ").next().unwrap();
+    let page = include_str!("../../docs/operating/import-and-migrate.md");
     // One is run again if a host answered too late.
     for shown in blocks(page).iter().flat_map(|block| commands(block)) {
-        until(&format!("it is as docs/operations.md shows it: {}", shown.command), || {
+        until(&format!("it is as the manual shows it: {}", shown.command), || {
             let begun = Instant::now();
             let said = run(&world, &shown.command);
             println!("{}: {:.1?}", shown.command, begun.elapsed());

@@ -11,6 +11,7 @@ mod ssh_hosts;
 mod web_ui;
 
 use crate::hosts::load::Operator;
+use harness::examples;
 use harness::paths::shipped;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -476,19 +477,14 @@ fn the_article_s_scripts_go_on_working() {
 
 #[test]
 fn the_page_beside_the_article_is_true() {
-    let text = include_str!("../../docs/from-the-article.md");
-    let (english, chinese) = text.split_once("## 中文").unwrap();
-    assert_eq!(
-        doc_examples::blocks(english),
-        doc_examples::blocks(chinese),
-        "both languages show the same commands"
-    );
+    let (english, chinese) = (include_str!("../../docs/start.md"), include_str!("../../docs/start.zh.md"));
+    assert_eq!(examples::blocks(english), examples::blocks(chinese), "both languages show the same commands");
     let world = prod();
     let mut wrong = String::new();
-    for shown in doc_examples::blocks(english).iter().flat_map(|b| doc_examples::commands(b)) {
+    for shown in examples::blocks(english).iter().flat_map(|b| examples::commands(b)) {
         let said = doc_examples::run(&world, &shown.command);
         let lines: Vec<&str> = said.lines().collect();
-        if !doc_examples::fits(&shown.expected, &lines) {
+        if !examples::fits(&shown.expected, &lines) {
             wrong += &format!("{}\n{}\n--- but it says:\n{said}\n", shown.command, shown.expected.join("\n"));
         }
     }

@@ -50,7 +50,7 @@ fn one_with_data(name: &str) -> Ensemble {
     Ensemble::of(dir, servers)
 }
 
-/// Starts the first server, then the new ones with the file `initialize`, as docs/operations.md says.
+/// Starts the first server, then the new ones with the file `initialize`, as docs/operating/membership.md says.
 #[track_caller]
 fn grow(ensemble: &mut Ensemble) {
     ensemble.servers[0].start();
@@ -91,7 +91,7 @@ fn a_server_with_data_that_joins_a_new_ensemble_keeps_its_files() {
     let warning = said.lines().find(|line| line.contains("nothing in common")).expect("it says so");
     assert!(warning.contains("WARN") && warning.contains(&*database.to_string_lossy()), "{warning}");
 
-    // The way back that docs/operations.md describes.
+    // The way back that docs/operating/membership.md describes.
     for server in &mut ensemble.servers {
         server.stop();
     }

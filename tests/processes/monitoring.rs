@@ -137,7 +137,7 @@ fn documented(page: &str) -> BTreeMap<&str, &str> {
 }
 
 fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {
-    let tables = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/compatibility-tables.md");
+    let tables = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/metrics.md");
     let tables = fs::read_to_string(tables).unwrap();
     let documented = documented(&tables);
     let [ours, theirs] = [ours, theirs].map(|server| families(&metrics(server)));
@@ -212,7 +212,7 @@ const COMMANDS: [&str; 21] = [
     "no_such_command",
 ];
 
-/// Fields of Apache's answers that docs/compatibility-tables.md calls absent.
+/// Fields of Apache's answers that docs/reference/feature-tables.md calls absent.
 const ABSENT_FIELDS: [&str; 12] = [
     "reachable_address",
     "all_reachable_addresses",

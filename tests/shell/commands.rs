@@ -112,8 +112,8 @@ const DOCUMENTED: &[(&str, &[&str])] = &[
 fn json_has_the_keys_that_the_documentation_lists() {
     let ensemble = Ensemble::standalone("shell-keys", "");
     let server = ensemble.servers[0].address().to_string();
-    let page = include_str!("../../docs/operations.md");
-    let (_, table) = page.split_once("The\nother keys:\n").unwrap();
+    let page = include_str!("../../docs/reference/json.md");
+    let (_, table) = page.split_once("## Shell commands\n").unwrap();
     let (table, after) = table.trim_start().split_once("\n\n").unwrap();
     let rows: Vec<(BTreeSet<&str>, BTreeSet<&str>)> = table
         .lines()
@@ -138,7 +138,7 @@ fn json_has_the_keys_that_the_documentation_lists() {
         found.remove("schema");
         assert!(found.iter().eq(documented.iter()), "{commands:?}: {found:?}, documented: {documented:?}");
     }
-    let documented = quoted(after.split_once("\n\n").unwrap().0);
+    let documented = quoted(after);
     assert!(documented.iter().filter(|key| **key != "stat").eq(stats.iter()), "{stats:?}, {documented:?}");
     let listed = shell(&server, &["help"]);
     for name in text(&listed.stdout).lines().filter_map(|line| line.split_whitespace().next()) {

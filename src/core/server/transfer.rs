@@ -141,8 +141,8 @@ impl Server {
         let text = format!(
             "this server's database has nothing in common with the leader's, which replaces it. Its log and snapshots \
              (last zxid {}) are kept as zkctl.replaced.* in {}. If this server should have brought its data into the \
-             ensemble, stop all servers and see \"One server becomes three\" in docs/operations.md; otherwise delete \
-             the files",
+             ensemble, stop all servers and see \"Grow a standalone server by hand\" in docs/operating/membership.md; \
+             otherwise delete the files",
             self.tree.last_zxid(),
             dirs.join(" and ")
         );
