@@ -10,6 +10,8 @@ mod cli {
     mod screens;
 }
 
+mod docs;
+
 mod operate {
     mod lifecycle;
     mod membership;

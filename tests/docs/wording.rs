@@ -1,0 +1,92 @@
+//! The manual uses the field's own terms, is short, and keeps no diary.
+
+use super::{assert_none, pages, read};
+
+/// What operators search for, and the page of docs/operating that must have it in a heading.
+const TERMS: &[(&str, &str)] = &[
+    ("CA rotation", "tls"),
+    ("mTLS", "tls"),
+    ("rolling upgrade", "upgrade"),
+    ("downgrade", "upgrade"),
+    ("quorum loss", "troubleshooting"),
+    ("quorum loss", "disaster-recovery"),
+    ("disaster recovery", "disaster-recovery"),
+    ("full disk", "troubleshooting"),
+    ("authentication", "authentication"),
+    ("point-in-time restore", "backup-and-restore"),
+    ("slow writes", "troubleshooting"),
+    ("replace a host", "membership"),
+    ("monitoring", "monitoring"),
+    ("troubleshooting", "troubleshooting"),
+];
+
+/// Phrases that no reader would search for, and what to write instead.
+const PRIVATE_PHRASES: &[(&str, &str)] = &[
+    ("the original", "Apache ZooKeeper"),
+    ("for good", "permanently"),
+    ("stands still", "hangs"),
+    ("hand-over", "leadership transfer"),
+    ("stranger", "unauthenticated peer"),
+    ("order socket", "control socket"),
+    ("log in at", "authenticate"),
+    ("verb", "command"),
+    ("exchange the authority", "CA rotation"),
+    ("most voters are gone", "quorum loss"),
+];
+
+fn private_phrases(place: &str, text: &str) -> Vec<String> {
+    let lower = text.to_lowercase();
+    let words: Vec<&str> = lower.split(|c: char| !c.is_alphanumeric() && c != '-').collect();
+    let text = format!(" {} ", words.iter().filter(|w| !w.is_empty()).copied().collect::<Vec<_>>().join(" "));
+    let is_used =
+        |phrase: &str| text.contains(&format!(" {phrase} ")) || text.contains(&format!(" {phrase}s "));
+    let used = PRIVATE_PHRASES.iter().filter(|(phrase, _)| is_used(phrase));
+    used.map(|(phrase, term)| format!("{place}: write \"{term}\", not \"{phrase}\"")).collect()
+}
+
+#[test]
+fn an_operators_terms_find_their_page() {
+    let pages = pages();
+    for (term, name) in TERMS {
+        let page = pages.iter().find(|page| page.path == format!("docs/operating/{name}.md")).unwrap();
+        let is_found = page.headings().iter().any(|h| h.to_lowercase().contains(&term.to_lowercase()));
+        assert!(is_found, "{}: no heading has \"{term}\"", page.path);
+    }
+}
+
+#[test]
+fn pages_stay_short() {
+    for page in pages() {
+        let lines = page.text.lines().count();
+        assert!(lines <= 200 || !page.path.starts_with("docs/operating/"), "{}: {lines} lines", page.path);
+    }
+    assert!(read("docs/performance.md").lines().count() <= 150);
+}
+
+/// Code spans and blocks are exempt: they quote names and messages. So is the table of mutants, which quotes the source.
+#[test]
+fn the_manual_has_no_private_phrases() {
+    assert_eq!(private_phrases("", "It is gone for\ngood. Verbose verbs.").len(), 2);
+    let pages = pages().into_iter().filter(|page| page.path != "docs/internals/mutants.md");
+    assert_none(&pages.flat_map(|page| private_phrases(&page.path, &page.prose())).collect::<Vec<_>>());
+}
+
+#[test]
+fn only_the_changelog_and_the_formats_name_commits() {
+    let is_hash = |word: &&str| {
+        (7..=40).contains(&word.len())
+            && word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
+            && word.bytes().any(|b| b.is_ascii_digit())
+            && word.bytes().any(|b| b.is_ascii_alphabetic())
+    };
+    let mut problems = Vec::new();
+    for page in pages() {
+        if !["docs/CHANGELOG.md", "docs/reference/formats.md"].contains(&page.path.as_str()) {
+            // The colon keeps `sha256:…`, a hash of the source, in one word.
+            let words = page.text.split(|c: char| !c.is_alphanumeric() && c != ':' && c != '_');
+            let hashes = words.map(|word| word.trim_end_matches(':')).filter(is_hash);
+            problems.extend(hashes.map(|hash| format!("{}: {hash} looks like a commit", page.path)));
+        }
+    }
+    assert_none(&problems);
+}
