@@ -1,7 +1,7 @@
 //! Mutants: known bugs that can be put back one at a time, to prove that the tests detect them.
 //!
-//! Lists them, each with the bug report or source it comes from. The code puts a bug back by a statement next to the
-//! line that it breaks: `replace` if the bug is a wrong value, `on` if it does something else.
+//! Lists them, each with the bug report or source it comes from. The code puts a bug back where it
+//! breaks something: with `mutant!` if the bug is a wrong value or a missing step, with `on` if it does something else.
 //!
 //! Only the feature `mutants` makes this possible: `choose` then puts a bug back in the current thread. Without the
 //! feature, `on` is the constant `false`, and the binary contains neither the bugs nor their names. Deliberately
@@ -289,8 +289,21 @@ pub fn on(mutant: Mutant) -> bool {
     CHOSEN.get() == Some(mutant)
 }
 
-/// Replaces a correct value by the one that the bug computed, if `mutant` is put back in the current thread. Does
-/// nothing without the feature `mutants`.
+/// The value of the first expression, unless one of the named bugs is put back: then that of its expression. Only one of
+/// them is evaluated, and without the feature `mutants` only the first is left after compilation.
+///
+/// ```text
+/// let upto = mutant!(committed.min(durable), AppliedAheadOfDisk => committed);
+/// ```
+#[macro_export]
+macro_rules! mutant {
+    ($correct:expr, $($mutant:ident => $broken:expr),+ $(,)?) => {
+        $(if $crate::mutants::on($crate::mutants::Mutant::$mutant) { $broken } else)+ { $correct }
+    };
+}
+
+/// Overwrites `value` if `mutant` is put back. Kept for callers of earlier releases; new code uses `mutant!`.
+#[doc(hidden)]
 #[inline(always)]
 pub fn replace<T>(mutant: Mutant, value: &mut T, broken: T) {
     if on(mutant) {

@@ -17,7 +17,7 @@ use crate::tree::{
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Now;
 use zkctl_proto::wire::acl::{AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -157,8 +157,7 @@ impl Prepare {
         rule: &ExpiryRule,
     ) -> Option<Vec<u8>> {
         let node = self.outstanding.get(tree, path)?;
-        let mut has_child = node.children > 0;
-        mutants::replace(Mutant::ContainerWithChildRemoved, &mut has_child, false);
+        let has_child = mutant!(node.children > 0, ContainerWithChildRemoved => false);
         if has_child || !rule.allows(&node.stat, tree.options().extended_types) {
             return None;
         }
@@ -231,9 +230,7 @@ fn marshalling_error(_: jute::Error) -> ErrorCode {
 /// Checks a znode's `current` version against the `expected` one (-1 stands for any), and returns the next version.
 /// That is never -1, which clients could not ask for (ZOOKEEPER-4743).
 fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
-    let mut is_expected = expected == -1 || expected == current;
-    mutants::replace(Mutant::ExpectedVersionIgnored, &mut is_expected, true);
-    if !is_expected {
+    if !mutant!(expected == -1 || expected == current, ExpectedVersionIgnored => true) {
         return Err(ErrorCode::BADVERSION);
     }
     Ok(match current.wrapping_add(1) {
@@ -345,8 +342,7 @@ impl Job<'_> {
         let path = if matches!(create.flags, 2 | 3 | 6) {
             sequenced.reserve_exact(create.path.len() + 11);
             sequenced.push_str(create.path);
-            let mut number = parent.stat.cversion;
-            mutants::replace(Mutant::SequenceNameReused, &mut number, parent.children as i32);
+            let number = mutant!(parent.stat.cversion, SequenceNameReused => parent.children as i32);
             path::push_sequence(&mut sequenced, number);
             sequenced.as_str()
         } else {

@@ -12,6 +12,7 @@ use std::cell::Cell;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::acl::{AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -195,8 +196,7 @@ impl Reads<'_, WatchTable> {
     /// meanwhile is not registered; the event is sent at once.
     fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
         let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
-        let mut since = set.relative_zxid;
-        mutants::replace(Mutant::SetWatchesMissesChange, &mut since, i64::MAX);
+        let since = mutant!(set.relative_zxid, SetWatchesMissesChange => i64::MAX);
         let lists =
             [(set.data, WatchMode::Data), (set.exist, WatchMode::Data), (set.child, WatchMode::Child)];
         for (which, (paths, mode)) in lists.into_iter().enumerate() {

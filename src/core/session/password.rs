@@ -7,7 +7,7 @@
 
 use sha2::{Digest, Sha256};
 use zkctl_proto::ids::{SessionId, Sid};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::wire::connect::PASSWORD_LEN;
 
 /// `ZooKeeperServer.superSecret`.
@@ -104,10 +104,8 @@ impl Passwords {
         let either = self.key.as_ref().filter(|key| key.from_ms.is_none() || key.is_optional);
         let is_either =
             |key: &Key| [key.password(session), of_original(session)].iter().any(|own| is_equal(own, given));
-        let mut is_right =
-            session.0 != 0 && (is_equal(&self.of(session), given) || either.is_some_and(is_either));
-        mutants::replace(Mutant::PasswordUnchecked, &mut is_right, session.0 != 0);
-        is_right
+        let is_right = is_equal(&self.of(session), given) || either.is_some_and(is_either);
+        session.0 != 0 && mutant!(is_right, PasswordUnchecked => true)
     }
 }
 

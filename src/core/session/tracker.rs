@@ -8,7 +8,7 @@ use super::closed::ClosedSessions;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::keyed_map::KeyedMap;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::errcode::ErrorCode;
 
@@ -57,8 +57,7 @@ impl SessionTracker {
     /// early.
     fn deadline(&self, now: Millis, timeout_ms: i32) -> Millis {
         let timeout_ms = timeout_ms.max(0) as u64;
-        let mut at = now + timeout_ms;
-        mutants::replace(Mutant::SessionExpiresEarly, &mut at, now + timeout_ms / 2);
+        let at = mutant!(now + timeout_ms, SessionExpiresEarly => now + timeout_ms / 2);
         Millis((at.0 / self.tick_ms).saturating_add(1).saturating_mul(self.tick_ms))
     }
 
@@ -156,9 +155,7 @@ impl SessionTracker {
         let Some(tracked) = self.sessions.get_mut(&session) else {
             return if self.may_be_local(session) { Ok(()) } else { Err(ErrorCode::SESSIONEXPIRED) };
         };
-        let mut is_closing = tracked.closing;
-        mutants::replace(Mutant::ClosingSessionMayWrite, &mut is_closing, false);
-        if is_closing {
+        if mutant!(tracked.closing, ClosingSessionMayWrite => false) {
             return Err(ErrorCode::SESSIONEXPIRED);
         }
         let current = *tracked.owner.get_or_insert(owner);

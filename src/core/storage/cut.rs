@@ -10,6 +10,7 @@ use super::names::{self, SnapshotName};
 use super::received;
 use super::recovery;
 use super::recovery_error::RecoveryError;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::zxid::Zxid;
 
@@ -39,9 +40,7 @@ pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Resu
         return Err(missing_last(after, kept));
     }
     // The marks are deleted first. Otherwise recovery would report the deleted records as lost.
-    if !mutants::on(Mutant::MarkOutlivesCut) {
-        disk.remove(&FileRef::log(names::DURABLE))?;
-    }
+    mutant!(disk.remove(&FileRef::log(names::DURABLE))?, MarkOutlivesCut => ());
     disk.remove(&FileRef::log(names::BEGUN))?;
     disk.sync_dir(Dir::Log)?;
     received::lower_to(disk, after, &snapshots)?;
@@ -87,8 +86,7 @@ fn find_cut(disk: &mut dyn Disk, first: Zxid, after: Zxid, rest: Rest) -> Result
     let mut holds_last = false;
     while let Some(record) = reader.next(disk)? {
         holds_last |= record.zxid == after;
-        let mut is_deleted = record.zxid > after;
-        mutants::replace(Mutant::TruncOneTooMany, &mut is_deleted, record.zxid >= after);
+        let is_deleted = mutant!(record.zxid > after, TruncOneTooMany => record.zxid >= after);
         if mutants::on(Mutant::TruncOneTooFew) {
             len = reader.offset();
         }

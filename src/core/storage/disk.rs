@@ -18,7 +18,7 @@ use bytes::Bytes;
 use std::ops::Range;
 use thiserror::Error;
 use zkctl_proto::format::compressed::Compression;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// A directory of a server.
@@ -269,11 +269,7 @@ fn execute_op(disk: &mut dyn Disk, op: DiskOp) -> Result<Option<Found>, DiskErro
         DiskOp::Zero { file, offset, len } => disk.zero(&file, offset, len)?,
         DiskOp::Reserve { file, offset, len } => disk.reserve(&file, offset, len)?,
         DiskOp::Sync(file) => {
-            let mut synced = disk.sync(&file);
-            if mutants::on(Mutant::FailedSyncRetried) {
-                synced = synced.or_else(|_| disk.sync(&file));
-            }
-            synced?;
+            mutant!(disk.sync(&file), FailedSyncRetried => disk.sync(&file).or_else(|_| disk.sync(&file)))?;
         }
         DiskOp::SyncDir(dir) => disk.sync_dir(dir)?,
         DiskOp::Rename { dir, from, to } => disk.rename(dir, &from, &to)?,
@@ -281,9 +277,8 @@ fn execute_op(disk: &mut dyn Disk, op: DiskOp) -> Result<Option<Found>, DiskErro
         DiskOp::Replace { file, bytes } => replace(disk, &file, &bytes)?,
         DiskOp::DeleteAfter { after, rest } => {
             let result = cut::delete_after(disk, after, rest);
-            let mut result = untrusted::record_corruption(disk, result);
-            mutants::replace(Mutant::FailedCutIgnored, &mut result, Ok(()));
-            result?;
+            let result = untrusted::record_corruption(disk, result);
+            mutant!(result, FailedCutIgnored => Ok(()))?;
         }
         DiskOp::Recover(options) => {
             return Ok(Some(Found::Database(Box::new(recovery::reload(disk, &options)?))));
@@ -344,14 +339,9 @@ pub(super) fn replace(disk: &mut dyn Disk, file: &FileRef, bytes: &[u8]) -> Resu
     let temporary = FileRef { dir: file.dir, name: names::temporary_name(&file.name) };
     disk.remove(&temporary)?;
     disk.write(&temporary, 0, bytes)?;
-    if !mutants::on(Mutant::EpochNotSynced) {
-        disk.sync(&temporary)?;
-    }
+    mutant!(disk.sync(&temporary)?, EpochNotSynced => ());
     disk.rename(file.dir, &temporary.name, &file.name)?;
-    if mutants::on(Mutant::EpochNameNotSynced) {
-        return Ok(());
-    }
-    disk.sync_dir(file.dir)
+    mutant!(disk.sync_dir(file.dir), EpochNameNotSynced => Ok(()))
 }
 
 /// Size of the buffer for the next read at `offset`: the rest of the file, but at least 1 byte (so that the read shows

@@ -9,7 +9,7 @@ use super::disk::{Dir, Disk, DiskError, FileRef};
 use super::log_reader::LogReader;
 use super::names;
 use crate::zab::{History, Proposal};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// How far the log has been read.
@@ -50,15 +50,14 @@ impl LogPosition {
     fn check(&self, next: Zxid, segment_after: Option<Option<Zxid>>) -> Result<(), String> {
         let last = self.last.unwrap_or_default();
         // A learner that has entered an epoch without a txn of it has everything before.
-        let mut is_shared = last >= self.after || self.after.counter() == 0;
-        mutants::replace(Mutant::DivergedLearnerGetsLog, &mut is_shared, true);
+        let is_shared =
+            mutant!(last >= self.after || self.after.counter() == 0, DivergedLearnerGetsLog => true);
         if !is_shared || self.last.is_none() {
             return Err(format!("the log does not hold {}", self.after));
         }
-        let mut is_proved = next.epoch() == last.epoch()
+        let is_proved = next.epoch() == last.epoch()
             || (self.is_own && segment_after.is_none_or(|after| after == self.last));
-        mutants::replace(Mutant::LogReadOverSnapHole, &mut is_proved, true);
-        if is_proved && History::follows(last, next) {
+        if mutant!(is_proved, LogReadOverSnapHole => true) && History::follows(last, next) {
             return Ok(());
         }
         Err(format!("txns may be missing in the log between {last} and {next}"))

@@ -53,7 +53,7 @@ use std::collections::VecDeque;
 use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -390,22 +390,15 @@ impl Storage {
             bytes: epoch.to_string().into_bytes().into(),
         };
         // All other changes come after the records that were submitted before them.
-        let mut writes_records_first = !matches!(item, LogItem::Append(_));
-        mutants::replace(
-            Mutant::EpochBeforeHistory,
-            &mut writes_records_first,
-            !matches!(item, LogItem::Append(_) | LogItem::CurrentEpoch(_)),
-        );
-        if writes_records_first {
+        let is_record = matches!(item, LogItem::Append(_));
+        if mutant!(!is_record, EpochBeforeHistory => !is_record && !matches!(item, LogItem::CurrentEpoch(_)))
+        {
             self.log.write_pending(ops);
         }
         match item {
             LogItem::Append(proposal) => self.log.append(&proposal, ops),
             LogItem::AcceptedEpoch(epoch) => {
-                ops.push(epoch_file(names::ACCEPTED_EPOCH, epoch));
-                if mutants::on(Mutant::AcceptedEpochNotWritten) {
-                    ops.pop();
-                }
+                mutant!(ops.push(epoch_file(names::ACCEPTED_EPOCH, epoch)), AcceptedEpochNotWritten => ())
             }
             LogItem::CurrentEpoch(epoch) => ops.push(epoch_file(names::CURRENT_EPOCH, epoch)),
             LogItem::Truncate { to, reload } => {
@@ -433,10 +426,7 @@ impl Storage {
         let sink = self.incoming.take();
         assert!(sink.is_some_and(|s| s.name().zxid == zxid), "the snapshot that arrived is installed");
         self.incoming_ready = false;
-        ops.push(DiskOp::Install { zxid, old: self.old_files });
-        if mutants::on(Mutant::SnapNotInstalled) {
-            ops.pop();
-        }
+        mutant!(ops.push(DiskOp::Install { zxid, old: self.old_files }), SnapNotInstalled => ());
         ops.push(DiskOp::WriteIdentity { seed: self.options.recovery.seed });
         self.reset_snapshot_counters();
     }
@@ -460,13 +450,11 @@ impl Storage {
     /// Queues an update of the durable mark.
     fn queue_mark(&mut self) {
         // If the log is not synced, nothing is known to be durable.
-        let Some(mut mark) = self.durable.filter(|_| self.options.force_sync) else {
+        let Some(mark) = self.durable.filter(|_| self.options.force_sync) else {
             self.written_mark = self.durable;
             return;
         };
-        if mutants::on(Mutant::MarkAheadOfDisk) {
-            mark = self.log.segment.map_or(mark, |s| s.mark());
-        }
+        let mark = mutant!(mark, MarkAheadOfDisk => self.log.segment.map_or(mark, |s| s.mark()));
         self.written_mark = Some(mark);
         let op = DiskOp::Replace { file: FileRef::log(names::DURABLE), bytes: mark.encode().into() };
         self.bulk_queue.push_back((BulkWork::Mark, vec![op]));
@@ -506,10 +494,7 @@ impl Storage {
         self.preparing_spare = true;
         self.spare_len = len;
         self.spare_is_reserved = reserve;
-        self.spare_count += 1;
-        if mutants::on(Mutant::SpareNameReused) {
-            self.spare_count = 0;
-        }
+        self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
         self.continue_spare(0);
     }
 
@@ -581,8 +566,7 @@ impl Storage {
                 events.push(StorageEvent::SnapshotWritten(zxid));
             }
             BulkWork::IncomingEnd(stream) => {
-                let mut is_current = stream == self.incoming_count;
-                mutants::replace(Mutant::StaleIncomingEnd, &mut is_current, true);
+                let is_current = mutant!(stream == self.incoming_count, StaleIncomingEnd => true);
                 self.incoming_ready = self.incoming.is_some() && is_current;
             }
             BulkWork::Measure => match (found, &mut self.gauge) {
@@ -736,10 +720,7 @@ impl Storage {
             from: snapshot_file::OUTGOING.into(),
             to: name.to_string(),
         });
-        ops.push(DiskOp::SyncDir(Dir::Data));
-        if mutants::on(Mutant::SnapshotNameNotSynced) {
-            ops.pop();
-        }
+        mutant!(ops.push(DiskOp::SyncDir(Dir::Data)), SnapshotNameNotSynced => ());
         self.bulk_queue.push_back((BulkWork::SnapshotEnd(name.zxid), ops));
     }
 

@@ -23,6 +23,7 @@ use crate::zab::{self, DatabaseState, History, Proposal};
 use std::collections::VecDeque;
 use zkctl_proto::format::snapshot;
 use zkctl_proto::limits;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 use zkctl_proto::zxid::Zxid;
@@ -230,12 +231,8 @@ impl Replay {
         }
         // Txns up to `from` are already in the snapshot, so some of them may be missing in the log, as after a SNAP. The
         // first txn after `from` must follow the snapshot, and each later one the txn before it.
-        let mut continues =
-            zxid <= from || History::follows(after, zxid) || segment_after == Some(Some(after));
-        if mutants::on(Mutant::MissingBeginningIgnored) {
-            continues |= after == Zxid::ZERO;
-        }
-        if continues {
+        let continues = zxid <= from || History::follows(after, zxid) || segment_after == Some(Some(after));
+        if mutant!(continues, MissingBeginningIgnored => continues || after == Zxid::ZERO) {
             return Ok(());
         }
         if matches!(segment_after, Some(Some(_))) {
@@ -260,8 +257,8 @@ impl Replay {
     fn check_damaged_snapshots(&mut self, until: Option<Zxid>) -> Result<(), RecoveryError> {
         let last = self.tree.last_zxid();
         while let Some(damaged) = self.damaged.pop_if(|d| until.is_none_or(|until| d.zxid < until)) {
-            let mut is_replaced = damaged.zxid <= last || damaged.zxid.counter() == 0;
-            mutants::replace(Mutant::EmptyTreeWithLogs, &mut is_replaced, true);
+            let is_replaced =
+                mutant!(damaged.zxid <= last || damaged.zxid.counter() == 0, EmptyTreeWithLogs => true);
             if !is_replaced {
                 return Err(RecoveryError::DamagedSnapshot { file: damaged.to_string(), last });
             }
@@ -315,9 +312,8 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
         trust = DatabaseState::Lost;
         notes.push(untrusted::describe(&reasons));
     } else if logs.is_empty() && snapshots.is_empty() {
-        let mut may_begin = identity::may_begin(disk, options)?;
-        mutants::replace(Mutant::WipedServerVotes, &mut may_begin, true);
-        if may_begin {
+        let may_begin = identity::may_begin(disk, options)?;
+        if mutant!(may_begin, WipedServerVotes => true) {
             initialise(disk)?;
         } else {
             trust = DatabaseState::New;
@@ -401,8 +397,8 @@ fn segments_after(logs: &[Zxid], from: Zxid) -> &[Zxid] {
 /// Makes everything that was read back durable. If the process was killed before a sync, some of it may only be in the
 /// page cache. The server will vote with it and acknowledge it, so it must survive a power cut.
 fn make_durable(disk: &mut dyn Disk, logs: &[Zxid]) -> Result<(), DiskError> {
-    let mut newest = logs.last().map(|first| FileRef::log(names::log_name(*first)));
-    mutants::replace(Mutant::RecoveredNotSynced, &mut newest, None);
+    let newest =
+        mutant!(logs.last().map(|first| FileRef::log(names::log_name(*first))), RecoveredNotSynced => None);
     // The file is gone if all of it was a torn tail.
     if let Some(newest) = newest
         && disk.len(&newest)?.is_some()
@@ -526,9 +522,7 @@ fn replay_logs(
         let place = Place { first: *first, is_newest, is_own, is_left_by_apache };
         check_end(&name, place, &end, marks, checksum_at_mark)?;
         if let Some(damage) = &end.damage {
-            if !mutants::on(Mutant::TornTailKept) {
-                cut_segment(disk, &file, end.offset)?;
-            }
+            mutant!(cut_segment(disk, &file, end.offset)?, TornTailKept => ());
             let at = end.offset;
             replay
                 .notes
@@ -538,9 +532,7 @@ fn replay_logs(
             // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and does nothing
             // (Rebello et al., ATC'20). The server has ended then, and this is its next start.
             let durable = marks.durable.filter(|mark| mark.segment == *first).map_or(0, |mark| mark.offset);
-            if !mutants::on(Mutant::RecoveredNotWrittenAgain) {
-                disk::copy(disk, &file, &file, durable..end.offset)?;
-            }
+            mutant!(disk::copy(disk, &file, &file, durable..end.offset)?, RecoveredNotWrittenAgain => ());
         }
         let len = disk.len(&file)?.unwrap_or(0);
         // A segment is continued if it has preallocated space left. One that an Apache server began is not, because
@@ -595,9 +587,7 @@ fn check_end(
     };
     let mut is_rewritten = false;
     if let Some(mark) = marks.durable.filter(|m| m.segment == first) {
-        let mut is_corrupt = end.offset < mark.offset;
-        mutants::replace(Mutant::CorruptionCutAsTorn, &mut is_corrupt, false);
-        if is_corrupt {
+        if mutant!(end.offset < mark.offset, CorruptionCutAsTorn => false) {
             let why = end.damage.clone().unwrap_or("the records end here".into());
             return corrupt(why, mark.offset);
         }
@@ -641,8 +631,8 @@ fn replay_one(replay: &mut Replay, file: &str, proposal: Proposal, from: Zxid) -
     // can look like an ordinary change of epoch. It is where the log passes the snapshot's zxid without holding that
     // txn.
     let follows = replay.last.is_some_and(|last| History::follows(last, zxid));
-    let mut passes_snapshot = replay.last.is_some_and(|last| last < from && from < zxid);
-    mutants::replace(Mutant::WindowOverSnapHole, &mut passes_snapshot, false);
+    let passes_snapshot =
+        mutant!(replay.last.is_some_and(|last| last < from && from < zxid), WindowOverSnapHole => false);
     if !follows || passes_snapshot {
         replay.window = Window::default();
     }
@@ -652,13 +642,7 @@ fn replay_one(replay: &mut Replay, file: &str, proposal: Proposal, from: Zxid) -
         replay.check_damaged_snapshots(Some(zxid))?;
         let bad = |why: String| RecoveryError::Txn { file: file.to_owned(), zxid, why };
         let record = TxnRecord::decode(&proposal.bytes).map_err(|e| bad(e.to_string()))?;
-        let mut is_applied = true;
-        mutants::replace(
-            Mutant::ErrorTxnNotReplayed,
-            &mut is_applied,
-            !matches!(record.txn, Txn::Error { .. }),
-        );
-        if is_applied {
+        if !(mutants::on(Mutant::ErrorTxnNotReplayed) && matches!(record.txn, Txn::Error { .. })) {
             let outcome = replay.tree.apply(&record.header, &record.txn, record.digest, &mut |_| {});
             replay.check_digest(outcome.digest, file, &record)?;
         }

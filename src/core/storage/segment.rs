@@ -10,6 +10,7 @@ use super::names;
 use crate::zab::Proposal;
 use zkctl_proto::format::txn_log;
 use zkctl_proto::limits;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::zxid::Zxid;
 
@@ -87,17 +88,16 @@ impl LogEnd {
     pub(super) fn new(
         last: Zxid,
         segment: Option<Segment>,
-        mut force_sync: bool,
+        force_sync: bool,
         bytes_max: Option<u64>,
     ) -> LogEnd {
-        mutants::replace(Mutant::LogNotSynced, &mut force_sync, false);
         LogEnd {
             segment,
             spare: None,
             spare_in_use: None,
             segment_is_reserved: false,
             roll: false,
-            force_sync,
+            force_sync: mutant!(force_sync, LogNotSynced => false),
             bytes_max,
             last,
             pending: PendingWrite::default(),
@@ -181,10 +181,7 @@ impl LogEnd {
         }
         ops.push(DiskOp::Rename { dir: Dir::Log, from, to: name });
         if self.force_sync {
-            ops.push(DiskOp::SyncDir(Dir::Log));
-            if mutants::on(Mutant::SegmentNameNotSynced) {
-                ops.pop();
-            }
+            mutant!(ops.push(DiskOp::SyncDir(Dir::Log)), SegmentNameNotSynced => ());
         }
     }
 

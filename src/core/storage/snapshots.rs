@@ -9,7 +9,7 @@ use super::snapshot_reader::SnapshotReader;
 use crate::session::SessionTable;
 use crate::tree::{Loader, Tree, TreeOptions};
 use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// The content of one snapshot.
@@ -73,8 +73,7 @@ pub(super) fn load_newest(
     // After a SNAP a directory holds a snapshot and no logs. So damaged snapshots alone also prove that there was a
     // database.
     let had_database = has_logs || !damaged.is_empty();
-    let mut is_refused = had_database && !options.trust_empty;
-    mutants::replace(Mutant::EmptyTreeWithLogs, &mut is_refused, false);
+    let is_refused = mutant!(had_database && !options.trust_empty, EmptyTreeWithLogs => false);
     if is_refused {
         return Err(RecoveryError::NoSnapshot { why }.into());
     }
@@ -118,11 +117,8 @@ pub(super) fn load(
         }
     }
     while buffer.len() <= TAIL_MAX && reader.read(disk, &mut buffer)? {}
-    let mut tail = verifier.tail(&buffer);
-    if mutants::on(Mutant::SnapshotChecksumIgnored) {
-        tail = Ok(tail.unwrap_or_default());
-    }
-    let tail = match tail {
+    let tail = verifier.tail(&buffer);
+    let tail = match mutant!(tail, SnapshotChecksumIgnored => Ok(tail.unwrap_or_default())) {
         Ok(tail) => tail,
         Err(e) => return Ok(Err(e.to_string())),
     };

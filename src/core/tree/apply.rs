@@ -14,6 +14,7 @@ use super::{OwnerKind, Tree, client_stat, content_crc, path};
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute::Strings;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -225,9 +226,7 @@ impl Tree {
         let (parent_path, name) = path::split(path).ok_or(ErrorCode::NONODE)?;
         let parent = self.arena.find(parent_path.as_bytes()).ok_or(ErrorCode::NONODE)?;
         let stat = self.arena.node(parent).stat();
-        let mut is_newer = zxid.wire() > stat.pzxid;
-        mutants::replace(Mutant::DeleteKeepsPzxid, &mut is_newer, false);
-        if is_newer {
+        if mutant!(zxid.wire() > stat.pzxid, DeleteKeepsPzxid => false) {
             self.save_before_image(parent);
             self.change_stat(parent, &StoredStat { pzxid: zxid.wire(), ..stat });
         }

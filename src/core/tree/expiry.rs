@@ -5,7 +5,7 @@
 
 use super::{ExtendedTypes, OwnerKind, Tree};
 use zkctl_proto::format::snapshot::StoredStat;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::WallMillis;
 
 /// Decides which znodes without children may be removed.
@@ -20,13 +20,11 @@ pub struct ExpiryRule {
 impl ExpiryRule {
     /// Whether a znode with this stat and without children may be removed.
     pub fn allows(&self, stat: &StoredStat, types: ExtendedTypes) -> bool {
-        let mut since = stat.mtime;
-        mutants::replace(Mutant::TtlFromCreation, &mut since, stat.ctime);
+        let since = mutant!(stat.mtime, TtlFromCreation => stat.ctime);
         let age = self.wall.0.saturating_sub(since);
         match OwnerKind::of(stat.owner, types) {
             OwnerKind::Container => {
-                let mut had_child = stat.cversion != 0;
-                mutants::replace(Mutant::NewContainerRemoved, &mut had_child, true);
+                let had_child = mutant!(stat.cversion != 0, NewContainerRemoved => true);
                 // A container that never had a child is kept longer: its client may be about to create the first one.
                 had_child || (self.never_used_ms > 0 && age > self.never_used_ms)
             }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use zkctl_proto::format::snapshot::{self, NodeRecord};
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// Id of a cursor. A tree never reuses one.
@@ -64,8 +64,7 @@ impl Tree {
     /// timeouts in milliseconds.
     pub fn open_cursor(&mut self, sessions: impl ExactSizeIterator<Item = (SessionId, i32)>) -> CursorId {
         let mut prologue = Vec::with_capacity(64 + sessions.len() * 12);
-        let mut count = sessions.len();
-        mutants::replace(Mutant::SnapshotWithoutSessions, &mut count, 0);
+        let count = mutant!(sessions.len(), SnapshotWithoutSessions => 0);
         jute::put_vec_len(&mut prologue, count);
         for (id, timeout_ms) in sessions.take(count) {
             snapshot::write_session(&mut prologue, id.0, timeout_ms);

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::keyed_map::KeyedMap;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::reply::EventKind;
 
@@ -162,8 +163,7 @@ impl Watchers {
             Watchers::None => {}
             Watchers::One(conn, modes) => {
                 out.push(*conn);
-                let mut left = *modes & !ONE_SHOT;
-                mutants::replace(Mutant::OneShotFiresTwice, &mut left, *modes);
+                let left = mutant!(*modes & !ONE_SHOT, OneShotFiresTwice => *modes);
                 *modes = left;
                 if *modes == 0 {
                     *self = Watchers::None;

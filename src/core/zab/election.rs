@@ -14,7 +14,7 @@ use super::votes::{NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::vote::{NOTIFICATION_VERSION, Notification, PeerState};
 
@@ -222,8 +222,7 @@ impl Election {
         if !self.may_lead(members, self.setup.me) {
             return NO_VOTE;
         }
-        let mut epoch = self.own_state.epoch;
-        mutants::replace(Mutant::VoteIgnoresEpoch, &mut epoch, 0);
+        let epoch = mutant!(self.own_state.epoch, VoteIgnoresEpoch => 0);
         Vote { epoch, zxid: self.own_state.zxid, leader: self.setup.me }
     }
 

@@ -19,7 +19,7 @@ pub(super) use promises::HistoryEnd;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -135,8 +135,7 @@ impl Leader {
         let own = ctx.shared.accepted_epoch;
         let believed = Epoch(own.0.saturating_add(EPOCH_CLAIM_MAX));
         let voters = self.learners.by_link.values().filter(|l| l.votes(quorum));
-        let mut claimed = voters.map(|l| l.accepted_epoch).max();
-        mutants::replace(Mutant::PromiseCountedTwice, &mut claimed, None);
+        let claimed = mutant!(voters.map(|l| l.accepted_epoch).max(), PromiseCountedTwice => None);
         let promised = claimed.map_or(own, |claimed| claimed.min(believed).max(own));
         let Some(epoch) = promised.successor() else {
             return NextRole::looking("there is no later epoch: the last one is used up");
@@ -184,9 +183,7 @@ impl Leader {
         let quorum = ctx.shared.members.quorum();
         let is_quorum = quorum
             .is_quorum(self.us_and_followers(ctx, |s| matches!(s, Stage::Synchronized | Stage::Active)));
-        let mut lost_quorum = self.phase == Phase::Broadcast && !is_quorum;
-        mutants::replace(Mutant::LeaderWithoutQuorumStays, &mut lost_quorum, false);
-        if lost_quorum {
+        if self.phase == Phase::Broadcast && !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
             return NextRole::looking("too few followers are connected for a quorum");
         }
         self.check_disk_space(ctx)
@@ -215,8 +212,8 @@ impl Leader {
         has_stage: fn(Stage) -> bool,
     ) -> impl Iterator<Item = Sid> + 'a {
         let me = ctx.shared.cfg.me;
-        let mut counted = [Kind::Follower].as_slice();
-        mutants::replace(Mutant::ObserversCounted, &mut counted, &[Kind::Follower, Kind::Observer]);
+        let counted =
+            mutant!([Kind::Follower].as_slice(), ObserversCounted => &[Kind::Follower, Kind::Observer]);
         let others =
             self.learners.by_link.values().filter(move |l| counted.contains(&l.kind) && has_stage(l.stage));
         std::iter::once(me).chain(others.map(|l| l.sid))
@@ -300,8 +297,8 @@ impl Leader {
     /// Begins broadcast if a quorum, including this server, has the whole history and the new epoch on disk.
     fn establish(&mut self, ctx: &mut Ctx<'_>) {
         let synchronized = self.us_and_followers(ctx, |s| s == Stage::Synchronized);
-        let mut is_quorum = ctx.shared.members.quorum().is_quorum(synchronized);
-        mutants::replace(Mutant::NewLeaderAcksNotAwaited, &mut is_quorum, true);
+        let is_quorum = ctx.shared.members.quorum().is_quorum(synchronized);
+        let is_quorum = mutant!(is_quorum, NewLeaderAcksNotAwaited => true);
         if self.phase != Phase::Synchronization || !self.epoch_entered || !is_quorum {
             return;
         }
@@ -330,10 +327,7 @@ impl Leader {
             return self.learners.epoch.first_zxid().successor();
         }
         let next = last.successor().filter(|next| next.counter() <= ctx.shared.cfg.counter_max);
-        if mutants::on(Mutant::CounterWrapsIntoEpoch) {
-            return next.or(self.learners.epoch.successor().map(Epoch::first_zxid));
-        }
-        next
+        mutant!(next, CounterWrapsIntoEpoch => next.or(self.learners.epoch.successor().map(Epoch::first_zxid)))
     }
 
     pub(super) fn propose(&mut self, ctx: &mut Ctx<'_>, proposal: Proposal) {
@@ -369,8 +363,7 @@ impl Leader {
 
     /// The last txn that a quorum has on disk, or the reconfig before it. `None` if it is committed already.
     fn reached(&self, ctx: &Ctx<'_>) -> Option<Zxid> {
-        let mut durable = ctx.shared.durable;
-        mutants::replace(Mutant::LeaderCountsUnsynced, &mut durable, ctx.shared.history.last());
+        let durable = mutant!(ctx.shared.durable, LeaderCountsUnsynced => ctx.shared.history.last());
         let me = (ctx.shared.cfg.me, durable);
         let followers =
             self.learners.by_link.values().filter(|l| {
@@ -441,9 +434,9 @@ impl Leader {
             let followers = self.learners.by_link.iter().filter(|(_, l)| l.kind == Kind::Follower);
             let confirmed = followers.filter(|(link, l)| l.pongs >= asked(*link)).map(|(_, l)| l.sid);
             let confirmed: BTreeSet<Sid> = confirmed.chain([ctx.shared.cfg.me]).collect();
-            let mut is_quorum = ctx.shared.members.quorum().is_quorum(confirmed.into_iter());
-            mutants::replace(Mutant::SyncWithoutQuorum, &mut is_quorum, true);
-            if !is_quorum || check.after > ctx.shared.history.delivered() {
+            let is_quorum = ctx.shared.members.quorum().is_quorum(confirmed.into_iter());
+            if !mutant!(is_quorum, SyncWithoutQuorum => true) || check.after > ctx.shared.history.delivered()
+            {
                 return;
             }
             let (id, after, learner) = (check.id, check.after, check.learner);
@@ -467,9 +460,8 @@ impl Leader {
         if self.phase == Phase::Broadcast && now >= self.next_quorum_check {
             self.next_quorum_check = now + ctx.shared.cfg.tick_ms;
             let active = self.us_and_followers(ctx, |s| s == Stage::Active);
-            let mut lost_quorum = !ctx.shared.members.quorum().is_quorum(active);
-            mutants::replace(Mutant::LeaderWithoutQuorumStays, &mut lost_quorum, false);
-            if lost_quorum {
+            let is_quorum = ctx.shared.members.quorum().is_quorum(active);
+            if !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
                 return NextRole::looking("too few followers are connected for a quorum");
             }
             let last = ctx.shared.history.last();

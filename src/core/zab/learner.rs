@@ -12,6 +12,7 @@ use super::observer_master::next_master;
 use super::shared::{Ctx, DatabaseState, DiskWrite, FailedJoins, NextRole, RefusedLeader, Shared};
 use std::collections::VecDeque;
 use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
@@ -465,8 +466,8 @@ impl Learner {
         }
         assert_eq!(ctx.shared.durable, ctx.shared.history.last(), "an ACKEPOCH states durable facts");
         let entered = ctx.shared.current_epoch.max(ctx.shared.durable.epoch());
-        let mut current_epoch = self.promises_now.then_some(entered);
-        mutants::replace(Mutant::PromiseCountedTwice, &mut current_epoch, Some(entered));
+        let current_epoch =
+            mutant!(self.promises_now.then_some(entered), PromiseCountedTwice => Some(entered));
         let needs_snapshot = ctx.shared.database != DatabaseState::Trusted
             || self.missing_trunc_point(ctx.shared).is_some()
             || ctx.shared.gap_in == Some(self.epoch);
@@ -773,8 +774,7 @@ impl Learner {
     /// Acknowledges the txns that are on disk: to a zkctl leader by one ACK for all of them, to an Apache leader one by
     /// one.
     fn acknowledge(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let mut durable = ctx.shared.durable;
-        mutants::replace(Mutant::AckBeforeFsync, &mut durable, ctx.shared.history.last());
+        let durable = mutant!(ctx.shared.durable, AckBeforeFsync => ctx.shared.history.last());
         if !self.votes || durable <= self.acked {
             return;
         }

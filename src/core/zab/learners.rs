@@ -16,6 +16,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -237,10 +238,9 @@ impl Learners {
         if chosen == SyncPlan::Snap {
             ctx.deliver(self.committed);
         }
-        let mut tree_zxid = self.tree_zxid(ctx, link);
+        let tree_zxid = mutant!(self.tree_zxid(ctx, link), SnapPointAheadOfTree => self.committed);
         let Some(learner) = self.by_link.get_mut(&link) else { return };
         let history = &ctx.shared.history;
-        mutants::replace(Mutant::SnapPointAheadOfTree, &mut tree_zxid, self.committed);
         let from = match chosen {
             SyncPlan::Diff(from) | SyncPlan::Trunc(from) => from,
             SyncPlan::Log(_) => history.base(),

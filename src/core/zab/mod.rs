@@ -46,7 +46,7 @@ use std::collections::BTreeMap;
 use votes::Vote;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{LinkId, Sid};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::vote::{Notification, PeerState};
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -305,9 +305,7 @@ impl Zab {
         }
         // A leader names the next list in NEWLEADER, ahead of the txn itself. If that has not arrived, the next leader may go on
         // without it.
-        if !mutants::on(Mutant::LostReconfigKept) {
-            ctx.withdraw_reconfig(ctx.shared.history.last());
-        }
+        mutant!(ctx.withdraw_reconfig(ctx.shared.history.last()), LostReconfigKept => ());
         if self.is_in_broadcast() {
             self.change_lists_at = now + LISTS_TURN_MS;
             self.shared.members.go_by_own();
@@ -316,8 +314,7 @@ impl Zab {
     }
 
     fn begin_election(&mut self, now: Millis, out: &mut Vec<Action>) {
-        let mut disk_is_idle = self.shared.pending_writes.is_empty();
-        mutants::replace(Mutant::ElectionBeforeDisk, &mut disk_is_idle, true);
+        let disk_is_idle = mutant!(self.shared.pending_writes.is_empty(), ElectionBeforeDisk => true);
         let is_waiting = matches!(self.role, Role::WaitingForDisk);
         if self.stopped || !is_waiting || !disk_is_idle || self.backoff.is_running() {
             return;

@@ -12,7 +12,7 @@ use super::progress::{Kind, LearnerProgress, Stage};
 use super::reconfig::reconfigured;
 use super::shared::{Ctx, Shared};
 use zkctl_proto::ids::{LinkId, Sid};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
@@ -99,8 +99,7 @@ impl Learner {
     pub(super) fn inform_observers(&mut self, ctx: &mut Ctx<'_>, upto: Zxid) {
         let leader = self.leader();
         let Some(observers) = &mut self.observers else { return };
-        let mut upto = upto.min(ctx.shared.durable);
-        mutants::replace(Mutant::ObserversInformedEarly, &mut upto, ctx.shared.durable);
+        let upto = mutant!(upto.min(ctx.shared.durable), ObserversInformedEarly => ctx.shared.durable);
         if upto <= observers.committed {
             return;
         }

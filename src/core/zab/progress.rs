@@ -8,7 +8,7 @@ use super::quorum::Majority;
 use super::shared::Ctx;
 use std::collections::VecDeque;
 use zkctl_proto::ids::{LinkId, Sid};
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -182,8 +182,7 @@ impl LearnerProgress {
 
     /// Whether it gets new proposals and commits.
     pub(super) fn is_forwarding(&self) -> bool {
-        let mut first = Stage::Synchronizing;
-        mutants::replace(Mutant::ForwardedAfterAck, &mut first, Stage::Synchronized);
+        let first = mutant!(Stage::Synchronizing, ForwardedAfterAck => Stage::Synchronized);
         self.stage >= first
     }
 }

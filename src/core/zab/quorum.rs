@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::config::{MemberList, is_quorum, weights_of};
 use zkctl_proto::ids::Sid;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 
 /// The voters of one member list, and how their votes count.
@@ -32,14 +33,9 @@ impl Voters {
         if !self.groups.is_empty() && !mutants::on(Mutant::WeightsIgnored) {
             return is_quorum(weights_of(&self.groups, |sid| servers.contains(&sid)));
         }
-        if mutants::on(Mutant::ObserversCounted) {
-            return servers.len() * 2 > self.sids.len();
-        }
-        let votes = servers.intersection(&self.sids).count();
-        let mut is_majority = votes * 2 > self.sids.len();
-        let minority = votes > 0 && (votes + 1) * 2 > self.sids.len();
-        mutants::replace(Mutant::MinorityIsQuorum, &mut is_majority, minority);
-        is_majority
+        let votes = mutant!(servers.intersection(&self.sids).count(), ObserversCounted => servers.len());
+        let voters = self.sids.len();
+        mutant!(votes * 2 > voters, MinorityIsQuorum => votes > 0 && (votes + 1) * 2 > voters)
     }
 
     /// The largest value that a majority has reached. `values` are in descending order.
@@ -49,8 +45,7 @@ impl Voters {
             let decides = |(_, sid): &&(T, Sid)| servers.insert(*sid) && self.is_majority(&servers);
             return values.iter().find(decides).map(|(value, _)| *value);
         }
-        let mut needed = self.sids.len() / 2 + 1;
-        mutants::replace(Mutant::MinorityDecides, &mut needed, (self.sids.len() / 2).max(1));
+        let needed = mutant!(self.sids.len() / 2 + 1, MinorityDecides => (self.sids.len() / 2).max(1));
         values.iter().filter(|(_, sid)| self.sids.contains(sid)).nth(needed - 1).map(|(value, _)| *value)
     }
 
@@ -109,12 +104,10 @@ impl Majority {
 
     /// The lists of which a quorum needs a majority.
     fn asked(&self) -> &[Voters] {
-        let mut asked = self.lists.as_slice();
-        if let [old, new] = asked {
-            mutants::replace(Mutant::OldVotersNotAsked, &mut asked, std::slice::from_ref(new));
-            mutants::replace(Mutant::NewVotersNotAsked, &mut asked, std::slice::from_ref(old));
+        match self.lists.as_slice() {
+            both @ [_, _] => mutant!(both, OldVotersNotAsked => &both[1..], NewVotersNotAsked => &both[..1]),
+            one => one,
         }
-        asked
     }
 
     /// Whether these servers form a quorum. Servers without a vote and repeated ones do not count.

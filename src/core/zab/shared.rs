@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::config::SyncsMax;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -261,8 +261,8 @@ impl Shared {
         // A server that has entered no epoch has acknowledged nothing, even if its first snapshot is written and it has
         // promised an epoch. If new voters crash while some have written theirs, they must all still count as new, or they
         // wait for each other for ever.
-        let mut holds_nothing = self.durable == Zxid::ZERO && self.current_epoch == Epoch(0);
-        mutants::replace(Mutant::FirstSnapshotEndsNew, &mut holds_nothing, false);
+        let holds_nothing = self.durable == Zxid::ZERO && self.current_epoch == Epoch(0);
+        let holds_nothing = mutant!(holds_nothing, FirstSnapshotEndsNew => false);
         let is_new = match self.database {
             DatabaseState::New => true,
             DatabaseState::Trusted => holds_nothing,
@@ -370,9 +370,12 @@ impl Ctx<'_> {
 
     /// Delivers the txns that are both committed and on our own disk (ZOOKEEPER-4882).
     pub(super) fn deliver(&mut self, committed: Zxid) {
-        let mut upto = committed.min(self.shared.durable);
-        mutants::replace(Mutant::AppliedAheadOfDisk, &mut upto, committed);
-        mutants::replace(Mutant::AppliedAheadOfDecision, &mut upto, self.shared.durable);
+        let durable = self.shared.durable;
+        let upto = mutant!(
+            committed.min(durable),
+            AppliedAheadOfDisk => committed,
+            AppliedAheadOfDecision => durable,
+        );
         for proposal in self.shared.history.deliver(upto) {
             self.out.push(Action::Deliver(proposal));
         }

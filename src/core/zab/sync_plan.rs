@@ -2,7 +2,7 @@
 
 use super::history::History;
 use std::fmt;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
 /// How a learner gets the leader's history.
@@ -41,18 +41,15 @@ pub fn plan(learner: Option<Zxid>, history: &History, committed: Zxid) -> SyncPl
     // The learner has entered this epoch without a txn of it. It has everything from the epochs before.
     let bare_epoch = learner.counter() == 0;
     if learner > committed && !bare_epoch {
-        let mut plan = SyncPlan::Trunc(committed);
-        mutants::replace(Mutant::AheadLearnerGetsDiff, &mut plan, SyncPlan::Diff(committed));
-        return plan;
+        return mutant!(SyncPlan::Trunc(committed), AheadLearnerGetsDiff => SyncPlan::Diff(committed));
     }
     let Some(before) = history.at_or_before(learner.min(committed)) else { return SyncPlan::Log(learner) };
     if before == learner || bare_epoch {
         return SyncPlan::Diff(before);
     }
     let same_epoch = before.epoch() == learner.epoch();
-    let mut plan = if same_epoch { SyncPlan::Trunc(before) } else { SyncPlan::Snap };
-    mutants::replace(Mutant::DivergedLearnerGetsDiff, &mut plan, SyncPlan::Diff(before));
-    plan
+    let plan = if same_epoch { SyncPlan::Trunc(before) } else { SyncPlan::Snap };
+    mutant!(plan, DivergedLearnerGetsDiff => SyncPlan::Diff(before))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@
 
 use crate::jute::{self, Error, Reader};
 use crate::limits;
-use crate::mutants::{self, Mutant};
+use crate::mutant;
 use crate::wire::txn::TxnHeader;
 
 /// `ZKLG`.
@@ -184,9 +184,7 @@ pub fn step(bytes: &[u8], offset: u64, at_eof: bool) -> Step<'_> {
     if bytes[used - 1] != RECORD_END {
         return end(bytes, offset, EndKind::NoEndByte { len: body_len }, used);
     }
-    let mut is_damaged = found != i64::from(computed);
-    mutants::replace(Mutant::LogChecksumIgnored, &mut is_damaged, false);
-    if is_damaged {
+    if mutant!(found != i64::from(computed), LogChecksumIgnored => false) {
         return end(bytes, offset, EndKind::Checksum { len: body_len, found, computed }, used);
     }
     Step::Record { body, used, checksum: computed }

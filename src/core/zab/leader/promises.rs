@@ -6,7 +6,7 @@ use crate::zab::progress::{Kind, LearnerProgress, Stage};
 use crate::zab::shared::{Ctx, NextRole};
 use std::collections::BTreeSet;
 use zkctl_proto::ids::Sid;
-use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::mutant;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The epoch that a server entered last and its last txn. The greater one is the later history.
@@ -27,9 +27,8 @@ impl Leader {
         // A server with the same last txn has the same history. If it has entered a later epoch, that epoch began with our history.
         let entered = promised().filter(|(_, theirs)| theirs.1 == last).map(|(_, theirs)| theirs.0);
         let ours = (entered.fold(ctx.shared.current_epoch.max(last.epoch()), Epoch::max), last);
-        let mut is_quorum = members.quorum().is_quorum(promised().map(|(l, _)| l.sid).chain([me]));
-        mutants::replace(Mutant::PromisesNotAwaited, &mut is_quorum, true);
-        if !is_quorum {
+        let is_quorum = members.quorum().is_quorum(promised().map(|(l, _)| l.sid).chain([me]));
+        if !mutant!(is_quorum, PromisesNotAwaited => true) {
             return NextRole::Same;
         }
         let is_later = |theirs: HistoryEnd| theirs > ours;
