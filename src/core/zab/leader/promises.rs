@@ -10,7 +10,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The epoch that a server entered last and its last txn. The greater one is the later history.
-pub(in crate::zab) type HistoryEnd = (Epoch, Zxid);
+pub(crate) type HistoryEnd = (Epoch, Zxid);
 
 impl Leader {
     /// Begins synchronization when a quorum has promised the epoch. Gives up if one of these followers may hold committed txns

@@ -12,7 +12,7 @@ use zkctl_proto::zxid::Zxid;
 
 impl Leader {
     /// Whether the members of this list that have joined, with this server, are a quorum of it.
-    pub(in crate::zab) fn has_joined_quorum(&self, me: Sid, list: &MemberList) -> bool {
+    pub(crate) fn has_joined_quorum(&self, me: Sid, list: &MemberList) -> bool {
         let learners = self.learners.by_link.values();
         let joined = learners.filter(|l| l.stage >= Stage::Synchronized && l.can_follow(self.learners.epoch));
         let joined = joined.map(|l| l.sid).chain([me]);

@@ -15,7 +15,7 @@ use zkctl_proto::wire::quorum::LearnerInfo;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 impl Learners {
-    pub(in crate::zab) fn on_accepted(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(crate) fn on_accepted(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let joining = self.by_link.iter().filter(|(_, l)| l.stage < Stage::Synchronizing);
         if joining.clone().count() >= limits::LEARNERS_JOINING_MAX {
             // Closes the link whose learner has come least far, and among several of these the oldest.
@@ -28,7 +28,7 @@ impl Learners {
     }
 
     /// Takes note of who has joined with FOLLOWERINFO or OBSERVERINFO. False if the learner is not let in.
-    pub(in crate::zab) fn identify(
+    pub(crate) fn identify(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -80,7 +80,7 @@ impl Learners {
     }
 
     /// Answers FOLLOWERINFO or OBSERVERINFO with LEADERINFO, unless the learner has to wait.
-    pub(in crate::zab) fn answer_info(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(crate) fn answer_info(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(learner) = self.by_link.get(&link) else { return };
         if learner.conflict.is_some() {
             return;
@@ -103,7 +103,7 @@ impl Learners {
     }
 
     /// A learner has answered a PING: closes the links on which others have claimed its id since.
-    pub(in crate::zab) fn refuse_conflicting(&mut self, ctx: &mut Ctx<'_>, answered: LinkId) {
+    pub(crate) fn refuse_conflicting(&mut self, ctx: &mut Ctx<'_>, answered: LinkId) {
         let Some(pongs) = self.by_link.get(&answered).map(|l| l.pongs) else { return };
         let refuted = |l: &LearnerProgress| l.conflict.is_some_and(|c| c.link == answered && pongs >= c.ping);
         let refuted: Vec<LinkId> = self.by_link.iter().filter(|(_, l)| refuted(l)).map(|(l, _)| *l).collect();
@@ -117,7 +117,7 @@ impl Learners {
     }
 
     /// A link has ended: learners that claimed the id of the server there may go on.
-    pub(in crate::zab) fn admit_conflicting(&mut self, ctx: &mut Ctx<'_>, gone: LinkId) {
+    pub(crate) fn admit_conflicting(&mut self, ctx: &mut Ctx<'_>, gone: LinkId) {
         let waited = |l: &LearnerProgress| l.conflict.is_some_and(|c| c.link == gone);
         let waiting: Vec<LinkId> = self.by_link.iter().filter(|(_, l)| waited(l)).map(|(l, _)| *l).collect();
         for link in waiting {
@@ -130,7 +130,7 @@ impl Learners {
 
     /// A learner is about to delete txns. Closes the other links on which it was being synchronized: acknowledgements of these txns may
     /// still arrive there (`an_ack_on_an_old_link_does_not_count_after_a_trunc`).
-    pub(in crate::zab) fn drop_earlier_attempts(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(crate) fn drop_earlier_attempts(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(sid) = self.by_link.get(&link).map(|learner| learner.sid) else { return };
         for other in self.links_at(Stage::Synchronizing) {
             if other != link && self.by_link.get(&other).is_some_and(|learner| learner.sid == sid) {
@@ -140,7 +140,7 @@ impl Learners {
     }
 
     /// Closes all other links with the id of a learner that has synchronised. They are its old links, or not its own.
-    pub(in crate::zab) fn drop_other_links(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid) {
+    pub(crate) fn drop_other_links(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid) {
         let others = self.by_link.iter().filter(|(l, p)| **l != link && p.sid == sid).map(|(l, _)| *l);
         for other in others.collect::<Vec<_>>() {
             self.drop(ctx, other, format!("learner {sid} has synchronised on another connection"));
