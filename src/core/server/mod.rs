@@ -4,41 +4,73 @@
 //! it wants a tick. Output is collected during a turn and leaves at its end: one buffer per connection and link, one
 //! log batch. This is the core; fronts answer reads beside it (`front`). Deliberately absent: sockets, files, clocks, threads.
 
+#[path = "admin/reports.rs"]
 mod admin;
+#[path = "connections/audit.rs"]
 mod audit;
+#[path = "connections/authentication.rs"]
 mod authentication;
+#[path = "connections/client.rs"]
 mod client;
+#[path = "connections/table.rs"]
 mod client_table;
+#[path = "connections/requests.rs"]
 mod clients;
+#[path = "connections/watches.rs"]
 mod deliver;
 mod details;
 mod disk_space;
+#[path = "metrics/distribution.rs"]
 mod distribution;
+#[path = "common/event.rs"]
 mod event;
+#[path = "writes/expiry.rs"]
 mod expiry;
+#[path = "sessions/pending_closes.rs"]
 mod farewell;
 mod front;
+#[path = "connections/leader_transfer.rs"]
 mod hand_over;
+#[path = "peers/links.rs"]
 mod links;
+#[path = "admin/listings.rs"]
 mod listings;
 mod local_sessions;
+#[path = "peers/transfers.rs"]
 mod log_transfer;
+#[path = "metrics/series.rs"]
 mod measured;
+#[path = "admin/mntr.rs"]
 mod metrics;
+#[path = "metrics/timings.rs"]
 mod moments;
+#[path = "admin/commands.rs"]
 mod orders;
+#[path = "peers/authentication.rs"]
 mod peer_login;
+#[path = "common/rare_warning.rs"]
 mod rare_warning;
+#[path = "replica/read_only.rs"]
 mod read_only;
+#[path = "writes/reconfig.rs"]
 mod reconfig;
+#[path = "writes/forwarded.rs"]
 mod relay;
+#[path = "common/settings.rs"]
 mod settings;
+#[path = "metrics/slow_operations.rs"]
 mod slow_operations;
+#[path = "metrics/stats.rs"]
 mod stats;
+#[path = "sessions/throttle.rs"]
 mod throttle;
+#[path = "database/snapshots.rs"]
 mod transfer;
+#[path = "connections/turn_budget.rs"]
 mod turn_work;
+#[path = "queries.rs"]
 mod views;
+#[path = "writes/mod.rs"]
 mod writes;
 
 pub use admin::VERSION;
