@@ -1,79 +1,126 @@
-//! What the admin server shows, beside the metrics and the answers to four-letter words: parts of this server's state, as values.
+//! What callers can ask a server without changing it: the runtime, its admin server, and tests.
 //!
-//! Each look takes less than a millisecond. So long lists come in slices, and the caller asks for the next one.
+//! Each query takes less than a millisecond. So long lists come in slices, and the caller asks for the next one.
 
-use super::Server;
-use super::admin::full_line;
-use super::event::ProcessFacts;
-use super::listings::{Listing, SLICE};
-use crate::zab::Service;
+use super::admin::View;
+use super::{Intake, Listing, Load, ProcessFacts, Server, Stats};
+use crate::session::SessionTable;
+use crate::tree::Tree;
+use crate::zab::{Service, Zab};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
 use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::wire::measure::Measure;
 use zkctl_proto::wire::words::{ClientLine, ServerReport, Word};
 use zkctl_proto::zxid::Zxid;
 
-/// How busy a server is.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Load {
-    /// Requests answered since the start, or since `srst`.
-    pub answered: u64,
-    /// Sum of their latencies in microseconds.
-    pub latency_sum: u64,
-    /// Client connections.
-    pub clients: usize,
-    /// Requests that are not answered yet.
-    pub outstanding: u64,
-}
-
 impl Server {
+    fn view(&self) -> View<'_> {
+        let Server { settings, metrics, replica, db, sessions, writes, connections, admin, .. } = self;
+        View { settings, metrics, replica, db, sessions, writes, connections, admin }
+    }
+
+    pub fn zab(&self) -> &Zab {
+        self.replica.zab()
+    }
+
+    /// For tests.
+    pub fn tree(&self) -> &Tree {
+        self.db.tree()
+    }
+
+    /// Counters since the start, or since `srst`.
+    pub fn stats(&self) -> &Stats {
+        self.metrics.stats()
+    }
+
+    /// The replicated sessions, for tests.
+    pub fn sessions(&self) -> &SessionTable {
+        self.db.sessions()
+    }
+
+    /// Whether and how clients are served: as leader, follower, observer, standalone, or not at all.
+    pub fn service(&self) -> Service {
+        self.replica.service()
+    }
+
+    /// Whether the runtime should read from a client connection now.
+    pub fn intake(&self, conn: ConnId) -> Intake {
+        self.connections.intake(&self.settings, conn)
+    }
+
+    /// Sizes of everything that grows with clients, by name. Tests check that all of it is freed when connections and
+    /// sessions end.
+    pub fn client_resource_counts(&self) -> [(&'static str, usize); 15] {
+        let (counts, watches) = (self.connections.counts(), self.connections.watches());
+        let [barriers, syncs, revalidations] = self.writes.waiting();
+        [
+            ("sessions", self.sessions().len()),
+            ("local sessions", self.sessions.local().len()),
+            ("tracked sessions", self.sessions.global().map_or(0, |tracker| tracker.len())),
+            ("ephemerals", self.tree().ephemeral_count()),
+            ("sessions to be closed", self.sessions.pending_close_count()),
+            ("connections", counts.connections),
+            ("connections at fronts", counts.at_fronts),
+            ("connections by session", counts.sessions),
+            ("addresses", counts.addresses),
+            ("watches", watches.watch_count()),
+            ("watched paths", watches.path_count()),
+            ("requests", counts.requests),
+            ("barriers", barriers),
+            ("syncs of a learner", syncs),
+            ("sessions asked about", revalidations),
+        ]
+    }
+
+    /// All metrics, in the order in which `mntr` shows them.
+    pub fn measures(&self, now: Now, facts: &ProcessFacts) -> Vec<Measure> {
+        self.view().measures(now, facts)
+    }
+
     /// The answer to a four-letter word that is not a list.
     pub fn word(&self, now: Now, word: Word, facts: &ProcessFacts) -> String {
-        self.answer_word(now, word, facts)
+        self.view().word(now, word, facts)
     }
 
     /// The next slice of a list, and where it goes on.
     pub fn list(&self, now: Now, listing: Listing) -> (String, Option<Listing>) {
-        let mut text = String::new();
-        let next = self.list_slice(now, listing, &mut text);
-        (text, next)
+        self.view().list(now, listing)
     }
 
     /// One slice of the connections with TLS or of those without, and where the next one begins.
     pub fn connections(&self, from: ConnId, is_secure: bool) -> (Vec<ClientLine>, Option<ConnId>) {
-        let mut clients = self.clients.range(from..);
-        let lines = clients.by_ref().take(SLICE).filter(|(_, client)| client.is_secure == is_secure);
-        (lines.map(|(_, client)| full_line(client)).collect(), clients.next().map(|(conn, _)| *conn))
+        self.view().client_lines(from, is_secure)
     }
 
     /// The sessions that this server can expire, by the time at which they do.
     pub fn sessions_by_deadline(&self) -> Vec<(Millis, Vec<SessionId>)> {
-        let tracker = self.leader_state.as_ref().map_or(&self.local_sessions, |state| &state.tracker);
+        let tracker = self.sessions.global().unwrap_or(self.sessions.local());
         tracker.deadlines().map(|(at, sessions)| (at, sessions.iter().copied().collect())).collect()
     }
 
     /// The state that `srvr` shows. `None` if this server does not serve clients.
     pub fn srvr(&self) -> Option<ServerReport> {
-        self.mode().map(|mode| self.report(mode))
+        self.view().srvr()
     }
 
     pub fn load(&self) -> Load {
-        let latencies = &self.stats.latencies;
+        let (latencies, counts) = (&self.stats().latencies, self.connections.counts());
         Load {
             answered: latencies.count,
             latency_sum: latencies.sum(),
-            clients: self.clients.len(),
-            outstanding: self.outstanding as u64,
+            clients: counts.connections,
+            outstanding: counts.requests as u64,
         }
     }
 
     /// Digests of the tree after certain zxids.
     pub fn digests(&self) -> Vec<(Zxid, u64)> {
-        self.digests.iter().copied().collect()
+        self.db.digests().collect()
     }
 
     /// The server that leads, if this one belongs to an ensemble.
     pub fn leader(&self) -> Option<Sid> {
-        match self.service {
+        match self.service() {
             Service::Leading(_) => Some(self.settings.me),
             Service::Following { leader, .. } | Service::Observing { leader, .. } => Some(leader),
             Service::Down | Service::Changing | Service::Standalone => None,
@@ -92,8 +139,8 @@ impl Server {
 
     /// How many voters do not follow this server. `None` if it does not lead.
     pub fn missing_voters(&self) -> Option<usize> {
-        let (_, synced, _) = self.zab.learner_counts()?;
-        let voters = self.zab.members().quorum().voters();
+        let (_, synced, _) = self.zab().learner_counts()?;
+        let voters = self.zab().members().quorum().voters();
         let others = voters.iter().filter(|sid| **sid != self.settings.me).count();
         Some(others.saturating_sub(synced))
     }

@@ -1,113 +1,85 @@
-//! Orders of the operator to this running server, and when they are answered.
+//! Admin commands from the control socket, and when they are answered.
 
-use super::Server;
-use super::event::Action;
+use super::Admin;
+use crate::server::common::{Action, OrderId};
+use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
 use zkctl_proto::format::files::SnapshotName;
-use zkctl_proto::time::Now;
 use zkctl_proto::wire::order::{self, Order, Outcome};
 use zkctl_proto::zxid::Zxid;
 
-/// Identifies an order until it is answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OrderId(pub u64);
-
-/// What has been begun for orders and is not done yet.
-#[derive(Debug, Default)]
-pub(super) struct Orders {
-    hand_over: Option<OrderId>,
-    /// The reconfig that has to be committed.
-    members: Option<(OrderId, Zxid)>,
-    /// A snapshot of this zxid or a later one.
-    snapshot: Option<(OrderId, Zxid)>,
-}
-
-fn answer(id: OrderId, outcome: Outcome, out: &mut Vec<Action>) {
-    out.push(Action::Answer { id, outcome });
-}
-
-impl Server {
-    pub(super) fn on_order(&mut self, now: Now, id: OrderId, order: &Order, out: &mut Vec<Action>) {
-        let begun = match order {
-            Order::Lead(to) if *to == Some(self.settings.me) && self.leader_state.is_some() => {
-                return answer(id, Ok("this server leads already".into()), out);
+impl Admin {
+    pub(crate) fn on_command(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        id: OrderId,
+        command: &Order,
+    ) {
+        let done =
+            |out: &mut Vec<Action>, text: &str| out.push(Action::Answer { id, outcome: Ok(text.into()) });
+        let begun = match command {
+            Order::Lead(to) if *to == Some(ctx.settings.me) && ctx.replica.leads() => {
+                return done(ctx.out, "this server leads already");
             }
-            Order::Lead(to) => self
-                .zab
-                .hand_over(now.mono, *to, &mut self.zab_out)
-                .map(|()| self.orders.hand_over = Some(id)),
+            Order::Lead(to) => {
+                let begun = ctx.replica.drive(|zab, out| zab.hand_over(ctx.now.mono, *to, out));
+                begun.map(|()| self.transfer = Some(id))
+            }
             Order::Members(list) => {
-                self.propose_members(now, list).map(|version| self.orders.members = Some((id, version)))
+                writes.propose_members(ctx, list).map(|zxid| self.reconfig = Some((id, zxid)))
             }
             Order::Joined(servers) => {
-                self.zab.note_joined(servers);
-                return answer(id, Ok("noted".into()), out);
+                ctx.replica.drive(|zab, _| zab.note_joined(servers));
+                return done(ctx.out, "noted");
             }
-            Order::Snapshot => self.order_snapshot().map(|zxid| self.orders.snapshot = Some((id, zxid))),
+            Order::Snapshot => ctx.db.request_snapshot(id),
             Order::Expect(_) | Order::LogLevel(_) | Order::List(_) | Order::History(_) => {
                 Err("the runtime does this".into())
             }
         };
-        if let Err(why) = begun {
-            answer(id, Err(why), out);
-        }
+        ctx.out.extend(begun.err().map(|why| Action::Answer { id, outcome: Err(why) }));
     }
 
-    fn order_snapshot(&mut self) -> Result<Zxid, String> {
-        let last = self.tree.last_zxid();
-        match () {
-            () if self.orders.snapshot.is_some() => Err("a snapshot was ordered already".into()),
-            () if last == Zxid::ZERO => Err("the database is empty".into()),
-            () if !self.storage.order_snapshot() => Err("the disk has no space for a snapshot".into()),
-            () => Ok(last),
-        }
+    pub(crate) fn on_transfer_ended(&mut self, out: &mut Vec<Action>, outcome: Outcome) {
+        out.extend(self.transfer.take().map(|id| Action::Answer { id, outcome }));
     }
 
-    /// A snapshot was given up. If it was ordered, another one begins.
-    pub(super) fn repeat_ordered_snapshot(&mut self) {
-        if self.orders.snapshot.is_some() {
-            self.storage.order_snapshot();
-        }
-    }
-
-    /// A hand-over has ended.
-    pub(super) fn answer_hand_over(&mut self, outcome: Outcome, out: &mut Vec<Action>) {
-        if let Some(id) = self.orders.hand_over.take() {
-            answer(id, outcome, out);
-        }
-    }
-
-    /// This server has another service: a hand-over that it began has ended with that, unless it is still under way.
-    pub(super) fn review_hand_over(&mut self, out: &mut Vec<Action>) {
-        let outcome = match self.service {
-            Service::Changing => return,
+    /// Answers the commands that a change of this server's role has completed, or made fail.
+    pub(crate) fn on_role_changed(&mut self, ctx: &mut Ctx<'_>) {
+        match ctx.replica.service() {
+            Service::Changing => {}
             Service::Following { leader, .. } | Service::Observing { leader, .. } => {
-                Ok(format!("server {leader} leads"))
+                self.on_transfer_ended(ctx.out, Ok(format!("server {leader} leads")));
             }
-            _ => Err("the other server did not begin to lead in time, and an election has begun".into()),
-        };
-        self.answer_hand_over(outcome, out);
+            _ => {
+                let why = "the other server did not begin to lead in time, and an election has begun";
+                self.on_transfer_ended(ctx.out, Err(why.into()));
+            }
+        }
+        self.review_reconfig(ctx);
     }
 
-    /// Answers an order to change the members when its txn is applied here, or when it can no longer be told whether it
+    /// Answers a command to change the members when its txn is applied here, or when it can no longer be known whether it
     /// will be.
-    pub(super) fn review_members_order(&mut self, out: &mut Vec<Action>) {
-        let Some((id, version)) = self.orders.members else { return };
-        let outcome = if self.zab.members().list().version >= version.0 {
+    pub(crate) fn review_reconfig(&mut self, ctx: &mut Ctx<'_>) {
+        let Some((id, version)) = self.reconfig else { return };
+        let outcome = if ctx.replica.zab().members().list().version >= version.0 {
             Ok(order::members_changed(version.0))
-        } else if self.leader_state.is_none() {
+        } else if !ctx.replica.leads() {
             Err("this server lost its leadership meanwhile, and the change may or may not be decided".into())
         } else {
             return;
         };
-        self.orders.members = None;
-        answer(id, outcome, out);
+        self.reconfig = None;
+        ctx.out.push(Action::Answer { id, outcome });
     }
 
-    pub(super) fn on_snapshot_written(&mut self, zxid: Zxid, out: &mut Vec<Action>) {
-        if let Some((id, _)) = self.orders.snapshot.take_if(|(_, from)| zxid >= *from) {
-            let name = SnapshotName { zxid, compression: self.settings.storage.compression };
-            answer(id, Ok(format!("{}/{name}", self.settings.conf.data_dir)), out);
+    pub(crate) fn on_snapshot_written(&self, ctx: &mut Ctx<'_>, zxid: Zxid) {
+        if let Some(id) = ctx.db.take_snapshot_request(zxid) {
+            let name = SnapshotName { zxid, compression: ctx.settings.storage.compression };
+            ctx.out
+                .push(Action::Answer { id, outcome: Ok(format!("{}/{name}", ctx.settings.conf.data_dir)) });
         }
     }
 }

@@ -4,10 +4,9 @@
 //! Long answers are made in slices, so that other clients are served in between. The next slice is made when the last
 //! one is written to the client's socket. Not divided are `reqs`, and the watchers of one path in `wchp`.
 
-use super::Server;
-use super::admin::{client_line, full_line, operators_line};
-use super::client::{Client, RequestState};
-use super::event::Action;
+use super::View;
+use crate::server::connections::Client;
+use crate::server::sessions::Sessions;
 use crate::session::SessionTracker;
 use crate::tree::EphemeralPlace;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,13 +15,12 @@ use std::ops::Bound;
 use std::vec;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::time::{Millis, Now, java_date, rfc3339};
-use zkctl_proto::wire::request;
 use zkctl_proto::wire::txn::TxnRecord;
 use zkctl_proto::wire::words::{ClientLine, Word};
 
 /// Lines written, or slots searched, in one slice: less than a millisecond's work.
-pub(super) const SLICE: usize = 2000;
-/// As in the original, `dump` rounds the expiry times of connections up to multiples of this.
+const SLICE: usize = 2000;
+/// As in Apache ZooKeeper, `dump` rounds the expiry times of connections up to multiples of this.
 const EXPIRY_MS: u64 = 10_000;
 
 /// Where a long answer continues.
@@ -38,8 +36,8 @@ pub enum Listing {
     Summary { next: usize, clients: BTreeSet<ConnId>, paths: usize, watches: usize },
     /// `wchp`: from this slot on.
     WatchesByPath(usize),
-    /// `wchc`: the rest of this connection's watches, by slot, then the connections after it. With `or_child` also the watches on
-    /// children, which the original does not list.
+    /// `wchc`: the rest of this connection's watches, by slot, then the connections after it. With `or_child` also the
+    /// watches on children, which Apache ZooKeeper does not list.
     WatchesByClient { conn: ConnId, slots: vec::IntoIter<u32>, or_child: bool },
     /// `dump`, from its beginning.
     Dump,
@@ -103,41 +101,33 @@ impl Listing {
     }
 }
 
-impl Server {
-    /// Makes the next slice for every client in `listings_due`.
-    pub(super) fn continue_listings(&mut self, now: Now, out: &mut Vec<Action>) {
-        for conn in std::mem::take(&mut self.listings_due) {
-            let Some(listing) = self.clients.get_mut(&conn).and_then(|c| c.listing.take()) else { continue };
-            let mut text = String::new();
-            let next = self.list_slice(now, listing, &mut text);
-            let Some(client) = self.clients.get_mut(&conn) else { continue };
-            client.out.extend_from_slice(text.as_bytes());
-            if next.is_none() {
-                self.stats.sent += 1;
-                self.close_client(conn, out);
-                continue;
-            }
-            client.listing = next;
-            if text.is_empty() {
-                self.listings_due.push(conn);
-            } else {
-                // `on_client_drained` adds the client to `listings_due` again.
-                self.mark_dirty(conn);
-            }
-        }
+impl View<'_> {
+    /// The next slice of a long answer, and where it continues.
+    pub(crate) fn list(&self, now: Now, listing: Listing) -> (String, Option<Listing>) {
+        let mut text = String::new();
+        let next = self.list_slice(now, listing, &mut text);
+        (text, next)
     }
 
-    pub(super) fn list_slice(&self, now: Now, listing: Listing, text: &mut String) -> Option<Listing> {
+    /// One slice of the connections with TLS or of those without, and where the next one begins.
+    pub(crate) fn client_lines(&self, from: ConnId, is_secure: bool) -> (Vec<ClientLine>, Option<ConnId>) {
+        let mut clients = self.connections.range(from..);
+        let lines = clients.by_ref().take(SLICE).filter(|(_, client)| client.is_secure() == is_secure);
+        (lines.map(|(_, client)| client.cons_line()).collect(), clients.next().map(|(conn, _)| *conn))
+    }
+
+    fn list_slice(&self, now: Now, listing: Listing, text: &mut String) -> Option<Listing> {
         match listing {
             Listing::Clients(from) => self.list_clients(from, text).map(|next| Listing::Clients(Some(next))),
             Listing::Connections(from) => {
-                self.list_connections(from, full_line, text).map(Listing::Connections)
+                self.list_connections(from, Client::cons_line, text).map(Listing::Connections)
             }
             Listing::ConnectionsWithTls(from) => {
-                self.list_connections(from, operators_line, text).map(Listing::ConnectionsWithTls)
+                let line = |c: &Client| ClientLine { is_secure: Some(c.is_secure()), ..c.cons_line() };
+                self.list_connections(from, line, text).map(Listing::ConnectionsWithTls)
             }
             Listing::Summary { next, mut clients, paths, watches } => {
-                let (some, after) = self.watches.data_watches(next, SLICE);
+                let (some, after) = self.connections.watches().data_watches(next, SLICE);
                 let (paths, mut watches) = (paths + some.len(), watches);
                 for (_, of_path) in some {
                     watches += of_path.len();
@@ -154,7 +144,7 @@ impl Server {
                 None
             }
             Listing::WatchesByPath(next) => {
-                let (some, after) = self.watches.data_watches(next, SLICE);
+                let (some, after) = self.connections.watches().data_watches(next, SLICE);
                 for (path, watchers) in some {
                     put(text, format_args!("{path}\n"));
                     for conn in watchers {
@@ -175,11 +165,11 @@ impl Server {
                     return Some(Listing::Sessions(lines));
                 }
                 put(text, format_args!("ephemeral nodes dump:\n"));
-                put(text, format_args!("Sessions with Ephemerals ({}):\n", self.tree.owner_count()));
+                put(text, format_args!("Sessions with Ephemerals ({}):\n", self.db.tree().owner_count()));
                 Some(Listing::ephemerals())
             }
             Listing::Ephemerals(from, mut last) => {
-                let (some, after) = self.tree.list_ephemerals(from, SLICE);
+                let (some, after) = self.db.tree().list_ephemerals(from, SLICE);
                 for (session, path) in some {
                     if last.replace(session) != Some(session) {
                         put(text, format_args!("0x{:x}:\n", session.0));
@@ -209,9 +199,11 @@ impl Server {
                     put(text, format_args!("0x{:x}\t{timeout_ms}ms\n", session.0));
                 }
                 DumpLine::Connection(conn) => {
-                    let Some(client) = self.clients.get(&conn) else { continue };
-                    let peer = std::net::SocketAddr::new(client.ip, client.port);
-                    put(text, format_args!("\tip: /{peer} sessionId: 0x{:x}\n", client.session.0));
+                    let Some(client) = self.connections.get(conn) else { continue };
+                    put(
+                        text,
+                        format_args!("\tip: /{} sessionId: 0x{:x}\n", client.address(), client.session().0),
+                    );
                 }
             }
         }
@@ -219,16 +211,16 @@ impl Server {
     }
 
     fn session_of(&self, conn: ConnId) -> i64 {
-        self.clients.get(&conn).map_or(0, |client| client.session.0)
+        self.connections.get(conn).map_or(0, |client| client.session().0)
     }
 
     /// Writes one slice of `stat`. Returns where to continue.
     fn list_clients(&self, from: Option<ConnId>, text: &mut String) -> Option<ConnId> {
-        let report = self.report(self.mode()?);
+        let report = self.srvr()?;
         if from.is_none() {
             put(text, format_args!("{}Clients:\n", report.version_part()));
         }
-        let next = self.list_connections(from.unwrap_or(ConnId(0)), client_line, text);
+        let next = self.list_connections(from.unwrap_or(ConnId(0)), Client::stat_line, text);
         if next.is_none() {
             text.push_str(&report.state_part());
         }
@@ -242,7 +234,7 @@ impl Server {
         line: impl Fn(&Client) -> ClientLine,
         text: &mut String,
     ) -> Option<ConnId> {
-        let mut clients = self.clients.range(from..);
+        let mut clients = self.connections.range(from..);
         for (_, client) in clients.by_ref().take(SLICE) {
             put(text, format_args!("{}\n", line(client)));
         }
@@ -263,20 +255,20 @@ impl Server {
         // Connections without watches count too, since looking at them takes time.
         for _ in 0..SLICE {
             if let Some(slot) = slots.next() {
-                if let Some(path) = self.watches.path_in(conn, slot, or_child) {
+                if let Some(path) = self.connections.watches().path_in(conn, slot, or_child) {
                     put(text, format_args!("\t{path}\n"));
                 }
                 continue;
             }
-            let mut others = self.clients.range((Bound::Excluded(conn), Bound::Unbounded));
+            let mut others = self.connections.range((Bound::Excluded(conn), Bound::Unbounded));
             let Some((next, client)) = others.next() else {
                 text.push('\n');
                 return None;
             };
             conn = *next;
-            slots = self.watches.slots(conn, or_child).into_iter();
+            slots = self.connections.watches().slots(conn, or_child).into_iter();
             if slots.len() > 0 {
-                put(text, format_args!("0x{:x}\n", client.session.0));
+                put(text, format_args!("0x{:x}\n", client.session().0));
             }
         }
         Some(Listing::WatchesByClient { conn, slots, or_child })
@@ -286,15 +278,17 @@ impl Server {
     fn sessions_by_expiry(&self, text: &mut String) -> Vec<DumpLine> {
         put(text, format_args!("SessionTracker dump:\n"));
         let mut lines = Vec::new();
-        let has_local = self.opens_local_sessions();
+        let has_local = Sessions::are_new_ones_local(self.settings, self.replica);
         if has_local {
-            put_sets(&mut lines, "Local ", &self.local_sessions);
+            put_sets(&mut lines, "Local ", self.sessions.local());
         }
-        match &self.leader_state {
-            Some(state) => put_sets(&mut lines, if has_local { "Global " } else { "" }, &state.tracker),
+        match self.sessions.global() {
+            Some(tracker) => put_sets(&mut lines, if has_local { "Global " } else { "" }, tracker),
             None => {
-                lines.push(DumpLine::Title(format!("Global Sessions({}):", self.sessions.len())));
-                lines.extend(self.sessions.iter().map(|(id, timeout)| DumpLine::GlobalSession(id, timeout)));
+                lines.push(DumpLine::Title(format!("Global Sessions({}):", self.db.sessions().len())));
+                lines.extend(
+                    self.db.sessions().iter().map(|(id, timeout)| DumpLine::GlobalSession(id, timeout)),
+                );
             }
         }
         lines
@@ -303,7 +297,7 @@ impl Server {
     /// Answers `reqs`: session, xid, operation, path and arrival time of every request in flight, by connection.
     pub(super) fn requests_in_flight(&self, now: Now) -> String {
         // A leader does not keep the bodies of its own clients' writes; their paths are in the proposals.
-        let undecided = self.zab.history().behind(self.zab.delivered());
+        let undecided = self.replica.zab().history().behind(self.replica.zab().delivered());
         let proposed: BTreeMap<(i64, i32), String> = undecided
             .filter_map(|proposal| {
                 let record = TxnRecord::decode(&proposal.bytes).ok()?;
@@ -311,17 +305,12 @@ impl Server {
             })
             .collect();
         let mut text = String::new();
-        for client in self.clients.values() {
-            for pending in &client.pending {
-                let body = match &pending.state {
-                    RequestState::WaitingRead(body) | RequestState::HeldWrite(body) => body,
-                    RequestState::Submitted | RequestState::Answered(..) => &pending.body[..],
-                };
-                let proposed =
-                    proposed.get(&(client.session.0, client.cxid_of(pending.xid))).map(String::as_str);
-                let path = request::path_of(pending.op, body).or(proposed).unwrap_or("-");
-                let since = now.wall.0 - (now.micros.saturating_sub(pending.since) / 1000) as i64;
-                let (session, xid, op) = (client.session.0, pending.xid, pending.op.name());
+        for (_, client) in self.connections.range(..) {
+            let session = client.session().0;
+            for (xid, op, since, path) in client.requests() {
+                let proposed = proposed.get(&(session, client.cxid_of(xid))).map(String::as_str);
+                let (op, path) = (op.name(), path.or(proposed).unwrap_or("-"));
+                let since = now.wall.0 - (now.micros.saturating_sub(since) / 1000) as i64;
                 let since = rfc3339((since / 1000).max(0) as u64);
                 put(&mut text, format_args!("0x{session:x}\t0x{xid:x}\t{op}\t{path}\t{since}\n"));
             }
@@ -336,18 +325,19 @@ impl Server {
         mut sets: BTreeMap<Millis, Vec<ConnId>>,
         text: &mut String,
     ) -> Listing {
-        let mut clients = self.clients.range(from..);
+        let mut clients = self.connections.range(from..);
         for (conn, client) in clients.by_ref().take(SLICE) {
-            let patience =
-                if client.session.0 == 0 { self.settings.sessionless_ms } else { client.timeout_ms as u64 };
-            let at = (client.last_active + patience).0 / EXPIRY_MS + 1;
+            let at = client.idle_at(self.settings.sessionless_ms).0 / EXPIRY_MS + 1;
             sets.entry(Millis(at * EXPIRY_MS)).or_default().push(*conn);
         }
         if let Some((next, _)) = clients.next() {
             return Listing::Expiries(*next, sets);
         }
         put(text, format_args!("Connections dump:\n"));
-        put(text, format_args!("Connections Sets ({})/({}):\n", sets.len(), self.clients.len()));
+        put(
+            text,
+            format_args!("Connections Sets ({})/({}):\n", sets.len(), self.connections.counts().connections),
+        );
         let mut lines = Vec::new();
         for (at, conns) in sets {
             lines.push(DumpLine::Set(conns.len(), at));

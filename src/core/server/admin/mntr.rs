@@ -1,7 +1,7 @@
-//! All metrics: those of the original that apply to this server, and some of zkctl's own.
+//! All metrics: those of Apache ZooKeeper that apply to this server, and some of zkctl's own.
 
-use super::Server;
-use super::event::ProcessFacts;
+use super::View;
+use crate::server::common::ProcessFacts;
 use zkctl_proto::time::Now;
 use zkctl_proto::wire::measure::{Measure, Value};
 use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, ROOT, USAGE};
@@ -22,10 +22,10 @@ fn text(name: &'static str, text: &str) -> Measure {
     Measure::new(name, Value::Text(text.to_owned()))
 }
 
-impl Server {
+impl View<'_> {
     /// All metrics, in the order in which `mntr` shows them.
-    pub fn measures(&self, now: Now, facts: &ProcessFacts) -> Vec<Measure> {
-        let mode = self.mode();
+    pub(crate) fn measures(&self, now: Now, facts: &ProcessFacts) -> Vec<Measure> {
+        let (mode, stats) = (self.mode(), self.metrics.stats());
         let mut all = vec![
             text("version", &self.settings.version_line),
             text("server_state", mode.map_or("not serving", Mode::text)),
@@ -39,7 +39,7 @@ impl Server {
             };
             all.push(text("peer_state", state));
         }
-        // As in the original, the others are gone while no clients are served.
+        // As in Apache ZooKeeper, the others are gone while no clients are served.
         if mode.is_some() {
             self.put_gauges(now, facts, &mut all);
             self.put_quotas(&mut all);
@@ -49,27 +49,27 @@ impl Server {
         }
         if mode == Some(Mode::Follower) {
             // More than 0 on observer masters.
-            all.push(gauge("synced_observers", self.zab.observer_sids().len() as u64));
+            all.push(gauge("synced_observers", self.replica.zab().observer_sids().len() as u64));
         }
-        if let (Some(Mode::Observer), Some(source)) = (mode, self.zab.source()) {
+        if let (Some(Mode::Observer), Some(source)) = (mode, self.replica.zab().source()) {
             all.push(Measure::new("observer_master_id", Value::Gauge(source.0)));
         }
         self.put_disk(mode, &mut all);
         self.put_counters(&mut all);
         let latencies = [
-            ("fsynctime", &self.stats.syncs, false),
-            ("readlatency", &self.stats.reads, true),
-            ("updatelatency", &self.stats.updates, true),
+            ("fsynctime", &stats.syncs, false),
+            ("readlatency", &stats.reads, true),
+            ("updatelatency", &stats.updates, true),
         ];
         all.extend(latencies.map(|(name, latencies, is_detailed)| {
             Measure::new(name, Value::Summary(latencies.summary(now.micros, is_detailed)))
         }));
-        all.extend(self.stats.measured.measures(now.micros));
+        all.extend(stats.measures(now.micros));
         all
     }
 
     fn put_gauges(&self, now: Now, facts: &ProcessFacts, all: &mut Vec<Measure>) {
-        let stats = &self.stats;
+        let (stats, counts, tree) = (self.metrics.stats(), self.connections.counts(), self.db.tree());
         let fraction = |name, value| Measure::new(name, Value::Fraction(value));
         let size = |name, value| Measure::new(name, Value::Gauge(value));
         all.extend([
@@ -78,19 +78,19 @@ impl Server {
             size("min_latency", stats.latencies.min_ms()),
             gauge("packets_received", stats.received),
             gauge("packets_sent", stats.sent),
-            gauge("num_alive_connections", self.clients.len() as u64),
-            gauge("outstanding_requests", self.outstanding as u64),
-            gauge("znode_count", self.tree.node_count() as u64),
-            gauge("watch_count", self.watches.watch_count() as u64),
-            gauge("ephemerals_count", self.tree.ephemeral_count() as u64),
-            gauge("approximate_data_size", self.tree.data_size()),
+            gauge("num_alive_connections", counts.connections as u64),
+            gauge("outstanding_requests", counts.requests as u64),
+            gauge("znode_count", tree.node_count() as u64),
+            gauge("watch_count", self.connections.watches().watch_count() as u64),
+            gauge("ephemerals_count", tree.ephemeral_count() as u64),
+            gauge("approximate_data_size", tree.data_size()),
             gauge("open_file_descriptor_count", facts.open_files),
             gauge("max_file_descriptor_count", facts.max_files),
-            gauge("uptime", now.mono - self.began),
-            gauge("global_sessions", self.sessions.len() as u64),
-            gauge("local_sessions", self.local_sessions.len() as u64),
+            gauge("uptime", self.metrics.uptime_ms(now)),
+            gauge("global_sessions", self.db.sessions().len() as u64),
+            gauge("local_sessions", self.sessions.local().len() as u64),
             gauge("auth_failed_count", stats.auth_failed),
-            fraction("connection_drop_probability", self.throttle.share_dropped()),
+            fraction("connection_drop_probability", self.sessions.drop_probability()),
             gauge("outstanding_tls_handshake", facts.tls_handshakes),
             gauge("non_mtls_remote_conn_count", stats.plain[0]),
             gauge("non_mtls_local_conn_count", stats.plain[1]),
@@ -99,21 +99,21 @@ impl Server {
             size("max_client_response_size", stats.reply.max),
             gauge("resident_bytes", facts.resident_bytes),
             gauge("fronts", facts.fronts),
-            gauge("front_connections", self.front_clients as u64),
-            counter("front_reads_total", self.stats.front_reads),
+            gauge("front_connections", counts.at_fronts as u64),
+            counter("front_reads_total", stats.front_reads),
             Measure::new("main_loop_cpu_seconds_total", Value::Seconds(facts.main_loop_ms as f64 / 1000.0)),
         ]);
         all.extend(facts.certificate_left_s.map(|left| gauge("certificate_left_seconds", left)));
         if self.settings.rules.x509 {
-            let plain = self.clients.values().filter(|client| !client.is_secure).count();
+            let plain = self.connections.range(..).filter(|(_, client)| !client.is_secure()).count();
             all.push(gauge("connections_without_tls", plain as u64));
         }
     }
 
     fn put_leader(&self, now: Now, all: &mut Vec<Measure>) {
-        let (followers, voting, observers) = self.zab.learner_counts().unwrap_or_default();
-        let sizes = self.stats.proposal;
-        let since = self.leader_state.as_ref().map_or(now.mono, |leader_state| leader_state.began);
+        let (followers, voting, observers) = self.replica.zab().learner_counts().unwrap_or_default();
+        let sizes = self.metrics.stats().proposal;
+        let since = self.writes.leading_since().unwrap_or(now.mono);
         all.extend([
             // `learners` since ZooKeeper 3.6; the older name `followers` is still used by monitoring.
             gauge("learners", (followers + observers) as u64),
@@ -121,7 +121,10 @@ impl Server {
             gauge("synced_followers", voting as u64),
             gauge("synced_non_voting_followers", (followers - voting) as u64),
             gauge("synced_observers", observers as u64),
-            gauge("pending_syncs", self.pending_syncs()),
+            gauge(
+                "pending_syncs",
+                (self.writes.pending_syncs() + self.replica.zab().pending_learner_syncs()) as u64,
+            ),
             gauge("leader_uptime", now.mono - since),
             Measure::new("last_proposal_size", Value::Gauge(sizes.last)),
             Measure::new("min_proposal_size", Value::Gauge(sizes.min)),
@@ -131,26 +134,26 @@ impl Server {
 
     fn put_disk(&self, mode: Option<Mode>, all: &mut Vec<Measure>) {
         if !self.settings.zab.standalone && mode.is_some() {
-            all.push(gauge("quorum_size", self.zab.members().quorum().voters().len() as u64));
+            all.push(gauge("quorum_size", self.replica.zab().members().quorum().voters().len() as u64));
         }
-        let Some(spaces) = &self.spaces else { return };
+        let Some(spaces) = self.db.spaces() else { return };
         all.extend([
             gauge("data_dir_free_bytes", spaces.data.free),
             gauge("data_log_dir_free_bytes", spaces.log.free),
-            text("disk_room", self.zab.disk_space().text()),
-            gauge("writes_refused", u64::from(self.refuses_writes())),
-            counter("refused_writes_count", self.stats.refused),
+            text("disk_room", self.replica.zab().disk_space().text()),
+            gauge("writes_refused", u64::from(self.db.refuses_writes(self.replica.zab()))),
+            counter("refused_writes_count", self.metrics.stats().refused),
         ]);
     }
 
     /// Quotas of top-level znodes: limits and usage. The hard limit if there is one, else the soft one.
     fn put_quotas(&self, all: &mut Vec<Measure>) {
-        let Some(root) = self.tree.find(ROOT) else { return };
+        let Some(root) = self.db.tree().find(ROOT) else { return };
         let (mut limits, mut usages) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
         for name in root.children().take(QUOTAS_MAX) {
             let name = String::from_utf8_lossy(name);
             let quota = |of: &str| {
-                let znode = self.tree.find(&format!("{ROOT}/{name}/{of}"))?;
+                let znode = self.db.tree().find(&format!("{ROOT}/{name}/{of}"))?;
                 Some(Quota::parse(znode.data().unwrap_or_default()))
             };
             let (Some(limit), Some(usage)) = (quota(LIMITS), quota(USAGE)) else { continue };
@@ -172,7 +175,7 @@ impl Server {
     }
 
     fn put_counters(&self, all: &mut Vec<Measure>) {
-        let stats = &self.stats;
+        let stats = self.metrics.stats();
         all.extend([
             counter("looking_count", stats.looking),
             counter("digest_mismatches_count", stats.digest_mismatches),

@@ -2,15 +2,25 @@
 //!
 //! The caller assigns the ids of accepted connections and links; the server assigns those of the links that it dials.
 
-use super::audit::AuditLine;
-use super::front::Permit;
-use super::orders::OrderId;
+use super::permit::Permit;
 use crate::storage::{Batch, BatchDone};
 use crate::zab::LearnerPort;
 use std::net::IpAddr;
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::wire::order::{Order, Outcome};
+
+/// Identifies an admin command until it is answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OrderId(pub u64);
+
+/// One line of the audit log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditLine {
+    pub text: String,
+    /// The operation had no effect.
+    pub failed: bool,
+}
 
 /// One of this server's two ports for peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +54,7 @@ pub struct ProcessFacts {
     pub main_loop_ms: u64,
     /// Connections whose TLS handshake is not done.
     pub tls_handshakes: u64,
-    /// Seconds until the first of the server's certificates ends; 0 after that. `None` without TLS.
+    /// Seconds until the first of the server's certificates expires; 0 after that. `None` without TLS.
     pub certificate_left_s: Option<u64>,
 }
 
@@ -67,8 +77,8 @@ pub enum Event<'a> {
     ClientCertificate { conn: ConnId, subject: &'a str },
     /// A client sent bytes.
     ClientBytes { conn: ConnId, bytes: &'a [u8] },
-    /// From now on a front reads this connection, with a new `FrontClient`; or no front does any more. The server has all bytes that
-    /// were read before.
+    /// From now on a front reads this connection, with a new `FrontClient`; or no front does any more. The server has all
+    /// bytes that were read before.
     ClientMoved { conn: ConnId, to_front: bool },
     /// Bring watches and counters up to date with the reads that fronts have answered.
     CollectNotes,
@@ -108,7 +118,7 @@ pub enum Event<'a> {
     Facts(ProcessFacts),
     /// The oracle of two voters was asked: whether this server may decide while the other one is gone.
     Oracle(bool),
-    /// An order from the operator.
+    /// An admin command from the control socket.
     Ordered { id: OrderId, order: &'a Order },
     /// Stop in order, as after SIGTERM.
     Stop,
@@ -178,7 +188,7 @@ pub enum Action {
     Disk(Batch),
     /// Measure the `ProcessFacts`; `Event::Facts` brings them.
     GatherFacts,
-    /// Answer an order.
+    /// Answer an admin command.
     Answer { id: OrderId, outcome: Outcome },
     /// Record the members that a reconfig has made.
     SaveMembers {

@@ -1,7 +1,14 @@
-//! Warnings that may have the same cause many times a second, or that strangers can cause at will: one is logged, the next
-//! ones are counted.
+//! Rate limit for warnings that may recur many times a second, or that unauthenticated peers can cause: one is logged, the
+//! next ones are counted.
 
+use std::net::IpAddr;
 use zkctl_proto::time::Millis;
+
+/// The warning about a closed link. `more` is the number of such warnings that were left out before.
+pub fn closed_text(from: Option<IpAddr>, kind: &str, reason: &str, more: u64) -> String {
+    let from = from.map(|ip| format!("from {ip} ")).unwrap_or_default();
+    format!("closed a connection {from}to the {kind} port: {reason}{}", not_logged(more))
+}
 
 /// The end of a warning: how many of its kind were left out before it.
 pub fn not_logged(more: u64) -> String {

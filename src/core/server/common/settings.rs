@@ -1,7 +1,5 @@
 //! The settings of a server, and what it starts from.
 
-use super::expiry::ExpirySettings;
-use super::peer_login::PeerLogins;
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Accounts;
 use crate::session::password::Passwords;
@@ -9,6 +7,27 @@ use crate::storage::{Recovered, StorageOptions};
 use crate::zab;
 use zkctl_proto::config::{Throttles, Whitelist};
 use zkctl_proto::ids::Sid;
+
+/// The settings `znode.container.*`.
+#[derive(Clone, Copy, Debug)]
+pub struct ExpirySettings {
+    /// `checkIntervalMs`: time from the start of one search to the start of the next.
+    pub check_ms: u64,
+    /// `maxPerMinute`.
+    pub max_per_minute: u32,
+    /// `maxNeverUsedIntervalMs`: how long a container that never had a child is kept; 0: for ever.
+    pub never_used_ms: i64,
+}
+
+/// How servers authenticate to each other.
+#[derive(Clone, Debug)]
+pub struct PeerLogins {
+    pub accounts: Accounts,
+    /// Name and password of this server; `None` if it does not authenticate to others (`quorum.auth.learnerRequireSasl`).
+    pub own: Option<(String, String)>,
+    /// Whether others must authenticate to this server (`quorum.auth.serverRequireSasl`).
+    pub are_demanded: bool,
+}
 
 /// Settings that only the four-letter word `conf` shows.
 #[derive(Clone, Debug, Default)]
@@ -70,9 +89,9 @@ pub struct Settings {
     pub expiry: ExpirySettings,
     /// How ACLs are checked.
     pub rules: AuthRules,
-    /// The users that clients can log in as by SASL; `None`: nobody is asked to.
+    /// The users that clients can authenticate as by SASL; `None`: SASL is off.
     pub accounts: Option<Accounts>,
-    /// How this server and others log in at each other; `None`: they do not.
+    /// How servers authenticate to each other; `None`: they do not.
     pub peer_logins: Option<PeerLogins>,
     /// The user that runs this server, if the writes of clients are recorded (`audit.enable`).
     pub audit_user: Option<String>,
@@ -91,13 +110,6 @@ pub struct Settings {
     pub began_wall_ms: i64,
     pub storage: StorageOptions,
     pub zab: zab::Config,
-}
-
-impl Settings {
-    /// For how many milliseconds a leader remembers a closed session: longer than a learner may lag behind.
-    pub(super) fn closed_session_ms(&self) -> u64 {
-        2 * self.tick_ms * self.zab.sync_limit
-    }
 }
 
 pub struct ServerParts {

@@ -1,11 +1,12 @@
-//! The audit log (`audit.enable`): who has written what, in the original's words. Each server records what its own clients ask
-//! for, and the ephemerals that it deletes when a session ends.
+//! The audit log (`audit.enable`): who has written what, in Apache ZooKeeper's words. Each server records what its own
+//! clients ask for, and the ephemerals that it deletes when a session ends.
 //!
 //! Deliberately absent: times, and where the lines go (`runtime`).
 
 use super::client::Client;
 use crate::auth::AuthRules;
 use crate::pipeline::AnsweredRequest;
+use crate::server::common::{Action, AuditLine};
 use crate::tree::Outcome;
 use std::fmt::Write;
 use zkctl_proto::ids::SessionId;
@@ -14,20 +15,12 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps, SetAclRequest, path_of};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
-/// One line of the audit log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuditLine {
-    pub text: String,
-    /// The operation had no effect.
-    pub failed: bool,
-}
-
 /// The lines of one turn.
 #[derive(Debug)]
 pub(super) struct Audit {
     /// The user that runs this server; `None` if nothing is recorded.
     server_user: Option<String>,
-    pub(super) lines: Vec<AuditLine>,
+    lines: Vec<AuditLine>,
 }
 
 /// One line's fields, in their order. Those that do not apply are left out.
@@ -70,7 +63,7 @@ impl Fields<'_> {
     }
 }
 
-/// The original's name of a create mode, by its number.
+/// Apache ZooKeeper's name of a create mode, by its number.
 fn mode_name(flags: i32) -> Option<&'static str> {
     let names = [
         "persistent",
@@ -84,7 +77,7 @@ fn mode_name(flags: i32) -> Option<&'static str> {
     names.get(usize::try_from(flags).ok()?).copied()
 }
 
-/// As the original writes them: without anything between two entries.
+/// As Apache ZooKeeper writes them: without anything between two entries.
 fn acl_text(acl: AclList<'_>) -> String {
     let letters = [
         (perms::CREATE, 'c'),
@@ -107,6 +100,12 @@ impl Audit {
 
     pub(super) fn is_on(&self) -> bool {
         self.server_user.is_some()
+    }
+
+    pub(super) fn flush(&mut self, out: &mut Vec<Action>) {
+        if !self.lines.is_empty() {
+            out.push(Action::Audit(std::mem::take(&mut self.lines)));
+        }
     }
 
     /// Records an ephemeral that is deleted at the end of its session.

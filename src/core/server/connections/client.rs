@@ -1,20 +1,28 @@
 //! One client connection: buffers, session, and unanswered requests in order.
 
-use super::front::AtFront;
-use super::listings::Listing;
-use super::stats::Traffic;
+use crate::auth::AuthRules;
 use crate::auth::digest_md5::Login;
 use crate::pipeline::After;
+use crate::server::common::{Permit, SessionScope};
+use crate::server::front::AtFront;
+use crate::server::metrics::{Operation, Stats, Traffic};
+use crate::server::writes::Ctx;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use zkctl_proto::ids::SessionId;
+use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::limits;
+use zkctl_proto::mutant;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::{Millis, Now, WallMillis};
+use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::{self, AuthInfo};
+use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
+use zkctl_proto::wire::request::path_of;
+use zkctl_proto::wire::words::{ClientLine, SessionPart};
+use zkctl_proto::zxid::Zxid;
 
 /// When more reads than this wait for a write to be committed, further writes of the connection are held back.
 const WAITING_READS_MAX: usize = 64;
@@ -30,17 +38,6 @@ pub(super) enum ClientStage {
     Open,
     /// Nothing more is read. The last answer may still be written.
     Closing,
-}
-
-/// Which servers know a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SessionScope {
-    /// All: it is in their databases.
-    Global,
-    /// Only this one.
-    Local,
-    /// Only this one, until the createSession is committed that makes the session global.
-    Upgrading,
 }
 
 #[derive(Clone, Debug)]
@@ -70,7 +67,7 @@ pub(super) struct PendingRequest {
 }
 
 #[derive(Debug)]
-pub(super) struct Client {
+pub(crate) struct Client {
     pub(super) ip: IpAddr,
     pub(super) port: u16,
     /// Whether it uses TLS.
@@ -87,7 +84,7 @@ pub(super) struct Client {
     /// Nothing is read or answered until `out` is written to the socket, because the client has too much to read or
     /// waits for the answer to a four-letter word.
     pub(super) paused: bool,
-    /// Its requests have to wait for the next turn (`turn_work`).
+    /// Its requests have to wait for the next turn (`TurnBudget`).
     pub(super) postponed: bool,
     pub(super) inbound: Vec<u8>,
     pub(super) out: Vec<u8>,
@@ -108,7 +105,7 @@ pub(super) struct Client {
     /// The response's field `readOnly`; `None` if the ConnectRequest does not have it.
     pub(super) read_only: Option<bool>,
     pub(super) identities: Vec<AuthInfo>,
-    /// The login by SASL.
+    /// Progress of SASL authentication.
     pub(super) login: Login,
     /// The identities as they are sent in a REQUEST to the leader.
     pub(super) identities_wire: Bytes,
@@ -118,20 +115,18 @@ pub(super) struct Client {
     /// When the session was created or resumed, by the wall clock.
     pub(super) established: WallMillis,
     pub(super) traffic: Traffic,
-    /// Progress of a long answer to a four-letter word.
-    pub(super) listing: Option<Listing>,
 }
 
 /// For the log.
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "client {}", SocketAddr::new(self.ip, self.port))?;
+        write!(f, "client {}", self.address())?;
         if self.session == SessionId(0) { Ok(()) } else { write!(f, ", session {}", self.session) }
     }
 }
 
 impl Client {
-    pub(super) fn new(ip: IpAddr, port: u16, is_secure: bool, opened: Millis) -> Client {
+    pub(crate) fn new(ip: IpAddr, port: u16, is_secure: bool, opened: Millis) -> Client {
         // A client that comes by IPv4 to an IPv6 socket has an IPv4 address.
         let ip = ip.to_canonical();
         let mut client = Client {
@@ -164,21 +159,118 @@ impl Client {
             counted: 0,
             established: WallMillis(0),
             traffic: Traffic::default(),
-            listing: None,
         };
         client.encode_identities();
         client
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        SocketAddr::new(self.ip, self.port)
+    }
+
+    /// `SessionId(0)` before the handshake.
+    pub(crate) fn session(&self) -> SessionId {
+        self.session
+    }
+
+    pub(crate) fn is_secure(&self) -> bool {
+        self.is_secure
+    }
+
+    /// When the connection counts as idle, if nothing arrives until then.
+    pub(crate) fn idle_at(&self, sessionless_ms: u64) -> Millis {
+        self.last_active + if self.session.0 == 0 { sessionless_ms } else { self.timeout_ms as u64 }
+    }
+
+    /// The unanswered requests: xid, operation, arrival time in microseconds, and the path if the body was kept.
+    pub(crate) fn requests(&self) -> impl Iterator<Item = (i32, OpCode, u64, Option<&str>)> {
+        self.pending.iter().map(|pending| {
+            let body = match &pending.state {
+                RequestState::WaitingRead(body) | RequestState::HeldWrite(body) => body,
+                RequestState::Submitted | RequestState::Answered(..) => &pending.body[..],
+            };
+            (pending.xid, pending.op, pending.since, path_of(pending.op, body))
+        })
+    }
+
+    /// The part of a connection's line that `stat` and `cons` have in common.
+    pub(crate) fn stat_line(&self) -> ClientLine {
+        ClientLine {
+            peer: self.address(),
+            // Nothing more is read after a four-letter word.
+            interest: u32::from(self.stage != ClientStage::Closing),
+            queued: self.pending.len() as i64,
+            received: self.traffic.received as i64,
+            sent: self.traffic.sent as i64,
+            session: None,
+            is_secure: None,
+        }
+    }
+
+    /// The connection's line in `cons`.
+    pub(crate) fn cons_line(&self) -> ClientLine {
+        let (traffic, all) = (&self.traffic, &self.traffic.latencies);
+        let session = (self.session.0 != 0).then(|| SessionPart {
+            session: self.session.0,
+            last_operation: traffic.last.map_or("NA", |last| last.op.letters()),
+            established: self.established.0,
+            timeout: self.timeout_ms,
+            last_cxid: traffic.last.and_then(|last| last.xid),
+            last_zxid: traffic.last.map_or(-1, |last| last.zxid),
+            last_response: traffic.last.map_or(0, |last| last.at.0),
+            last_latency: traffic.last.map_or(0, |last| last.micros / 1000),
+            latencies: [all.min_ms(), all.avg_ms() as i64, all.max_ms()],
+        });
+        ClientLine { session, ..self.stat_line() }
+    }
+
+    /// A write or sync of this client is complete. It is logged if it turns out to be slow.
+    pub(super) fn on_completed(&self, ctx: &mut Ctx<'_>, op: OpCode, zxid: Option<Zxid>, arrived: u64) {
+        let (client, session, applied) = (self.address(), self.session, ctx.now.micros);
+        ctx.metrics.on_answered(Operation { op, zxid, client, session, arrived, applied });
     }
 
     /// So many bytes have arrived.
     pub(super) fn on_bytes(&mut self, now: Now, len: usize) {
         self.last_active = now.mono;
         if let Some(at_front) = &mut self.at_front {
-            at_front.received += len as u64;
+            at_front.on_received(len);
         }
     }
 
-    /// Prepares `out` for as many bytes as last time. A buffer that grows copies its bytes each time, and an idle client keeps none.
+    /// Writes a reply without a body, ahead of the replies that are not written yet.
+    pub(super) fn put_header(&mut self, xid: i32, zxid: i64, err: ErrorCode) {
+        put_header_only(&mut self.out, ReplyHeader { xid, zxid, err });
+    }
+
+    /// Takes the bytes for the socket, if there are any, and counts the answers in them.
+    pub(super) fn take_output(&mut self, stats: &mut Stats) -> Option<Vec<u8>> {
+        self.traffic.flushed(stats);
+        stats.bytes_sent += self.out.len() as u64;
+        (!self.out.is_empty()).then(|| std::mem::take(&mut self.out))
+    }
+
+    /// A permit, if the connection is at a front and everything that it has sent is answered.
+    pub(super) fn next_permit(&mut self, conn: ConnId, rules: &AuthRules) -> Option<Permit> {
+        let at_front = self.at_front.as_mut()?;
+        let is_answered = mutant!(self.pending.is_empty(), PermitBeforeAnswer => true);
+        let is_ready = self.stage == ClientStage::Open && !self.paused && self.inbound.is_empty();
+        (is_answered && is_ready && rules.admits(&self.identities))
+            .then(|| at_front.issue(conn, (self.session, self.scope, self.timeout_ms), &self.identities))
+    }
+
+    pub(super) fn revoke_permit(&self) {
+        self.at_front.iter().for_each(AtFront::revoke);
+    }
+
+    /// The cxid of a closeSession that is not decided yet, and whether it was submitted.
+    pub(super) fn undecided_close(&self) -> Option<(i32, bool)> {
+        let close = self.pending.iter().find(|request| request.op == OpCode::CloseSession)?;
+        close.is_undecided().then(|| (self.cxid_of(close.xid), close.is_submitted()))
+    }
+
+    /// Prepares `out` for as many bytes as last time. A buffer that grows copies its bytes each time, and an idle client
+    /// keeps none.
     pub(super) fn make_room(&mut self) {
         if self.out.capacity() == 0 {
             self.out.reserve((self.last_out as usize).min(limits::CLIENT_BUFFER_EXPECTED));
@@ -215,9 +307,7 @@ impl Client {
 
     /// Whether the first request can be answered: it does not wait for the leader or for a request before it.
     pub(super) fn is_reply_due(&self) -> bool {
-        let waits =
-            |p: &PendingRequest| matches!(p.state, RequestState::Submitted | RequestState::HeldWrite(_));
-        self.pending.front().is_some_and(|first| !waits(first))
+        self.pending.front().is_some_and(|first| !first.is_undecided())
     }
 
     /// Whether the first request is a read that is not answered.
@@ -227,7 +317,7 @@ impl Client {
 
     /// Whether a write has been proposed and not yet applied. The reads before it must be answered until then.
     pub(super) fn has_submitted_write(&self) -> bool {
-        self.pending.iter().any(|p| p.op.is_write() && matches!(p.state, RequestState::Submitted))
+        self.pending.iter().any(|p| p.op.is_write() && p.is_submitted())
     }
 
     /// Takes the next held write, if no unanswered sync or read is before it, and marks it as submitted. Returns its
@@ -252,9 +342,9 @@ impl Client {
         }
     }
 
-    /// Some clients, such as kazoo, number their requests from 1 again on every connection. A txn only tells the session and the
-    /// number of its request. So this connection's txns get other numbers, or the txn of a request on an earlier connection could
-    /// be taken for the answer to a request on this one.
+    /// Some clients, such as kazoo, number their requests from 1 again on every connection. A txn only tells the session and
+    /// the number of its request. So this connection's txns get other numbers, or the txn of a request on an earlier
+    /// connection could be taken for the answer to a request on this one.
     pub(super) fn on_request_number(&mut self, now: Now, xid: i32) {
         if self.resumes && self.cxid_offset == 0 && matches!(xid, 0 | 1) {
             let random = Prng::new(now.micros ^ self.session.0 as u64).next_u64();
@@ -263,7 +353,7 @@ impl Client {
     }
 
     /// The number that a request has in its txn.
-    pub(super) fn cxid_of(&self, xid: i32) -> i32 {
+    pub(crate) fn cxid_of(&self, xid: i32) -> i32 {
         xid.wrapping_add(self.cxid_offset)
     }
 
@@ -274,6 +364,17 @@ impl Client {
 
     /// Position in `pending` of the first submitted request with this xid.
     pub(super) fn submitted_position(&self, xid: i32) -> Option<usize> {
-        self.pending.iter().position(|p| p.xid == xid && matches!(p.state, RequestState::Submitted))
+        self.pending.iter().position(|p| p.xid == xid && p.is_submitted())
+    }
+}
+
+impl PendingRequest {
+    pub(super) fn is_submitted(&self) -> bool {
+        matches!(self.state, RequestState::Submitted)
+    }
+
+    /// Whether the reply depends on the leader.
+    fn is_undecided(&self) -> bool {
+        matches!(self.state, RequestState::Submitted | RequestState::HeldWrite(_))
     }
 }

@@ -1,7 +1,7 @@
 //! All client connections, in the order of their ids.
 //!
-//! Handling one request looks its connection up several times. So a connection stays in its place, and the place that was looked up last
-//! is remembered.
+//! Handling one request looks its connection up several times. So a connection keeps its index, and the index that was
+//! looked up last is remembered.
 
 use super::client::Client;
 use std::cell::Cell;
@@ -87,14 +87,6 @@ impl ClientTable {
         self.ordered.range(conns).filter_map(|(conn, place)| Some((conn, self.clients[*place].as_ref()?)))
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&ConnId, &Client)> {
-        self.range(..)
-    }
-
-    pub(super) fn values(&self) -> impl Iterator<Item = &Client> {
-        self.iter().map(|(_, client)| client)
-    }
-
     /// In no particular order.
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut Client> {
         self.clients.iter_mut().flatten()
@@ -118,6 +110,6 @@ mod tests {
         table.insert(ConnId(9), client(9));
         assert!(table.get(&ConnId(2)).is_none() && table.get_mut(&ConnId(9)).unwrap().port == 9);
         assert_eq!((table.clients.len(), table.len()), (3, 3));
-        assert!(table.iter().map(|(conn, client)| (conn.0, client.port)).eq([(1, 1), (3, 3), (9, 9)]));
+        assert!(table.range(..).map(|(conn, client)| (conn.0, client.port)).eq([(1, 1), (3, 3), (9, 9)]));
     }
 }

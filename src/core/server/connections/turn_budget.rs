@@ -1,14 +1,13 @@
-//! Limits what clients may cost in one turn, so that other clients and peers do not wait long. The remaining requests wait for the next
-//! turn.
+//! Limits what clients may cost in one turn, so that other clients and peers do not wait long. The remaining requests wait
+//! for the next turn.
 //!
 //! Work is counted and not timed, so that the same events always lead to the same actions.
 
-use super::Server;
-use super::event::Action;
+use super::Connections;
 use crate::pipeline::Reads;
+use crate::server::writes::{Ctx, WritePath};
 use std::collections::VecDeque;
 use zkctl_proto::ids::ConnId;
-use zkctl_proto::time::Now;
 
 /// The cost of a request, besides its own bytes and those of the answer, in bytes of answers.
 const REQUEST: usize = 1 << 10;
@@ -18,7 +17,7 @@ const ZNODE: usize = 64;
 const ACL_COMPARISON: usize = 4;
 
 #[derive(Debug)]
-pub(super) struct TurnWork {
+pub(super) struct TurnBudget {
     /// The bytes of answers in this turn, and what costs as much.
     done: usize,
     /// When `done` reaches this, no further request is handled.
@@ -27,9 +26,9 @@ pub(super) struct TurnWork {
     postponed: VecDeque<ConnId>,
 }
 
-impl TurnWork {
-    pub(super) fn new(most: usize) -> TurnWork {
-        TurnWork { done: 0, most, postponed: VecDeque::new() }
+impl TurnBudget {
+    pub(super) fn new(most: usize) -> TurnBudget {
+        TurnBudget { done: 0, most, postponed: VecDeque::new() }
     }
 
     /// The next turn begins.
@@ -47,38 +46,38 @@ impl TurnWork {
     }
 
     /// Whether the next request has to wait for the next turn.
-    pub(super) fn is_enough(&self) -> bool {
+    pub(super) fn is_spent(&self) -> bool {
         self.done >= self.most
-    }
-
-    /// Whether requests are left over.
-    pub(super) fn has_postponed(&self) -> bool {
-        !self.postponed.is_empty()
     }
 }
 
-impl Server {
+impl Connections {
+    /// Whether requests are left over for the next turn.
+    pub(crate) fn has_postponed(&self) -> bool {
+        !self.budget.postponed.is_empty()
+    }
+
     /// Leaves a client's requests for the next turn.
     pub(super) fn postpone(&mut self, conn: ConnId) {
         if let Some(client) = self.clients.get_mut(&conn)
             && !std::mem::replace(&mut client.postponed, true)
         {
-            self.turn_work.postponed.push_back(conn);
+            self.budget.postponed.push_back(conn);
         }
     }
 
     /// Goes on with requests that were left over. They may cost as much as those that have come since.
-    pub(super) fn continue_postponed(&mut self, now: Now, out: &mut Vec<Action>) {
-        self.turn_work.reset();
-        for _ in 0..self.turn_work.postponed.len() {
-            if self.turn_work.is_enough() {
+    pub(crate) fn continue_postponed(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath) {
+        self.budget.reset();
+        for _ in 0..self.budget.postponed.len() {
+            if self.budget.is_spent() {
                 return;
             }
-            let Some(conn) = self.turn_work.postponed.pop_front() else { return };
+            let Some(conn) = self.budget.postponed.pop_front() else { return };
             let Some(client) = self.clients.get_mut(&conn) else { continue };
             client.postponed = false;
-            self.write_due_replies(now, conn, out);
-            self.handle_buffered(now, conn, out);
+            self.write_due_replies(ctx, writes, conn);
+            self.handle_buffered(ctx, writes, conn);
         }
     }
 }

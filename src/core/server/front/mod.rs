@@ -1,20 +1,20 @@
 //! A front answers reads and pings in another thread than the core's, from the same tree. Like the core it does no IO.
 //!
-//! A front answers only while its connection has a valid permit (`permit`). It forwards all other bytes to the core, which is always
+//! A front answers only while its connection has a valid `Permit`. It forwards all other bytes to the core, which is always
 //! correct. The core learns of watches, sessions in use and counters from the front's notes (`notes`).
 
 mod notes;
-mod permit;
+mod permits;
 
-pub(super) use notes::Notes;
-pub(super) use permit::AtFront;
-pub use permit::{FrontClient, Permit};
+pub(crate) use notes::Notes;
+pub(crate) use permits::AtFront;
+pub use permits::FrontClient;
 
-use super::Server;
 use crate::auth::AuthRules;
 use crate::pipeline::{ReadRequest, Reads, is_plain_read};
-use crate::tree::Tree;
-use crate::tree::shared::Reader;
+use crate::server::common::Settings;
+use crate::tree::shared::{Reader, Shared};
+use crate::tree::{Tree, TreeOptions};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -53,20 +53,21 @@ struct NextRead<'a> {
     len: usize,
 }
 
-impl Server {
-    pub fn add_front(&mut self) -> Front {
-        let large_from = self.settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
-        Front {
-            tree: self.tree.add_reader(Notes::default()),
-            rules: self.settings.rules.clone(),
-            frame_max: self.settings.frame_max.min(large_from),
-        }
-    }
-}
-
 impl Front {
-    /// Answers the reads with which a client's bytes begin. Appends to `forward` what the core must get, as `Event::ClientBytes`. `now`
-    /// is by the core's clock.
+    pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> Front {
+        let large_from = settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
+        Front { tree, rules: settings.rules.clone(), frame_max: settings.frame_max.min(large_from) }
+    }
+
+    /// A front that forwards everything, for the runtime's tests.
+    #[doc(hidden)]
+    pub fn without_core() -> Front {
+        let mut tree = Shared::new(Tree::new(TreeOptions::default()));
+        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0 }
+    }
+
+    /// Answers the reads with which a client's bytes begin. Appends to `forward` what the core must get, as
+    /// `Event::ClientBytes`. `now` is by the core's clock.
     pub fn on_bytes(
         &self,
         now: Millis,
@@ -161,14 +162,5 @@ impl Front {
             }
         }
         true
-    }
-}
-
-impl Front {
-    /// A front that forwards everything, for the runtime's tests.
-    #[doc(hidden)]
-    pub fn without_core() -> Front {
-        let mut tree = crate::tree::shared::Shared::new(Tree::new(crate::tree::TreeOptions::default()));
-        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0 }
     }
 }

@@ -1,24 +1,22 @@
 //! What the core must learn of the reads that a front has answered: their watches, the sessions in use, and counters.
 //!
-//! A front writes notes while it holds the tree, and the core collects them when it needs them. So a read does not wake the core.
+//! A front writes notes while it holds the tree, and the core collects them when it needs them. So a read does not wake the
+//! core.
 
 use super::NextRead;
-use super::permit::{Holder, Permit};
 use crate::pipeline::AddWatch;
-use crate::server::Server;
-use crate::server::client_table::ClientTable;
-use crate::server::stats::{LastAnswer, Sizes};
-use crate::tree::{WatchMode, WatchTable};
+use crate::server::common::{Holder, Permit};
+use crate::server::metrics::{LastAnswer, Sizes, Stats, Traffic};
+use crate::tree::WatchMode;
 use std::sync::Arc;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
-use zkctl_proto::mutants::{self, Mutant};
-use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Zxid;
 
 /// The notes of one front.
 #[derive(Default)]
-pub(in crate::server) struct Notes {
+pub(crate) struct Notes {
     watches: NewWatches,
     activities: Vec<Activity>,
     /// When the core last collected them.
@@ -35,10 +33,10 @@ pub(super) struct NewWatches {
 }
 
 /// The reads of one connection.
-pub(super) struct Activity {
+pub(crate) struct Activity {
     holder: Arc<Holder>,
     /// `Permit::received` at the last read.
-    received: u64,
+    pub(super) received: u64,
     reads: u64,
     bytes_received: u64,
     bytes_sent: u64,
@@ -67,6 +65,22 @@ impl Notes {
         activity.received = permit.received;
         (&mut self.watches, activity)
     }
+
+    /// Removes the noted watches, and passes each to `add`.
+    pub(crate) fn take_watches(&mut self, mut add: impl FnMut(ConnId, &str, WatchMode)) {
+        let NewWatches { watches, paths } = &mut self.watches;
+        let mut from = 0;
+        for (conn, mode, len) in watches.drain(..) {
+            add(conn, &paths[from..from + len], mode);
+            from += len;
+        }
+        paths.clear();
+    }
+
+    pub(crate) fn take_activities(&mut self, now: Millis, into: &mut Vec<Activity>) {
+        into.append(&mut self.activities);
+        self.collected = now;
+    }
 }
 
 impl AddWatch for NewWatches {
@@ -79,17 +93,6 @@ impl AddWatch for NewWatches {
 impl NewWatches {
     fn bytes(&self) -> usize {
         size_of_val(&self.watches[..]) + self.paths.len()
-    }
-
-    fn move_to(&mut self, table: &mut WatchTable, clients: &ClientTable) {
-        let mut from = 0;
-        for (conn, mode, len) in self.watches.drain(..) {
-            if clients.get(&conn).is_some() || mutants::on(Mutant::WatchOfClosedClientKept) {
-                table.add(conn, &self.paths[from..from + len], mode);
-            }
-            from += len;
-        }
-        self.paths.clear();
     }
 }
 
@@ -108,60 +111,17 @@ impl Activity {
         self.last =
             Some(LastAnswer { op: read.op, xid, zxid: zxid.wire(), at: now, micros: 0 }.after(self.last));
     }
-}
 
-impl Server {
-    /// Lets the fronts read the tree. Permits must have been revoked for all its changes.
-    pub(in crate::server) fn lend_tree(&mut self) {
-        if self.front_clients > 0 && !self.exited {
-            self.tree.lend();
-            self.has_all_watches = false;
-        }
+    /// The connection and the last answer to it; `None` if no read was answered.
+    pub(crate) fn last(&self) -> Option<(&Holder, LastAnswer)> {
+        Some((&self.holder, self.last?))
     }
 
-    /// Takes the tree back and completes the table of watches. Must be called before watches fire, or are checked or removed.
-    pub(in crate::server) fn collect_watches(&mut self) {
-        if !std::mem::replace(&mut self.has_all_watches, true) {
-            self.tree.visit_notes(|notes| notes.watches.move_to(&mut self.watches, &self.clients));
-        }
-    }
-
-    /// Collects all notes. Must be called before sessions expire or are reported to the leader, and before counters are shown.
-    pub(in crate::server) fn collect_notes(&mut self, now: Now) {
-        self.collect_watches();
-        let mut activities = Vec::new();
-        self.tree.visit_notes(|notes| {
-            activities.append(&mut notes.activities);
-            notes.collected = now.mono;
-        });
-        for activity in activities {
-            self.add_activity(now, &activity);
-        }
-    }
-
-    fn add_activity(&mut self, now: Now, activity: &Activity) {
-        let Activity { ref holder, reads, last: Some(last), .. } = *activity else { return };
-        // Also if the connection has ended since.
-        if !mutants::on(Mutant::FrontTouchesLost) {
-            self.touch_session(holder.session, holder.scope, holder.timeout_ms, last.at);
-        }
-        let stats = &mut self.stats;
-        stats.front_reads += reads;
-        stats.received += reads;
-        stats.sent += reads;
-        stats.bytes_received += activity.bytes_received;
-        stats.bytes_sent += activity.bytes_sent;
-        stats.reply.add(activity.replies);
-        // A front hands out each answer at once.
-        stats.latencies.add(reads, 0, 0, 0);
-        stats.reads.add(now.micros, reads, 0, 0, 0);
-        let Some(client) = self.clients.get_mut(&holder.conn) else { return };
-        client.last_active = client.last_active.max(last.at);
-        client.traffic.received += reads;
-        client.traffic.sent += reads;
-        client.traffic.latencies.add(reads, 0, 0, 0);
-        if client.at_front.as_ref().is_some_and(|at_front| at_front.received == activity.received) {
-            client.traffic.last = Some(last.after(client.traffic.last));
-        }
+    /// Adds the reads to the server's counters, and to those of the connection if it is still open.
+    pub(crate) fn add_to(&self, stats: &mut Stats, traffic: Option<&mut Traffic>) {
+        stats.on_front_reads(self.reads, traffic);
+        stats.bytes_received += self.bytes_received;
+        stats.bytes_sent += self.bytes_sent;
+        stats.reply.add(self.replies);
     }
 }

@@ -7,8 +7,8 @@ use zkctl_proto::wire::measure::{SHARES, Summary};
 const STEPS: u64 = 8;
 /// Values above 2^40 (as a latency: twelve days) are counted in the last bucket.
 const BUCKETS: usize = 40 * STEPS as usize;
-/// Percentiles are those of at least this many microseconds, and of twice as many at most. In the original they are those of
-/// the last ten minutes.
+/// Percentiles are those of at least this many microseconds, and of twice as many at most. In Apache ZooKeeper they are
+/// those of the last ten minutes.
 const WINDOW: u64 = 5 * 60 * 1_000_000;
 
 /// Latencies in microseconds, or other numbers in thousandths. Percentiles are at most one eighth too high.
@@ -80,7 +80,7 @@ impl Distribution {
         quantiles
     }
 
-    pub(super) fn summary(&self, now: u64, is_detailed: bool) -> Summary {
+    pub(crate) fn summary(&self, now: u64, is_detailed: bool) -> Summary {
         Summary {
             count: self.all.count,
             sum: self.all.sum() as f64 / 1000.0,

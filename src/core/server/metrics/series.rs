@@ -1,4 +1,4 @@
-//! The original's metrics that are one counter or one summary. Each has one line here, and one where it is measured.
+//! Apache ZooKeeper's metrics that are one counter or one summary. Each has one line here, and one where it is measured.
 
 use super::distribution::Distribution;
 use super::stats::Stats;
@@ -8,7 +8,7 @@ macro_rules! metrics {
     ($(#[$doc:meta])* $kind:ident: $($(#[$of:meta])* $name:ident = $text:literal;)*) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
-        pub(super) enum $kind { $($(#[$of])* $name,)* }
+        pub(crate) enum $kind { $($(#[$of])* $name,)* }
 
         impl $kind {
             const NAMES: &[&str] = &[$($text),*];
@@ -41,7 +41,7 @@ metrics! {
 
 metrics! {
     /// Summaries: of times in milliseconds, or of numbers.
-    Summed:
+    Sample:
     /// From the leader's clock in the txn until the txn is applied here.
     Propagation = "propagation_latency";
     /// Likewise, until a quorum has the txn on disk. On leaders.
@@ -80,49 +80,48 @@ metrics! {
     ChildrenWatchers = "node_children_watch_count";
 }
 
-/// Summaries up to this one have all quantiles, as in the original.
-const LAST_DETAILED: Summed = Summed::CommitPropagation;
+/// Summaries up to this one have all quantiles, as in Apache ZooKeeper.
+const LAST_DETAILED: Sample = Sample::CommitPropagation;
 
 #[derive(Clone, Debug)]
-pub(super) struct Measured {
+pub(super) struct Series {
     counters: [u64; Counter::NAMES.len()],
     summaries: Vec<Distribution>,
 }
 
-impl Default for Measured {
-    fn default() -> Measured {
-        Measured {
+impl Default for Series {
+    fn default() -> Series {
+        Series {
             counters: [0; Counter::NAMES.len()],
-            summaries: vec![Distribution::default(); Summed::NAMES.len()],
+            summaries: vec![Distribution::default(); Sample::NAMES.len()],
         }
     }
 }
 
-impl Measured {
-    pub(super) fn measures(&self, now: u64) -> impl Iterator<Item = Measure> {
-        let counters = Counter::NAMES.iter().zip(self.counters);
+impl Stats {
+    /// The current values of these metrics.
+    pub(crate) fn measures(&self, now: u64) -> impl Iterator<Item = Measure> {
+        let counters = Counter::NAMES.iter().zip(self.series.counters);
         let counters = counters.map(|(name, count)| Measure::new(name, Value::Counter(count)));
-        let summaries = Summed::NAMES.iter().zip(&self.summaries).enumerate();
+        let summaries = Sample::NAMES.iter().zip(&self.series.summaries).enumerate();
         counters.chain(summaries.map(move |(at, (name, all))| {
             let mut summary = all.summary(now, at <= LAST_DETAILED as usize);
             summary.quantiles = summary.quantiles.map(f64::floor);
             Measure::new(name, Value::Summary(summary))
         }))
     }
-}
 
-impl Stats {
-    pub(super) fn count(&mut self, what: Counter, more: u64) {
-        self.measured.counters[what as usize] += more;
+    pub(crate) fn count(&mut self, what: Counter, more: u64) {
+        self.series.counters[what as usize] += more;
     }
 
     /// Adds a time in milliseconds, or a number.
-    pub(super) fn sum_up(&mut self, what: Summed, value: u64) {
-        self.measured.summaries[what as usize].record(self.now, value.saturating_mul(1000));
+    pub(crate) fn record(&mut self, what: Sample, value: u64) {
+        self.series.summaries[what as usize].record(self.now, value.saturating_mul(1000));
     }
 
-    /// Adds the time that has passed since this moment, in microseconds.
-    pub(super) fn sum_up_since(&mut self, what: Summed, since: u64) {
-        self.measured.summaries[what as usize].record(self.now, self.now.saturating_sub(since));
+    /// Adds the time that has passed since `since`, in microseconds.
+    pub(crate) fn record_since(&mut self, what: Sample, since: u64) {
+        self.series.summaries[what as usize].record(self.now, self.now.saturating_sub(since));
     }
 }

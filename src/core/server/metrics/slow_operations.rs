@@ -1,12 +1,11 @@
 //! Logs writes and syncs that took long, and where their time went. Reads wait for neither disks nor other servers.
 //!
-//! Of the operations that are answered in one turn, only the slowest is looked at. The times are those of the events, kept once for
-//! each turn and for each write to the log.
+//! Of the operations that are answered in one turn, only the slowest is looked at. The times are those of the events, kept
+//! once for each turn and for each write to the log.
 
-use super::Server;
-use super::client::Client;
-use super::event::{Action, Level};
-use super::rare_warning::{RareWarning, not_logged};
+use super::Metrics;
+use crate::server::common::{Action, Level, RareWarning, not_logged};
+use crate::zab::History;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use zkctl_proto::ids::SessionId;
@@ -26,19 +25,22 @@ pub(super) struct SlowOperations {
     /// The last txn of each write to the log, and when the write began and ended. Likewise.
     logged: VecDeque<(Zxid, u64, u64)>,
     /// The operation that has waited longest, of those answered in this turn.
-    slowest: Option<Answered>,
+    slowest: Option<Operation>,
+    /// An operation that takes longer is logged.
+    threshold: u64,
     warning: RareWarning,
 }
 
+/// A write or sync of a client. Times are in microseconds.
 #[derive(Debug)]
-struct Answered {
-    op: OpCode,
+pub(crate) struct Operation {
+    pub(crate) op: OpCode,
     /// `None` for a sync.
-    zxid: Option<Zxid>,
-    client: SocketAddr,
-    session: SessionId,
-    arrived: u64,
-    applied: u64,
+    pub(crate) zxid: Option<Zxid>,
+    pub(crate) client: SocketAddr,
+    pub(crate) session: SessionId,
+    pub(crate) arrived: u64,
+    pub(crate) applied: u64,
 }
 
 /// What an operation waits for, one after the other. A sync waits for one of them only.
@@ -78,9 +80,15 @@ impl Part {
 }
 
 impl SlowOperations {
-    pub(super) fn new() -> SlowOperations {
-        let warning = RareWarning::new(LOG_EVERY_MS);
-        SlowOperations { accepted: VecDeque::new(), logged: VecDeque::new(), slowest: None, warning }
+    pub(super) fn new(threshold_ms: u64) -> SlowOperations {
+        let (threshold, warning) = (threshold_ms.saturating_mul(1000), RareWarning::new(LOG_EVERY_MS));
+        SlowOperations {
+            accepted: VecDeque::new(),
+            logged: VecDeque::new(),
+            slowest: None,
+            threshold,
+            warning,
+        }
     }
 
     /// A write to the log has ended. It began at `began`, and this server now has all txns up to `last` on disk.
@@ -90,25 +98,8 @@ impl SlowOperations {
         }
     }
 
-    /// A write of this client is applied, which arrived at `arrived`.
-    pub(super) fn on_applied(&mut self, client: &Client, op: OpCode, zxid: Zxid, arrived: u64, now: u64) {
-        self.answered(client, op, Some(zxid), arrived, now);
-    }
-
-    /// A sync of this client is answered, which arrived at `arrived`.
-    pub(super) fn on_synced(&mut self, client: &Client, arrived: u64, now: u64) {
-        self.answered(client, OpCode::Sync, None, arrived, now);
-    }
-
-    fn answered(&mut self, client: &Client, op: OpCode, zxid: Option<Zxid>, arrived: u64, now: u64) {
-        if self.slowest.as_ref().is_none_or(|slowest| arrived < slowest.arrived) {
-            let (session, client) = (client.session, SocketAddr::new(client.ip, client.port));
-            self.slowest = Some(Answered { op, zxid, client, session, arrived, applied: now });
-        }
-    }
-
     /// The parts of the time that an operation took, in milliseconds.
-    fn parts(&self, operation: &Answered, is_learner: bool, now: u64) -> Vec<(Part, u64)> {
+    fn parts(&self, operation: &Operation, is_learner: bool, now: u64) -> Vec<(Part, u64)> {
         let Some(zxid) = operation.zxid else {
             let part = if is_learner { Part::Leader } else { Part::Answers };
             return vec![(part, now.saturating_sub(operation.arrived) / 1000)];
@@ -134,20 +125,31 @@ impl SlowOperations {
     }
 }
 
-impl Server {
+impl Metrics {
+    pub(crate) fn on_answered(&mut self, operation: Operation) {
+        let slowest = &mut self.slow_operations.slowest;
+        if slowest.as_ref().is_none_or(|slowest| operation.arrived < slowest.arrived) {
+            *slowest = Some(operation);
+        }
+    }
+
     /// Ends a turn: logs the slowest operation if it took longer than `zkctl.slowOperationMs`.
-    pub(super) fn review_slow_operations(&mut self, now: Now, out: &mut Vec<Action>) {
-        let history = self.zab.history();
+    pub(crate) fn log_slowest(
+        &mut self,
+        now: Now,
+        history: &History,
+        is_learner: bool,
+        out: &mut Vec<Action>,
+    ) {
         let slow = &mut self.slow_operations;
         if slow.accepted.back().is_none_or(|(known, _)| *known < history.last()) {
             slow.accepted.push_back((history.last(), now.micros));
         }
         if let Some(operation) = slow.slowest.take()
-            && now.micros.saturating_sub(operation.arrived)
-                > self.settings.slow_operation_ms.saturating_mul(1000)
+            && now.micros.saturating_sub(operation.arrived) > slow.threshold
             && let Some(more) = slow.warning.admit(now.mono)
         {
-            let parts = slow.parts(&operation, self.learner_state.link.is_some(), now.micros);
+            let parts = slow.parts(&operation, is_learner, now.micros);
             let txn = operation
                 .zxid
                 .and_then(|zxid| history.get(zxid))

@@ -1,10 +1,10 @@
 //! Counters and latencies that four-letter words and metrics show.
 //!
 //! A latency is measured in microseconds, from the arrival of a request until its answer is handed out at the end of a
-//! turn. Four-letter words show milliseconds, as the original does.
+//! turn. Four-letter words show milliseconds, as Apache ZooKeeper does.
 
 use super::distribution::Distribution;
-use super::measured::Measured;
+use super::series::Series;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::opcode::OpCode;
 
@@ -27,7 +27,7 @@ impl Latencies {
         self.count += count;
     }
 
-    pub(super) fn sum(&self) -> u64 {
+    pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
 
@@ -45,7 +45,7 @@ impl Latencies {
         (self.max / 1000) as i64
     }
 
-    /// The mean latency in milliseconds, rounded to four decimal places as in the original.
+    /// The mean latency in milliseconds, rounded to four decimal places as in Apache ZooKeeper.
     pub fn avg_ms(&self) -> f64 {
         let mean = if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 };
         (mean * 10.0).round() / 10_000.0
@@ -64,30 +64,30 @@ struct Unsent {
 
 /// The last answer on a connection, as `cons` shows it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LastAnswer {
-    pub(super) op: OpCode,
+pub(crate) struct LastAnswer {
+    pub(crate) op: OpCode,
     /// The last xid that the client has chosen. The fixed, negative xids of pings and the like are left out.
-    pub(super) xid: Option<i32>,
-    pub(super) zxid: i64,
-    pub(super) at: Millis,
+    pub(crate) xid: Option<i32>,
+    pub(crate) zxid: i64,
+    pub(crate) at: Millis,
     /// Until the flush: when the request arrived. From then on: the latency of the answer. In microseconds.
-    pub(super) micros: u64,
+    pub(crate) micros: u64,
 }
 
 impl LastAnswer {
     /// Keeps the xid of the answer before, if this one has none.
-    pub(super) fn after(self, before: Option<LastAnswer>) -> LastAnswer {
+    pub(crate) fn after(self, before: Option<LastAnswer>) -> LastAnswer {
         LastAnswer { xid: self.xid.or(before.and_then(|before| before.xid)), ..self }
     }
 }
 
 /// Counters and latencies of one connection, as `stat` and `cons` show them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Traffic {
-    pub(super) received: u64,
-    pub(super) sent: u64,
-    pub(super) latencies: Latencies,
-    pub(super) last: Option<LastAnswer>,
+pub(crate) struct Traffic {
+    pub(crate) received: u64,
+    pub(crate) sent: u64,
+    pub(crate) latencies: Latencies,
+    pub(crate) last: Option<LastAnswer>,
     reads: Unsent,
     updates: Unsent,
 }
@@ -95,7 +95,7 @@ pub(super) struct Traffic {
 impl Traffic {
     /// Counts an answer that was written to the connection's buffer. `since` is when its request arrived, in
     /// microseconds.
-    pub(super) fn answered(&mut self, op: OpCode, xid: i32, zxid: i64, since: u64) {
+    pub(crate) fn answered(&mut self, op: OpCode, xid: i32, zxid: i64, since: u64) {
         self.sent += 1;
         let xid = (xid >= 0).then_some(xid);
         self.last = Some(LastAnswer { op, xid, zxid, at: Millis(0), micros: since }.after(self.last));
@@ -110,7 +110,7 @@ impl Traffic {
     }
 
     /// Records the latencies of all answers since the last flush. Must be called when the buffer is handed out.
-    pub(super) fn flushed(&mut self, stats: &mut Stats) {
+    pub(crate) fn flushed(&mut self, stats: &mut Stats) {
         let now = stats.now;
         if self.reads.count + self.updates.count == 0 {
             return;
@@ -149,19 +149,19 @@ impl Default for Sizes {
 }
 
 impl Sizes {
-    pub(super) fn record(&mut self, bytes: usize) {
+    pub(crate) fn record(&mut self, bytes: usize) {
         let bytes = bytes as i64;
         self.add(Sizes { last: bytes, min: bytes, max: bytes });
     }
 
     /// Adds later sizes, of which there is at least one.
-    pub(super) fn add(&mut self, later: Sizes) {
+    pub(crate) fn add(&mut self, later: Sizes) {
         let min = if self.min < 0 { later.min } else { self.min.min(later.min) };
         *self = Sizes { last: later.last, min, max: self.max.max(later.max) };
     }
 
     /// Records the size of a frame without its length field.
-    pub(super) fn record_frame(&mut self, len: usize) {
+    pub(crate) fn record_frame(&mut self, len: usize) {
         self.record(len.saturating_sub(4));
     }
 }
@@ -182,12 +182,10 @@ pub struct Stats {
     pub updates: Distribution,
     /// Time from handing a log batch to the disk until it is durable.
     pub syncs: Distribution,
-    /// When the current log batch was handed to the disk, in microseconds.
-    pub(super) sync_since: u64,
     pub proposal: Sizes,
     /// Of replies to clients.
     pub reply: Sizes,
-    pub(super) measured: Measured,
+    pub(super) series: Series,
     pub proposals: u64,
     /// Proposals that were committed while this server led, or was standalone.
     pub commits: u64,
@@ -223,14 +221,18 @@ pub struct Stats {
 }
 
 impl Stats {
-    pub(super) fn on_proposal(&mut self, bytes: usize) {
-        self.proposal.record(bytes);
-        self.proposals += 1;
-    }
-
-    /// Resets all counters, for `srst`.
-    pub(super) fn reset(&mut self) {
-        *self = Stats { now: self.now, sync_since: self.sync_since, ..Stats::default() };
+    /// Counts reads that a front has answered. A front hands out each answer at once, so their latency is 0.
+    pub(crate) fn on_front_reads(&mut self, reads: u64, traffic: Option<&mut Traffic>) {
+        self.front_reads += reads;
+        self.received += reads;
+        self.sent += reads;
+        self.latencies.add(reads, 0, 0, 0);
+        self.reads.add(self.now, reads, 0, 0, 0);
+        if let Some(traffic) = traffic {
+            traffic.received += reads;
+            traffic.sent += reads;
+            traffic.latencies.add(reads, 0, 0, 0);
+        }
     }
 }
 

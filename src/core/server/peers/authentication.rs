@@ -1,11 +1,11 @@
-//! Logins of servers at each other (`quorum.auth.enableSasl`), on election links and quorum links.
+//! Authentication between servers (`quorum.auth.enableSasl`), on election links and quorum links.
 //!
-//! The server that has opened a link logs in there, and sends nothing else until it has succeeded. The other one handles
-//! nothing else before, if it demands logins.
+//! The server that has opened a link authenticates on it, and sends nothing else until it has succeeded. If the other one
+//! requires authentication, it handles nothing else before.
 
-use super::event::Action;
 use super::links::{Link, LinkKind, Links};
-use crate::auth::digest_md5::{Accounts, Login, Reply, respond};
+use crate::auth::digest_md5::{Login, Reply, respond};
+use crate::server::common::{Action, PeerLogins};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::jute::Error;
 use zkctl_proto::limits;
@@ -13,20 +13,10 @@ use zkctl_proto::time::Millis;
 use zkctl_proto::wire::peer_login::{PeerLoginPacket, Progress};
 use zkctl_proto::wire::vote::Hello;
 
-/// How this server and others log in at each other.
-#[derive(Clone, Debug)]
-pub struct PeerLogins {
-    pub accounts: Accounts,
-    /// Name and password of this server; `None` if it does not log in at others (`quorum.auth.learnerRequireSasl`).
-    pub own: Option<(String, String)>,
-    /// Whether others must log in here (`quorum.auth.serverRequireSasl`).
-    pub are_demanded: bool,
-}
-
-/// Where the login on one link stands.
+/// Progress of authentication on one link.
 #[derive(Debug)]
 pub(super) enum PeerLogin {
-    /// The peer has opened the link, and can log in.
+    /// The peer has opened the link, and can authenticate.
     OfPeer(Login),
     /// This server has opened the link, and waits for a challenge.
     Begun,
@@ -39,12 +29,12 @@ pub(super) enum PeerLogin {
 type Refusal = &'static str;
 
 impl PeerLogin {
-    /// Whether no login is under way or expected. Until then this server's messages wait.
+    /// Whether no authentication is under way or expected. Until then this server's messages wait.
     pub(super) fn is_over(&self) -> bool {
         matches!(self, PeerLogin::Over)
     }
 
-    /// Whether this server is the one that logs in.
+    /// Whether this server is the one that authenticates.
     fn is_own(&self) -> bool {
         matches!(self, PeerLogin::Begun | PeerLogin::Answered(_))
     }
@@ -94,7 +84,7 @@ impl Links {
         self.logins.as_ref().map_or(PeerLogin::Over, |_| PeerLogin::OfPeer(Login::default()))
     }
 
-    /// The peer need not log in on this election link. If it does, it begins soon.
+    /// The peer need not authenticate on this election link. If it does, it begins soon.
     pub(super) fn expect_login(&mut self, now: Millis, link: LinkId) {
         if self.logins.as_ref().is_some_and(|logins| !logins.are_demanded) {
             self.without_login.push_back((now + limits::ELECTION_LOGIN_MS, link));
@@ -112,7 +102,7 @@ impl Links {
         }
     }
 
-    /// Logs in on a link that this server has opened. Its hello goes first.
+    /// Authenticates on a link that this server has opened. Its hello goes first.
     pub(super) fn begin_login(&mut self, link: LinkId, out: &mut Vec<Action>) {
         let Some(entry) = self.links.get_mut(&link) else { return };
         if self.logins.as_ref().is_some_and(|logins| logins.own.is_some()) {
@@ -122,8 +112,8 @@ impl Links {
         }
     }
 
-    /// Takes the packets of a login from what has arrived on a link. Returns whether the rest can be handled now. An error is
-    /// the reason for closing the link.
+    /// Takes the authentication packets from what has arrived on a link. Returns whether the rest can be handled now. An
+    /// error is the reason for closing the link.
     pub(super) fn log_in(&mut self, link: LinkId, out: &mut Vec<Action>) -> Result<bool, Refusal> {
         let Some(logins) = &self.logins else { return Ok(true) };
         let Some(entry) = self.links.get_mut(&link) else { return Ok(false) };
@@ -135,7 +125,8 @@ impl Links {
             _ => 0,
         };
         loop {
-            // Looked for only where a login can be: in the middle of a message or a SNAP these bytes may mean something else.
+            // Looked for only where authentication can be: in the middle of a message or a SNAP these bytes may mean
+            // something else.
             if entry.login.is_over() {
                 return Ok(true);
             }
@@ -164,7 +155,7 @@ impl Links {
     }
 }
 
-/// The peer has sent something else than the packet of a login.
+/// The peer has sent something other than an authentication packet.
 fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, Refusal> {
     if entry.login.is_own() {
         return Err("it does not let this server log in; is quorum.auth.enableSasl=true there?");
@@ -179,7 +170,7 @@ fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, Refusal>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::digest_md5::SERVERS;
+    use crate::auth::digest_md5::{Accounts, SERVERS};
 
     fn logins(password: &str) -> PeerLogins {
         let users = [("ensemble".to_owned(), password.to_owned())].into();
@@ -187,7 +178,7 @@ mod tests {
         PeerLogins { accounts, own: Some(("ensemble".into(), password.into())), are_demanded: true }
     }
 
-    /// One server logs in at another.
+    /// One server authenticates to another.
     fn log_in(own: &PeerLogins, peer: &PeerLogins) -> Result<(), Refusal> {
         let (mut ours, mut theirs) = (PeerLogin::Begun, PeerLogin::OfPeer(Login::default()));
         let mut packet = PeerLoginPacket { progress: Progress::GoesOn, token: Vec::new() };
@@ -207,7 +198,7 @@ mod tests {
         assert_eq!(log_in(&logins("secret"), &logins("secret")), Ok(()));
         let refused = log_in(&logins("guess"), &logins("secret"));
         assert_eq!(refused, Err("there is no such user, or its password is wrong"));
-        // A stranger that poses as a server, and accepts every password.
+        // A peer that poses as a server, and accepts every password.
         let mut ours = PeerLogin::Answered(b"rspauth=1".to_vec());
         let packet = PeerLoginPacket { progress: Progress::Succeeded, token: b"rspauth=2".to_vec() };
         assert!(ours.handle(&logins("secret"), 1, &packet).is_err() && !ours.is_over());

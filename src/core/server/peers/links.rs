@@ -1,16 +1,15 @@
 //! Links to peers: election links between all members, and quorum links between leader and learners.
 //!
-//! Owns the framing of messages, the hello on election links, the choice between two election links that servers open
-//! to each other (the one dialled by the larger sid stays), the time limit for a hello, and the state of SNAP streams.
-//! Deliberately absent: what a message means (`zab`). Bytes that cannot be decoded close only the link they came on.
+//! Owns the hello on election links, the choice between two election links that servers open
+//! to each other (the one dialled by the larger sid stays), the time limit for a hello, and the buffers.
+//! Bytes that cannot be decoded close only the link they came on.
 
-use super::event::{Action, Level, PeerPort};
-use super::peer_login::{PeerLogin, PeerLogins};
-use super::rare_warning::{RareWarning, not_logged};
-use crate::session::SessionTable;
-use crate::storage::LogPosition;
-use crate::tree::{CursorId, Loader, Tree};
-use crate::zab::{LearnerPort, Members, Message};
+use super::authentication::PeerLogin;
+use super::transfers::{LogSearch, Sending};
+use crate::server::common::{Action, Level, PeerLogins, PeerPort, RareWarning, closed_text};
+use crate::server::database::IncomingSnapshot;
+use crate::tree::CursorId;
+use crate::zab::{Input, LearnerPort, Members, Message};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
@@ -20,7 +19,6 @@ use zkctl_proto::jute::Error;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::vote::{self, Hello, Notification};
-use zkctl_proto::zxid::Zxid;
 
 /// Purpose and state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,53 +52,13 @@ impl fmt::Display for LinkKind {
     }
 }
 
-/// A SNAP stream that is being received.
-pub(super) struct Receiving {
-    pub(super) zxid: Zxid,
-    pub(super) loader: Option<Box<Loader>>,
-    /// The loaded tree and sessions. They replace the server's own when the signature at the end of the stream has
-    /// arrived.
-    pub(super) loaded: Option<Box<(Tree, SessionTable)>>,
-}
-
-/// What is sent to a learner that lacks more txns than this leader has in memory.
-#[derive(Debug)]
-pub(super) enum Source {
-    /// A SNAP stream.
-    Tree(CursorId),
-    /// Txns from the log on disk.
-    Log {
-        /// Where to read on; `None` while a part is being read.
-        next: Option<LogPosition>,
-        upto: Zxid,
-    },
-}
-
-/// The txns up to `upto` are being read, to find out whether they can be sent from the log on disk.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct LogSearch {
-    pub(super) upto: Zxid,
-    /// How many more bytes of them there may be.
-    pub(super) left: u64,
-}
-
-/// A stream of the tree or the log that is being sent.
-#[derive(Debug)]
-pub(super) struct Sending {
-    pub(super) source: Source,
-    /// Messages that follow the stream.
-    pub(super) queued: Vec<u8>,
-    /// Bytes of the stream that were passed to the runtime and may not be written to the socket yet.
-    pub(super) unsent: usize,
-}
-
 pub(super) struct Link {
     pub(super) kind: LinkKind,
     /// The peer's address, if the peer has opened the link.
     pub(super) from: Option<IpAddr>,
     pub(super) inbound: Vec<u8>,
     pub(super) outbound: Vec<u8>,
-    pub(super) receiving: Option<Receiving>,
+    pub(super) receiving: Option<IncomingSnapshot>,
     pub(super) sending: Option<Sending>,
     pub(super) log_search: Option<LogSearch>,
     pub(super) login: PeerLogin,
@@ -113,33 +71,9 @@ impl Link {
     }
 
     /// The cursor of the SNAP that is being sent.
-    fn cursor(&self) -> Option<CursorId> {
-        match self.sending.as_ref()?.source {
-            Source::Tree(cursor) => Some(cursor),
-            Source::Log { .. } => None,
-        }
+    pub(super) fn cursor(&self) -> Option<CursorId> {
+        self.sending.as_ref()?.cursor()
     }
-}
-
-/// What happened on the links, as far as `zab` must know.
-pub(super) enum PeerEvent {
-    /// The election link to this peer is established.
-    ElectionUp(Sid),
-    /// The peer's host refused a connection to the election port, or the established link ended.
-    ElectionUnreachable(Sid),
-    /// The peer has ended the link on which it got this server's hello, and has not dialled back yet. It may have died
-    /// before it read the hello.
-    ElectionUnanswered(Sid),
-    /// The peer has sent a notification.
-    Notified(Sid, Notification),
-    /// The link to this leader or observer master is established.
-    Dialled(Sid, LinkId),
-    /// This leader or observer master could not be reached.
-    DialFailed(Sid),
-    /// A learner connected to this server's quorum port.
-    Accepted(LinkId),
-    /// An established quorum link ended.
-    QuorumDown(LinkId),
 }
 
 pub(super) struct Links {
@@ -151,7 +85,7 @@ pub(super) struct Links {
     /// Accepted election links with the time by which the hello must arrive, oldest first. Some may have sent it since,
     /// or be closed.
     without_hello: VecDeque<(Millis, LinkId)>,
-    /// Accepted election links with the time until which a login can begin, oldest first.
+    /// Accepted election links with the time until which authentication can begin, oldest first.
     pub(super) without_login: VecDeque<(Millis, LinkId)>,
     /// About election links closed because of what arrived on them, or did not.
     warning: RareWarning,
@@ -182,15 +116,6 @@ impl Links {
         self.links.get_mut(&link)
     }
 
-    /// The links on which a SNAP or the log is being sent.
-    pub(super) fn sending(&self) -> Vec<LinkId> {
-        self.links.iter().filter(|(_, l)| l.sending.is_some()).map(|(id, _)| *id).collect()
-    }
-
-    pub(super) fn trees_being_sent(&self) -> usize {
-        self.links.values().filter(|link| link.cursor().is_some()).count()
-    }
-
     fn dial(&mut self, kind: LinkKind, places: Vec<HostPort>, out: &mut Vec<Action>) -> LinkId {
         // Links dialled by this server have odd ids, accepted ones even ids.
         self.next_dial += 1;
@@ -217,15 +142,14 @@ impl Links {
         self.election.insert(peer, link);
     }
 
-    /// Replaces the election link to `peer`, on which nothing is received.
-    pub(super) fn reconnect(&mut self, now: Millis, members: &Members, peer: Sid, out: &mut Vec<Action>) {
+    /// Closes the established election link to `peer`, on which nothing is received.
+    pub(super) fn close_unanswered(&mut self, now: Millis, peer: Sid, out: &mut Vec<Action>) {
         let established =
             |link: &LinkId| self.links.get(link).is_some_and(|l| l.kind == LinkKind::Election(peer));
         if let Some(link) = self.election.get(&peer).copied().filter(established) {
             let reason = format!("server {peer} did not answer on it for {} ms", limits::ELECTION_ANSWER_MS);
             self.refuse(now, link, &reason, out);
         }
-        self.connect(members, peer, out);
     }
 
     /// Dials a leader or an observer master. False if the member list does not name that server.
@@ -256,10 +180,7 @@ impl Links {
     /// Queues a message on a quorum link. If a SNAP or the log is being sent there, the message follows it.
     pub(super) fn send(&mut self, link: LinkId, message: &Message) {
         let Some(link) = self.links.get_mut(&link) else { return };
-        match &mut link.sending {
-            Some(sending) => message.encode(&mut sending.queued),
-            None => message.encode(&mut link.outbound),
-        }
+        message.encode(link.sending.as_mut().map_or(&mut link.outbound, |sending| &mut sending.queued));
     }
 
     /// Closes a link after its queued bytes are sent. If a SNAP was being sent, returns its cursor, which must then be
@@ -282,7 +203,7 @@ impl Links {
         port: PeerPort,
         from: IpAddr,
         out: &mut Vec<Action>,
-    ) -> Option<PeerEvent> {
+    ) -> Option<Input> {
         let login = self.login_of_peer();
         match port {
             PeerPort::Election => {
@@ -302,7 +223,7 @@ impl Links {
             }
             PeerPort::Quorum => {
                 self.links.insert(link, Link::new(LinkKind::Quorum, Some(from), login));
-                Some(PeerEvent::Accepted(link))
+                Some(Input::Accepted(link))
             }
         }
     }
@@ -337,7 +258,7 @@ impl Links {
         members: &Members,
         link: LinkId,
         out: &mut Vec<Action>,
-    ) -> Option<PeerEvent> {
+    ) -> Option<Input> {
         let me = self.me;
         let Some(entry) = self.links.get_mut(&link) else {
             // The link was given up while the host name was being resolved.
@@ -361,12 +282,12 @@ impl Links {
                     None
                 } else {
                     entry.kind = LinkKind::Election(peer);
-                    Some(PeerEvent::ElectionUp(peer))
+                    Some(Input::ElectionUp(peer))
                 }
             }
             LinkKind::QuorumDialling(leader) => {
                 entry.kind = LinkKind::Quorum;
-                Some(PeerEvent::Dialled(leader, link))
+                Some(Input::Dialled { leader, link })
             }
             LinkKind::ElectionCalled(_)
             | LinkKind::ElectionSilent
@@ -377,44 +298,44 @@ impl Links {
         event
     }
 
-    pub(super) fn on_dial_failed(&mut self, link: LinkId, refused: bool) -> Option<PeerEvent> {
+    pub(super) fn on_dial_failed(&mut self, link: LinkId, refused: bool) -> Option<Input> {
         let removed = self.links.remove(&link)?;
         self.election.retain(|_, l| *l != link);
         match removed.kind {
-            LinkKind::ElectionDialling(peer) if refused => Some(PeerEvent::ElectionUnreachable(peer)),
-            LinkKind::QuorumDialling(leader) => Some(PeerEvent::DialFailed(leader)),
+            LinkKind::ElectionDialling(peer) if refused => Some(Input::ElectionUnreachable(peer)),
+            LinkKind::QuorumDialling(leader) => Some(Input::DialFailed(leader)),
             _ => None,
         }
     }
 
     /// Handles the end of a link that this server has not closed. If a SNAP was being sent, returns its cursor, which
     /// must then be closed.
-    pub(super) fn on_closed(&mut self, link: LinkId) -> (Option<PeerEvent>, Option<CursorId>) {
+    pub(super) fn on_closed(&mut self, link: LinkId) -> (Option<Input>, Option<CursorId>) {
         let Some(removed) = self.links.remove(&link) else { return (None, None) };
         let cursor = removed.cursor();
-        let from = match removed.kind {
+        let input = match removed.kind {
             LinkKind::Election(peer) if self.election.get(&peer) == Some(&link) => {
                 self.election.remove(&peer);
-                Some(PeerEvent::ElectionUnreachable(peer))
+                Some(Input::ElectionUnreachable(peer))
             }
             LinkKind::ElectionCalled(peer) if self.election.get(&peer) == Some(&link) => {
-                Some(PeerEvent::ElectionUnanswered(peer))
+                Some(Input::ElectionUnanswered(peer))
             }
-            LinkKind::Quorum => Some(PeerEvent::QuorumDown(link)),
+            LinkKind::Quorum => Some(Input::LinkDown(link)),
             _ => None,
         };
         self.election.retain(|_, l| *l != link);
-        (from, cursor)
+        (input, cursor)
     }
 
-    /// Decodes the bytes received on an election link, and adds the resulting events to `from`.
+    /// Decodes the bytes received on an election link, and adds the resulting inputs of Zab to `inputs`.
     pub(super) fn on_election_bytes(
         &mut self,
         now: Millis,
         members: &Members,
         link: LinkId,
         out: &mut Vec<Action>,
-        from: &mut Vec<PeerEvent>,
+        inputs: &mut Vec<Input>,
     ) {
         let Some(entry) = self.links.get_mut(&link) else { return };
         let mut inbound = std::mem::take(&mut entry.inbound);
@@ -425,13 +346,13 @@ impl Links {
             let step = match entry.kind {
                 LinkKind::ElectionSilent => match Hello::decode(rest) {
                     Ok((hello, n)) => {
-                        self.on_hello(now, members, link, &hello, out, from);
+                        self.on_hello(now, members, link, &hello, out, inputs);
                         Ok(n)
                     }
                     Err(e) => Err(e),
                 },
                 LinkKind::Election(peer) => vote::next_message(rest).and_then(|(payload, n)| {
-                    from.push(PeerEvent::Notified(peer, Notification::decode(payload)?));
+                    inputs.push(Input::Notified { from: peer, notification: Notification::decode(payload)? });
                     Ok(n)
                 }),
                 LinkKind::ElectionDialling(_)
@@ -460,7 +381,7 @@ impl Links {
         link: LinkId,
         hello: &Hello,
         out: &mut Vec<Action>,
-        from: &mut Vec<PeerEvent>,
+        inputs: &mut Vec<Input>,
     ) {
         let peer = hello.sid;
         if peer == self.me || peer.0 < 0 {
@@ -494,11 +415,11 @@ impl Links {
         if let Some(entry) = self.links.get_mut(&link) {
             entry.kind = LinkKind::Election(peer);
         }
-        from.push(PeerEvent::ElectionUp(peer));
+        inputs.push(Input::ElectionUp(peer));
     }
 
     /// Allows a link from a server that is not in the member list; if there are too many, closes the oldest. A server
-    /// that is about to join knows the members before they know it. As in the original it may ask which server leads;
+    /// that is about to join knows the members before they know it. As in Apache ZooKeeper it may ask which server leads;
     /// `zab` answers and does not count its votes.
     fn admit_unlisted(&mut self, now: Millis, peer: Sid, out: &mut Vec<Action>) {
         self.unlisted.retain(|sid| *sid != peer && self.election.contains_key(sid));
@@ -526,7 +447,7 @@ impl Links {
             let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
             Some(HostPort { host, port: port.parse().ok()? })
         };
-        // A stranger cannot make this server dial many addresses.
+        // An unauthenticated peer cannot make this server dial many addresses.
         let Some(place) = hello.addresses.first().and_then(place) else { return };
         if !self.election.contains_key(&peer) {
             let link = self.dial(LinkKind::ElectionDialling(peer), vec![place], out);
@@ -547,12 +468,6 @@ impl Links {
             }
         }
     }
-}
-
-/// The warning about a closed link. `more` is the number of such warnings that were left out before.
-pub fn closed_text(from: Option<IpAddr>, kind: &str, reason: &str, more: u64) -> String {
-    let from = from.map(|ip| format!("from {ip} ")).unwrap_or_default();
-    format!("closed a connection {from}to the {kind} port: {reason}{}", not_logged(more))
 }
 
 #[cfg(test)]
@@ -580,7 +495,7 @@ mod tests {
         out
     }
 
-    fn receive(links: &mut Links, link: u64, bytes: &[u8]) -> (Vec<Action>, Vec<PeerEvent>) {
+    fn receive(links: &mut Links, link: u64, bytes: &[u8]) -> (Vec<Action>, Vec<Input>) {
         let (mut out, mut from) = (Vec::new(), Vec::new());
         links.get_mut(LinkId(link)).unwrap().inbound.extend_from_slice(bytes);
         links.on_election_bytes(Millis(0), &members(), LinkId(link), &mut out, &mut from);
@@ -631,7 +546,7 @@ mod tests {
         accept(&mut links, 7, 10);
         let (out, from) = receive(&mut links, 10, &hello(3, "zk3:2183"));
         assert_eq!(out, [Action::PeerClose(call)]);
-        assert!(matches!(from[..], [PeerEvent::ElectionUp(Sid(3))]));
+        assert!(matches!(from[..], [Input::ElectionUp(Sid(3))]));
         assert_eq!(links.election[&Sid(3)], LinkId(10));
     }
 
@@ -640,7 +555,7 @@ mod tests {
         let mut links = links();
         accept(&mut links, 0, 10);
         let (_, from) = receive(&mut links, 10, &hello(3, "zk3:2183"));
-        assert!(matches!(from[..], [PeerEvent::ElectionUp(Sid(3))]));
+        assert!(matches!(from[..], [Input::ElectionUp(Sid(3))]));
         let mut out = Vec::new();
         links.on_tick(Millis(limits::ELECTION_HELLO_MS), &mut out);
         assert!(closed(&out).is_empty());
@@ -661,7 +576,7 @@ mod tests {
         accept(&mut links, 0, 10);
         let (out, from) = receive(&mut links, 10, &hello(4, "zk4:2183"));
         assert!(closed(&out).is_empty());
-        assert!(matches!(from[..], [PeerEvent::ElectionUp(Sid(4))]));
+        assert!(matches!(from[..], [Input::ElectionUp(Sid(4))]));
     }
 
     #[test]

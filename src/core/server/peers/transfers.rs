@@ -1,61 +1,112 @@
-//! Sends txns from the log on disk to learners that lack more than this leader has in memory.
+//! Sends the tree, or txns from the log on disk, to learners that lack more than this leader has in memory.
 //!
-//! First all of them are read once, to find out whether none is missing and whether they are fewer bytes than the tree. Then
-//! they are read again and sent, each part when the one before has left.
+//! Txns are first read once, to find out whether none is missing and whether they are fewer bytes than the tree. Then they are
+//! read again and sent. Each slice of the tree or the log is sent when the one before has left.
 
-use super::event::{Action, Level};
-use super::links::{LogSearch, Sending, Source};
-use super::{Input, Message, Server};
+use super::{PeerCtx, Peers};
+use crate::server::common::{Action, Level};
+use crate::server::database::SAVED_BYTES_MAX;
+use crate::server::metrics::Sample;
 use crate::storage::{LogPart, LogPosition};
+use crate::tree::CursorId;
+use crate::zab::{Input, Message};
 use zkctl_proto::ids::LinkId;
-use zkctl_proto::limits;
-use zkctl_proto::time::Now;
+use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
+use zkctl_proto::{jute, limits};
 
-impl Server {
-    /// The most bytes of txns that are read from the log for a learner; `None` if it always gets the tree.
-    fn log_diff_max(&self) -> Option<u64> {
-        let tree = self.snapshot_bytes();
-        let max = match self.settings.snapshot_size_factor {
-            None => tree,
-            Some(factor) if factor < 0.0 => return None,
-            // In the original too, 0 means no limit.
-            Some(0.0) => u64::MAX,
-            Some(factor) => (tree as f64 * factor) as u64,
-        };
-        Some(max.min(limits::LOG_DIFF_BYTES_MAX))
+#[derive(Debug)]
+enum Source {
+    /// A SNAP stream.
+    Tree(CursorId),
+    /// Txns from the log on disk.
+    Log {
+        /// Where to read on; `None` while a part is being read.
+        next: Option<LogPosition>,
+        upto: Zxid,
+    },
+}
+
+/// The txns up to `upto` are being read, to find out whether they can be sent from the log on disk.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogSearch {
+    upto: Zxid,
+    /// How many more bytes of them there may be.
+    left: u64,
+}
+
+/// A stream of the tree or the log that is being sent.
+#[derive(Debug)]
+pub(super) struct Sending {
+    source: Source,
+    /// Messages that follow the stream.
+    pub(super) queued: Vec<u8>,
+    /// Bytes of the stream that were passed to the runtime and may not be written to the socket yet.
+    unsent: usize,
+}
+
+impl Sending {
+    pub(super) fn cursor(&self) -> Option<CursorId> {
+        if let Source::Tree(cursor) = self.source { Some(cursor) } else { None }
+    }
+}
+
+/// The most bytes of txns that are read from the log for a learner; `None` if it always gets the tree.
+fn log_diff_max(ctx: &PeerCtx<'_>) -> Option<u64> {
+    let tree = ctx.db.snapshot_bytes();
+    let max = match ctx.settings.snapshot_size_factor {
+        None => tree,
+        Some(factor) if factor < 0.0 => return None,
+        // In Apache ZooKeeper too, 0 means no limit.
+        Some(0.0) => u64::MAX,
+        Some(factor) => (tree as f64 * factor) as u64,
+    };
+    Some(max.min(limits::LOG_DIFF_BYTES_MAX))
+}
+
+impl Peers {
+    /// Begins to send the current tree to a learner.
+    pub(crate) fn send_snapshot(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId) {
+        let others = self.links.links.values().filter(|link| link.cursor().is_some()).count();
+        ctx.metrics.tally().snapshots_sent += 1;
+        ctx.metrics.tally().record(Sample::SnapshotsInFlight, 1 + others as u64);
+        if let Some(entry) = self.links.get_mut(link) {
+            let source = Source::Tree(ctx.db.open_cursor());
+            entry.sending = Some(Sending { source, queued: Vec::new(), unsent: 0 });
+        }
     }
 
     /// Finds out whether the txns after `after` up to `upto` can be sent from the log, followed by those in memory.
-    pub(super) fn search_log(&mut self, now: Now, link: LinkId, after: Zxid, upto: Zxid, in_memory: u64) {
-        let max = self.log_diff_max().and_then(|max| max.checked_sub(in_memory));
+    pub(crate) fn search_log(
+        &mut self,
+        ctx: &mut PeerCtx<'_>,
+        link: LinkId,
+        after: Zxid,
+        upto: Zxid,
+        in_memory: u64,
+    ) {
+        let max = log_diff_max(ctx).and_then(|max| max.checked_sub(in_memory));
         match self.links.get_mut(link).zip(max) {
             Some((entry, left)) => {
                 entry.log_search = Some(LogSearch { upto, left });
-                self.storage.read_log(link, LogPosition::after(after), upto, self.settings.slice);
+                ctx.db.read_log(link, LogPosition::after(after), upto, ctx.settings.slice);
             }
-            None => self.zab_input(now, Input::LogSearched { link, is_usable: false }),
+            None => ctx.input(Input::LogSearched { link, is_usable: false }),
         }
     }
 
     /// Begins to send these txns.
-    pub(super) fn begin_log_transfer(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
+    pub(crate) fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         let Some(entry) = self.links.get_mut(link) else { return };
         let source = Source::Log { next: Some(LogPosition::after(after)), upto };
         entry.sending = Some(Sending { source, queued: Vec::new(), unsent: 0 });
     }
 
     /// A part of the log was read for the learner on this link.
-    pub(super) fn on_log_read(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        part: Result<LogPart, String>,
-        out: &mut Vec<Action>,
-    ) {
+    pub(crate) fn on_log_read(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, part: Result<LogPart, String>) {
         let Some(entry) = self.links.get_mut(link) else { return };
         if let Some(search) = entry.log_search.take() {
-            return self.continue_search(now, link, search, part, out);
+            return self.continue_search(ctx, link, search, part);
         }
         let Some(Sending { source: Source::Log { next, upto }, queued, unsent }) = &mut entry.sending else {
             return;
@@ -64,7 +115,7 @@ impl Server {
             Ok(part) => part,
             // A purge may have deleted a file since the search. The learner keeps what it has, and joins again.
             Err(why) => {
-                return self.end_transfer(now, link, &format!("its DIFF cannot be completed: {why}"), out);
+                return self.abort_transfer(ctx, link, &format!("its DIFF cannot be completed: {why}"));
             }
         };
         let from = entry.outbound.len();
@@ -84,11 +135,10 @@ impl Server {
 
     fn continue_search(
         &mut self,
-        now: Now,
+        ctx: &mut PeerCtx<'_>,
         link: LinkId,
         search: LogSearch,
         part: Result<LogPart, String>,
-        out: &mut Vec<Action>,
     ) {
         let left = part.and_then(|part| {
             let read = part.txns.iter().map(|txn| txn.bytes.len() as u64).sum();
@@ -100,16 +150,69 @@ impl Server {
                 if let Some(entry) = self.links.get_mut(link) {
                     entry.log_search = Some(LogSearch { left, ..search });
                 }
-                self.storage.read_log(link, next, search.upto, self.settings.slice);
-                return self.zab_input(now, Input::SnapshotProgress(link));
+                ctx.db.read_log(link, next, search.upto, ctx.settings.slice);
+                return ctx.input(Input::SnapshotProgress(link));
             }
             Ok(_) => true,
             Err(why) => {
                 let text = format!("the log on disk is not sent to a learner that is far behind: {why}");
-                out.push(Action::Log(Level::Info, text));
+                ctx.out.push(Action::Log(Level::Info, text));
                 false
             }
         };
-        self.zab_input(now, Input::LogSearched { link, is_usable });
+        ctx.input(Input::LogSearched { link, is_usable });
+    }
+
+    pub(crate) fn on_drained(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId) {
+        if let Some(sending) = self.links.get_mut(link).and_then(|l| l.sending.as_mut()) {
+            sending.unsent = 0;
+            ctx.input(Input::SnapshotProgress(link));
+        }
+    }
+
+    /// Sends the next slice of every SNAP stream, and has the next part of the log read for every learner that gets it. Returns
+    /// the links whose learners receive too slowly.
+    pub(crate) fn continue_transfers(&mut self, ctx: &mut PeerCtx<'_>) -> Vec<LinkId> {
+        let mut too_slow = Vec::new();
+        for (&id, link) in &mut self.links.links {
+            let Some(sending) = &mut link.sending else { continue };
+            let saved = sending.cursor().map_or(0, |cursor| ctx.db.tree().saved_bytes(cursor));
+            if saved + sending.queued.len() > limits::PEER_OUT_BYTES_MAX {
+                too_slow.push(id);
+                continue;
+            }
+            let ahead = if saved > SAVED_BYTES_MAX { limits::SNAP_AHEAD_BYTES } else { 1 };
+            if sending.unsent >= ahead {
+                continue;
+            }
+            let cursor = match &mut sending.source {
+                Source::Tree(cursor) => *cursor,
+                Source::Log { next, upto } => {
+                    if let Some(next) = next.take() {
+                        ctx.db.read_log(id, next, *upto, ctx.settings.slice);
+                    }
+                    continue;
+                }
+            };
+            let from = link.outbound.len();
+            let done = ctx.db.read_cursor(cursor, ctx.settings.slice, &mut link.outbound);
+            sending.unsent += link.outbound.len() - from;
+            if done {
+                jute::put_string(&mut link.outbound, SNAP_SIGNATURE);
+                if let Some(sending) = link.sending.take() {
+                    ctx.db.close_cursor(cursor);
+                    link.outbound.extend_from_slice(&sending.queued);
+                }
+            }
+        }
+        too_slow
+    }
+
+    /// Gives up sending the tree or the log to a learner.
+    pub(crate) fn abort_transfer(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, why: &str) {
+        let text = format!("the synchronization of a learner ends, and it has to join again: {why}");
+        ctx.out.push(Action::Log(Level::Warn, text));
+        self.close(ctx, link);
+        ctx.input(Input::LinkDown(link));
     }
 }

@@ -1,7 +1,7 @@
-//! Refuses sessions when too many begin (`connection_throttle_*`), by the original's rules: a bucket of tokens, and a share
+//! Refuses sessions when too many begin (`connection_throttle_*`), by Apache ZooKeeper's rules: a bucket of tokens, and a share
 //! that is refused at random while the bucket tends to be empty.
 
-use super::client::SessionScope;
+use crate::server::common::SessionScope;
 use zkctl_proto::config::SessionThrottle;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::Millis;

@@ -1,66 +1,158 @@
-//! What an observer master does for the clients of its observers: passes requests on to the leader, and answers back.
+//! Messages that leader and learners exchange on behalf of clients. An observer master passes those of its observers on to the
+//! leader, and the answers back.
 //!
-//! Writes need no answer: observers are told what is committed. The leader answers syncs in the order in which it gets them, and
-//! session checks by session id.
+//! A write is answered by its txn, unless it is refused because disks are full. zkctl servers use the (session, number)
+//! pairs in PINGs, which normally list touched sessions, for two more things: a learner reports its disk space under a
+//! session id that cannot exist, and a leader lists the writes that it has refused.
 
-use super::{Server, disk_space};
-use crate::zab::Message;
-use bytes::Bytes;
-use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
-use zkctl_proto::jute::Reader;
+use super::{Answer, Asker, Ctx, PendingReply, WritePath};
+use crate::pipeline::WriteRequest;
+use crate::server::common::{Action, Level, SessionScope, encode_session_pairs, session_pairs};
+use crate::server::metrics::Counter;
+use crate::zab::{DiskSpace, Input, Message};
+use zkctl_proto::ids::{LinkId, SessionId, Sid};
+use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::mutants::{self, Mutant};
-use zkctl_proto::time::Now;
 use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::quorum;
 
-/// Who waits for an answer of the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Asker {
-    /// A client of this server.
-    Client(ConnId),
-    /// An observer, for one of its clients.
-    Observer(LinkId),
-}
+/// Stands for the sender's disk space in place of a session id. No session has this id; a leader that does not know its
+/// meaning ignores it.
+const DISK_SPACE_KEY: SessionId = SessionId(i64::MIN);
 
-impl Server {
-    /// Passes on what an observer has sent.
-    pub(super) fn relay(&mut self, now: Now, from: LinkId, sid: Sid, message: Message, leader: LinkId) {
+impl WritePath {
+    /// On a learner: answers the leader's PING with this server's disk space and the sessions that were active.
+    pub(crate) fn pong(&mut self, ctx: &mut Ctx<'_>, link: LinkId, zxid: i64) {
+        let zab = ctx.replica.zab();
+        let reports_space = ctx.db.storage().watches_disk_space() && zab.leader_is_zkctl();
+        let space = reports_space.then(|| (DISK_SPACE_KEY, zab.disk_space().wire()));
+        let touched = Some(encode_session_pairs(space.into_iter().chain(ctx.sessions.take_touches())));
+        ctx.peers.send(link, &Message::Ping { zxid, touched });
+    }
+
+    /// On a learner: handles a message from the leader.
+    pub(crate) fn on_leader_message(&mut self, ctx: &mut Ctx<'_>, message: Message) -> Option<Answer> {
+        match message {
+            Message::Ping { touched, .. } => touched.map(Answer::Refused),
+            Message::Revalidate { body, .. } => {
+                let mut reader = Reader::new(&body);
+                let (session, valid) = (SessionId(reader.i64().ok()?), reader.bool().ok()?);
+                let at = self.revalidations.iter().position(|(of, _)| *of == session)?;
+                answer_revalidation(ctx, self.revalidations.remove(at)?.1, session, valid)
+            }
+            Message::Sync(after) => match self.syncs.pop_front()? {
+                (Asker::Client(conn), xid) => Some(Answer::Sync(conn, xid)),
+                (Asker::Learner(link), _) => {
+                    ctx.replica.drive(|zab, out| zab.answer_observer_sync(ctx.now.mono, link, after, out));
+                    None
+                }
+            },
+            _ => None,
+        }
+    }
+
+    /// On a leader or an observer master: handles a message from the learner `sid`.
+    pub(crate) fn on_learner_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: Message) {
+        if let Some(leader) = ctx.replica.leader_link() {
+            return self.relay(ctx, link, sid, message, leader);
+        }
+        match message {
+            Message::Request { opcode, .. } if opcode == OpCode::Sync.wire() => {
+                ctx.replica.drive(|zab, out| zab.on_learner_sync(ctx.now.mono, link, out));
+            }
+            Message::Request { .. } if ctx.replica.zab().is_handing_over() => {
+                self.held.push((link, sid, message))
+            }
+            Message::Request { session, cxid, opcode, body, auth, observer } => {
+                let owner = observer.unwrap_or(sid);
+                let op = OpCode::from_wire(opcode).filter(|op| op.is_write() || *op == OpCode::CreateSession);
+                let Some(op) = op else {
+                    let text = format!(
+                        "ignored a request that learner {owner} forwarded: operation {opcode} is not a write"
+                    );
+                    return ctx.out.push(Action::Log(Level::Warn, text));
+                };
+                if ctx.refuses_writes() {
+                    ctx.metrics.tally().refused += 1;
+                    return ctx.replica.send_refusal(ctx.now, link, encode_session_pairs([(session, cxid)]));
+                }
+                let identities = &quorum::decode_auth(&auth).unwrap_or_default();
+                self.propose(ctx, &WriteRequest { session, cxid, op, body: &body, identities, owner });
+            }
+            Message::Revalidate { body, observer } => {
+                ctx.metrics.tally().count(Counter::RevalidationAsked, 1);
+                let Some((session, timeout_ms)) = session_pairs(&body).next() else { return };
+                let (asker, owner) = (Asker::Learner(link), observer.unwrap_or(sid));
+                if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
+                    answer_revalidation(ctx, asker, session, true);
+                } else {
+                    self.check_leadership(ctx, PendingReply::Session { asker, owner, session, timeout_ms });
+                }
+            }
+            Message::Ping { touched: Some(touched), .. } => {
+                let space = session_pairs(&touched).find(|(session, _)| *session == DISK_SPACE_KEY);
+                if let Some(room) = space.and_then(|(_, value)| DiskSpace::from_wire(value)) {
+                    ctx.replica.input(ctx.now, Input::LearnerDiskSpace { link, room });
+                }
+                if self.leader.is_some() {
+                    touch_all(ctx, &touched);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A leadership transfer has failed: handles the requests that learners forwarded meanwhile.
+    pub(crate) fn release_held(&mut self, ctx: &mut Ctx<'_>) {
+        for (link, sid, message) in std::mem::take(&mut self.held) {
+            self.on_learner_message(ctx, link, sid, message);
+        }
+    }
+
+    /// Passes on what an observer has sent. Its touched sessions are reported with those of this server's clients.
+    fn relay(&mut self, ctx: &mut Ctx<'_>, from: LinkId, sid: Sid, message: Message, leader: LinkId) {
         let message = match message {
             Message::Request { session, cxid, opcode, body, auth, .. } => {
                 if opcode == OpCode::Sync.wire() {
-                    self.learner_state.syncs.push_back((Asker::Observer(from), cxid));
-                    self.zab.on_learner_sync(now.mono, from, &mut self.zab_out);
+                    self.syncs.push_back((Asker::Learner(from), cxid));
+                    ctx.replica.drive(|zab, out| zab.on_learner_sync(ctx.now.mono, from, out));
                 }
                 Message::Request { session, cxid, opcode, body, auth, observer: Some(sid) }
             }
             Message::Revalidate { body, .. } => {
                 let Ok(session) = Reader::new(&body).i64() else { return };
-                self.learner_state.revalidations.push_back((SessionId(session), Asker::Observer(from)));
+                self.revalidations.push_back((SessionId(session), Asker::Learner(from)));
                 Message::Revalidate { body, observer: Some(sid) }
             }
-            Message::Ping { touched, .. } => return self.relay_touches(&touched.unwrap_or_default()),
+            Message::Ping { touched: Some(touched), .. } if !mutants::on(Mutant::ObserversTouchesLost) => {
+                return touch_all(ctx, &touched);
+            }
             _ => return,
         };
-        self.links.send(leader, &message);
+        ctx.peers.send(leader, &message);
     }
+}
 
-    /// The sessions that an observer's clients have touched are reported to the leader with those of this server's clients.
-    fn relay_touches(&mut self, touched: &[u8]) {
-        let mut reader = Reader::new(touched);
-        while let (Ok(session), Ok(timeout_ms)) = (reader.i64(), reader.i32()) {
-            if session != disk_space::DISK_SPACE_KEY.0 && !mutants::on(Mutant::ObserversTouchesLost) {
-                self.learner_state.touches.touch(SessionId(session), timeout_ms);
-            }
-        }
+fn touch_all(ctx: &mut Ctx<'_>, touched: &[u8]) {
+    for (session, timeout_ms) in session_pairs(touched).filter(|(session, _)| *session != DISK_SPACE_KEY) {
+        ctx.sessions.touch(session, SessionScope::Global, timeout_ms, ctx.now.mono);
     }
+}
 
-    /// The leader has refused a write that is not of this server's clients. An Apache observer cannot be told, and has to join
-    /// again.
-    pub(super) fn relay_refusal(&mut self, now: Now, refused: &[u8]) {
-        for link in self.zab.observers().unwrap_or_default() {
-            let body = Bytes::copy_from_slice(refused);
-            if !self.zab.ping_with(now.mono, link, body, &mut self.zab_out) {
-                self.stuck_learners.insert(link);
-            }
-        }
-    }
+/// Tells a learner whether a session may be resumed, or returns that for a client of this server.
+pub(super) fn answer_revalidation(
+    ctx: &mut Ctx<'_>,
+    asker: Asker,
+    session: SessionId,
+    valid: bool,
+) -> Option<Answer> {
+    let link = match asker {
+        Asker::Client(conn) => return Some(Answer::Session(conn, valid)),
+        Asker::Learner(link) => link,
+    };
+    let mut answer = Vec::with_capacity(9);
+    jute::put_i64(&mut answer, session.0);
+    jute::put_bool(&mut answer, valid);
+    ctx.peers.send(link, &Message::Revalidate { body: answer.into(), observer: None });
+    None
 }

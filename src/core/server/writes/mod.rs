@@ -1,397 +1,294 @@
-//! Writes, syncs and session checks: on a learner, forwarding them to the leader; on the leader, handling them.
+//! The write path: a leader turns requests into txns and proposes them, and a learner forwards them to its leader. Syncs and
+//! session checks take the same way.
+//!
+//! It knows connections only by id. What a client must be told is returned as an `Answer`.
 
-use super::client::RequestState;
-use super::clients::AfterFrame;
-use super::event::{Action, Level};
-use super::measured::Counter;
-use super::relay::Asker;
-use super::{LeaderState, PendingReply, Server, Service};
-use crate::pipeline::{After, WriteRequest};
-use crate::zab::{Input, Message, Proposal};
+mod expiry;
+mod forwarded;
+mod reconfig;
+
+use crate::pipeline::{Prepare, WriteRequest};
+use crate::server::common::{Action, AfterFrame, Level, Settings, encode_session_pairs};
+use crate::server::database::Database;
+use crate::server::metrics::Metrics;
+use crate::server::peers::Peers;
+use crate::server::replica::Replica;
+use crate::server::sessions::Sessions;
+use crate::zab::{Message, Proposal, Service};
 use bytes::Bytes;
+use expiry::Expiry;
+use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
-use zkctl_proto::jute::{self, Reader};
-use zkctl_proto::mutants::{self, Mutant};
-use zkctl_proto::time::Now;
-use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::quorum::{self, AuthInfo};
 use zkctl_proto::zxid::Zxid;
 
-/// Expired sessions that are closed in one tick, so that many at once do not block the server (ZOOKEEPER-1049).
-const EXPIRIES_PER_TURN: usize = 200;
+/// How often exceeded quotas are reported, in milliseconds.
+const QUOTA_REPORT_MS: u64 = 60 * 1000;
 
-impl Server {
-    /// Proposes a client's write, or forwards it to the leader.
-    pub(super) fn submit(&mut self, now: Now, conn: ConnId, xid: i32, op: OpCode, body: &[u8]) -> AfterFrame {
-        if self.leader_state.is_some() && self.refuses_writes() {
-            self.refuse_write(conn, xid, ErrorCode::OPERATIONTIMEOUT);
-            return AfterFrame::KeepOpen;
-        }
-        self.upgrade_session_for(now, conn, op, body);
-        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
-        let (session, cxid) = (client.session, client.cxid_of(xid));
-        if self.leader_state.is_some() {
-            if op == OpCode::Multi || self.audit.is_on() {
-                client.keep_body(xid, Bytes::copy_from_slice(body));
+const NO_LEADER: &str = "this server has no leader";
+
+/// The parts that the write path and its callers work with, borrowed for one call.
+pub(crate) struct Ctx<'a> {
+    pub(crate) now: Now,
+    pub(crate) out: &'a mut Vec<Action>,
+    pub(crate) settings: &'a Settings,
+    pub(crate) metrics: &'a mut Metrics,
+    pub(crate) replica: &'a mut Replica,
+    pub(crate) db: &'a mut Database,
+    pub(crate) peers: &'a mut Peers,
+    pub(crate) sessions: &'a mut Sessions,
+}
+
+impl Ctx<'_> {
+    /// Whether writes must be refused because disks are full.
+    pub(crate) fn refuses_writes(&self) -> bool {
+        self.db.refuses_writes(self.replica.zab())
+    }
+
+    /// The zxid for the header of a reply.
+    pub(crate) fn last_zxid(&self) -> i64 {
+        self.db.tree().last_zxid().wire()
+    }
+
+    /// The zxid of the next txn. If the epoch has none left, it ends.
+    fn next_zxid(&mut self) -> Option<Zxid> {
+        self.replica.drive(|zab, out| {
+            let next = zab.next_zxid(self.now.mono);
+            if next.is_none() {
+                zab.end_epoch(self.now.mono, out);
             }
-            // Moved out for the call: cloning them for every write would cause most of its allocations.
-            let identities = std::mem::take(&mut client.identities);
-            let owner = self.settings.me;
-            let request = WriteRequest { session, cxid, op, body, identities: &identities, owner };
-            let after = self.propose(now, &request);
-            if let Some(client) = self.clients.get_mut(&conn) {
-                client.identities = identities;
-            }
-            return after;
-        }
-        let Some(link) = self.learner_state.link else {
-            return AfterFrame::Close("this server has no leader");
+            next
+        })
+    }
+
+    /// Proposes a prepared txn, which must carry the zxid that Zab gave for it.
+    fn broadcast(&mut self, zxid: Zxid, bytes: Vec<u8>) {
+        self.metrics.tally().proposal.record(bytes.len());
+        self.metrics.tally().proposals += 1;
+        self.replica
+            .drive(|zab, out| zab.propose(self.now.mono, Proposal { zxid, bytes: bytes.into() }, out));
+    }
+}
+
+/// The outcome of a request that is not answered by a txn.
+pub(crate) enum Answer {
+    /// The sync with this xid is complete.
+    Sync(ConnId, i32),
+    /// Whether the client may resume its session.
+    Session(ConnId, bool),
+    /// The leader has refused these writes: pairs of session and cxid.
+    Refused(Bytes),
+}
+
+/// Who waits for the outcome of a sync or a session check.
+#[derive(Clone, Copy)]
+enum Asker {
+    Client(ConnId),
+    /// A learner of this server, for one of its clients.
+    Learner(LinkId),
+}
+
+/// A reply that is sent only after a quorum has confirmed that this server still leads.
+enum PendingReply {
+    /// To a sync of one of this server's clients.
+    Sync(ConnId, i32),
+    /// To a request to resume, at server `owner`, a session that is unknown here or closing.
+    Session { asker: Asker, owner: Sid, session: SessionId, timeout_ms: i32 },
+}
+
+/// State that only a leader or a standalone server has.
+struct Leader {
+    prepare: Prepare,
+    expiry: Expiry,
+    began: Millis,
+    /// Exceeded quotas are not reported before this time.
+    next_quota_report: Millis,
+    /// By leadership check (`Zab::check_leadership`): the replies that are sent once it has succeeded.
+    pending_replies: BTreeMap<u64, PendingReply>,
+}
+
+/// Requests that wait for the present leader. The state is dropped when the leader changes.
+#[derive(Default)]
+pub(crate) struct WritePath {
+    leader: Option<Leader>,
+    /// Syncs sent to the leader. Its answers carry no id; they come in the same order.
+    syncs: VecDeque<(Asker, i32)>,
+    /// Sessions about which the leader was asked (REVALIDATE), in this order.
+    revalidations: VecDeque<(SessionId, Asker)>,
+    /// Requests that learners have forwarded during a leadership transfer.
+    held: Vec<(LinkId, Sid, Message)>,
+}
+
+impl WritePath {
+    /// This server has become the leader, or serves standalone.
+    pub(crate) fn lead(&mut self, now: Now, settings: &Settings, db: &Database) {
+        self.leader = Some(Leader {
+            prepare: Prepare::new(settings.rules.clone(), settings.seed, db.tree())
+                .with_txn_max(settings.txn_max)
+                .with_quotas(settings.enforce_quota),
+            expiry: Expiry::new(now.mono, &settings.expiry),
+            began: now.mono,
+            next_quota_report: now.mono,
+            pending_replies: BTreeMap::new(),
+        });
+    }
+
+    pub(crate) fn leading_since(&self) -> Option<Millis> {
+        self.leader.as_ref().map(|leader| leader.began)
+    }
+
+    /// How many requests wait: for a leadership check, as syncs for the leader, and as session checks for the leader.
+    pub(crate) fn waiting(&self) -> [usize; 3] {
+        [self.pending_replies().count(), self.syncs.len(), self.revalidations.len()]
+    }
+
+    /// The number of syncs of this server's clients that wait for a leadership check.
+    pub(crate) fn pending_syncs(&self) -> usize {
+        self.pending_replies().filter(|reply| matches!(reply, PendingReply::Sync(..))).count()
+    }
+
+    fn pending_replies(&self) -> impl Iterator<Item = &PendingReply> {
+        self.leader.iter().flat_map(|leader| leader.pending_replies.values())
+    }
+
+    /// On a leader: turns a write request into a txn and proposes it.
+    pub(crate) fn propose(&mut self, ctx: &mut Ctx<'_>, request: &WriteRequest<'_>) -> AfterFrame {
+        let Some(zxid) = ctx.next_zxid() else {
+            return AfterFrame::Close("the zxids of this epoch are used up, and a new epoch begins");
         };
-        let body = Bytes::copy_from_slice(body);
-        client.keep_body(xid, body.clone());
-        let auth = client.identities_wire.clone();
-        self.links
+        let members =
+            (request.op == OpCode::Reconfig).then(|| reconfig::requested_members(ctx, request, zxid));
+        let (Some(Leader { prepare, .. }), Some(tracker)) = (&mut self.leader, ctx.sessions.global_mut())
+        else {
+            return AfterFrame::Close("this server does not lead");
+        };
+        let bytes = match members {
+            None => prepare.prepare(ctx.db.tree(), tracker, request, zxid, ctx.now),
+            Some(members) => {
+                let members = members.as_deref().map_err(|error| *error);
+                prepare.prepare_reconfig(ctx.db.tree(), tracker, request, zxid, ctx.now, members)
+            }
+        };
+        ctx.broadcast(zxid, bytes);
+        AfterFrame::KeepOpen
+    }
+
+    /// On a learner: forwards a request. On a leader: proposes it without identities, as suits the requests of a session
+    /// itself.
+    pub(crate) fn submit(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        (session, cxid, op): (SessionId, i32, OpCode),
+        body: Bytes,
+        auth: Bytes,
+    ) -> AfterFrame {
+        if self.leader.is_some() {
+            let owner = ctx.settings.me;
+            return self
+                .propose(ctx, &WriteRequest { session, cxid, op, body: &body, identities: &[], owner });
+        }
+        let Some(link) = ctx.replica.leader_link() else { return AfterFrame::Close(NO_LEADER) };
+        ctx.peers
             .send(link, &Message::Request { session, cxid, opcode: op.wire(), body, auth, observer: None });
         AfterFrame::KeepOpen
     }
 
-    /// Turns a write request into a txn and proposes it.
-    fn propose(&mut self, now: Now, request: &WriteRequest<'_>) -> AfterFrame {
-        let Some(zxid) = self.zab.next_zxid(now.mono) else {
-            self.zab.end_epoch(now.mono, &mut self.zab_out);
-            return AfterFrame::Close("the zxids of this epoch are used up, and a new epoch begins");
-        };
-        let members = (request.op == OpCode::Reconfig).then(|| self.requested_members(request, zxid));
-        let Some(LeaderState { prepare, tracker, .. }) = &mut self.leader_state else {
-            return AfterFrame::Close("this server does not lead");
-        };
-        let bytes = match members {
-            None => prepare.prepare(&self.tree, tracker, request, zxid, now),
-            Some(members) => {
-                let members = members.as_deref().map_err(|error| *error);
-                prepare.prepare_reconfig(&self.tree, tracker, request, zxid, now, members)
-            }
-        };
-        self.broadcast(now, zxid, bytes);
-        AfterFrame::KeepOpen
-    }
-
-    /// Proposes a prepared txn, which must carry the zxid that Zab gave for it.
-    pub(super) fn broadcast(&mut self, now: Now, zxid: Zxid, bytes: Vec<u8>) {
-        self.stats.on_proposal(bytes.len());
-        self.zab.propose(now.mono, Proposal { zxid, bytes: bytes.into() }, &mut self.zab_out);
-    }
-
-    pub(super) fn propose_session(&mut self, now: Now, conn: ConnId, session: SessionId, timeout_ms: i32) {
-        let mut body = Vec::with_capacity(4);
-        jute::put_i32(&mut body, timeout_ms);
-        let Some(client) = self.clients.get(&conn) else { return };
-        let auth = client.identities_wire.clone();
-        self.submit_for_session(now, (session, 0, OpCode::CreateSession), body.into(), auth);
-    }
-
-    /// Has a session created or closed: proposes that, or forwards it to the leader.
-    pub(super) fn submit_for_session(
+    /// Submits a client's sync. `Answer::Sync` follows.
+    pub(crate) fn sync(
         &mut self,
-        now: Now,
-        (session, cxid, op): (SessionId, i32, OpCode),
-        body: Bytes,
-        auth: Bytes,
-    ) {
-        if self.leader_state.is_some() {
-            let owner = self.settings.me;
-            self.propose(now, &WriteRequest { session, cxid, op, body: &body, identities: &[], owner });
-        } else if let Some(link) = self.learner_state.link {
-            let opcode = op.wire();
-            self.links.send(link, &Message::Request { session, cxid, opcode, body, auth, observer: None });
+        ctx: &mut Ctx<'_>,
+        (conn, session, xid): (ConnId, SessionId, i32),
+        body: &[u8],
+        auth: &Bytes,
+    ) -> AfterFrame {
+        if self.leader.is_some() {
+            return self.check_leadership(ctx, PendingReply::Sync(conn, xid));
         }
+        if ctx.replica.service() == Service::Changing {
+            return AfterFrame::KeepOpen;
+        }
+        if ctx.replica.has_leader() {
+            self.syncs.push_back((Asker::Client(conn), xid));
+        }
+        self.submit(ctx, (session, xid, OpCode::Sync), Bytes::copy_from_slice(body), auth.clone())
     }
 
-    /// Checks whether a client may resume its session on this server: on a leader at once, else by asking the leader.
-    pub(super) fn revalidate(
+    /// Checks whether a client may resume its session on this server. `Err` if that is not known at once: unless the connection
+    /// is to be closed, `Answer::Session` or the session's closeSession follows.
+    pub(crate) fn revalidate(
         &mut self,
-        now: Now,
+        ctx: &mut Ctx<'_>,
         conn: ConnId,
         session: SessionId,
         timeout_ms: i32,
-    ) -> AfterFrame {
-        if self.leader_state.is_some() {
-            if self.claim_session(now, session, timeout_ms, self.settings.me) {
-                return self.finish_handshake(now, conn, true);
-            }
-            if self.service == Service::Standalone {
-                return self.refuse_when_standalone(now, conn, session);
-            }
-            return match self
-                .reply_after_leadership_check(now, PendingReply::Handshake { conn, session, timeout_ms })
-            {
-                true => AfterFrame::KeepOpen,
-                false => AfterFrame::Close("this server no longer leads"),
-            };
-        }
-        let Some(link) = self.learner_state.link else {
-            return AfterFrame::Close("this server has no leader");
-        };
-        let mut body = Vec::with_capacity(12);
-        jute::put_i64(&mut body, session.0);
-        jute::put_i32(&mut body, timeout_ms);
-        self.learner_state.revalidations.push_back((session, Asker::Client(conn)));
-        self.links.send(link, &Message::Revalidate { body: body.into(), observer: None });
-        AfterFrame::KeepOpen
-    }
-
-    /// Renews a session and makes `owner` the server that it belongs to. False if the session is unknown or closing.
-    ///
-    /// A client may be refused only after a leadership check. A leader that was cut off does not know the sessions that
-    /// its successor has created, nor whether a closeSession that it has proposed will be committed. (The original
-    /// answers at once, from the leader's memory.)
-    fn claim_session(&mut self, now: Now, session: SessionId, timeout_ms: i32, owner: Sid) -> bool {
-        let Some(leader_state) = &mut self.leader_state else { return false };
-        let alive = leader_state.tracker.touch(session, timeout_ms, now.mono);
-        if mutants::on(Mutant::ExpiredSessionTakenUp) {
-            return true;
-        }
-        alive && leader_state.tracker.set_owner(session, owner).is_ok()
-    }
-
-    /// Answers a client whose session is unknown or closing on a standalone server, which needs no leadership check. If
-    /// the session is closing, the answer comes when its closeSession is applied (`deliver`).
-    fn refuse_when_standalone(&mut self, now: Now, conn: ConnId, session: SessionId) -> AfterFrame {
-        match self.leader_state.as_ref().is_some_and(|r| r.tracker.is_tracked(session)) {
-            true => AfterFrame::KeepOpen,
-            false => self.finish_handshake(now, conn, false),
+    ) -> Result<bool, AfterFrame> {
+        let (asker, owner) = (Asker::Client(conn), ctx.settings.me);
+        if self.leader.is_none() {
+            let link = ctx.replica.leader_link().ok_or(AfterFrame::Close(NO_LEADER))?;
+            self.revalidations.push_back((session, asker));
+            let body = encode_session_pairs([(session, timeout_ms)]);
+            ctx.peers.send(link, &Message::Revalidate { body, observer: None });
+            Err(AfterFrame::KeepOpen)
+        } else if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
+            Ok(true)
+        } else if ctx.replica.service() != Service::Standalone {
+            Err(self.check_leadership(ctx, PendingReply::Session { asker, owner, session, timeout_ms }))
+        } else if ctx.sessions.global().is_some_and(|tracker| tracker.is_tracked(session)) {
+            // The session is closing. The client is answered when its closeSession is applied.
+            Err(AfterFrame::KeepOpen)
+        } else {
+            Ok(false)
         }
     }
 
-    /// Keeps a reply until a quorum has confirmed that this server still leads, and everything proposed so far is
-    /// applied. False if this server does not lead.
-    fn reply_after_leadership_check(&mut self, now: Now, reply: PendingReply) -> bool {
-        let Some(leader_state) = &mut self.leader_state else { return false };
-        let Some(id) = self.zab.check_leadership(now.mono, &mut self.zab_out) else { return false };
-        leader_state.pending_replies.insert(id, reply);
-        true
-    }
-
-    pub(super) fn submit_sync(&mut self, now: Now, conn: ConnId, xid: i32, body: &[u8]) -> AfterFrame {
-        if self.leader_state.is_some() {
-            return match self.reply_after_leadership_check(now, PendingReply::Sync(conn, xid)) {
-                true => AfterFrame::KeepOpen,
-                false => AfterFrame::Close("this server no longer leads"),
-            };
-        }
-        if self.service == Service::Changing {
+    /// Keeps a reply until a quorum has confirmed that this server still leads, and everything proposed so far is applied.
+    fn check_leadership(&mut self, ctx: &mut Ctx<'_>, reply: PendingReply) -> AfterFrame {
+        if let Some(leader) = &mut self.leader
+            && let Some(id) = ctx.replica.drive(|zab, out| zab.check_leadership(ctx.now.mono, out))
+        {
+            leader.pending_replies.insert(id, reply);
             return AfterFrame::KeepOpen;
         }
-        let (Some(link), Some(client)) = (self.learner_state.link, self.clients.get(&conn)) else {
-            return AfterFrame::Close("this server has no leader");
-        };
-        let message = Message::Request {
-            session: client.session,
-            cxid: xid,
-            opcode: OpCode::Sync.wire(),
-            body: Bytes::copy_from_slice(body),
-            auth: client.identities_wire.clone(),
-            observer: None,
-        };
-        self.learner_state.syncs.push_back((Asker::Client(conn), xid));
-        self.links.send(link, &message);
-        AfterFrame::KeepOpen
+        AfterFrame::Close("this server no longer leads")
     }
 
-    pub(super) fn on_leadership_confirmed(&mut self, now: Now, id: u64, out: &mut Vec<Action>) {
-        match self.leader_state.as_mut().and_then(|r| r.pending_replies.remove(&id)) {
-            Some(PendingReply::Sync(conn, xid)) => self.answer_sync(now, conn, xid, out),
-            Some(PendingReply::Handshake { conn, session, timeout_ms }) => {
-                let valid = self.claim_session(now, session, timeout_ms, self.settings.me);
-                self.on_revalidated(now, conn, valid, out);
-            }
-            Some(PendingReply::Revalidation { link, sid, session, timeout_ms }) => {
-                let valid = self.claim_session(now, session, timeout_ms, sid);
-                self.answer_revalidation(link, session, valid);
-            }
-            None => {}
-        }
-    }
-
-    /// The number of syncs that wait for a leadership check.
-    pub(super) fn pending_syncs(&self) -> u64 {
-        let is_sync = |reply: &&PendingReply| matches!(reply, PendingReply::Sync(..));
-        let own =
-            self.leader_state.as_ref().map_or(0, |r| r.pending_replies.values().filter(is_sync).count());
-        (own + self.zab.pending_learner_syncs()) as u64
-    }
-
-    /// Answers a client that wants to resume its session, and handles the requests that it has sent meanwhile.
-    fn on_revalidated(&mut self, now: Now, conn: ConnId, valid: bool, out: &mut Vec<Action>) {
-        if let AfterFrame::Close(_) = self.finish_handshake(now, conn, valid) {
-            self.close_client(conn, out);
-        }
-        self.handle_buffered(now, conn, out);
-    }
-
-    fn answer_revalidation(&mut self, link: LinkId, session: SessionId, valid: bool) {
-        let mut answer = Vec::with_capacity(9);
-        jute::put_i64(&mut answer, session.0);
-        jute::put_bool(&mut answer, valid);
-        self.links.send(link, &Message::Revalidate { body: answer.into(), observer: None });
-    }
-
-    fn answer_sync(&mut self, now: Now, conn: ConnId, xid: i32, out: &mut Vec<Action>) {
-        let Some(client) = self.clients.get_mut(&conn) else { return };
-        let Some(at) = client
-            .pending
-            .iter()
-            .position(|p| p.xid == xid && p.op == OpCode::Sync && matches!(p.state, RequestState::Submitted))
-        else {
-            return;
-        };
-        self.slow_operations.on_synced(client, client.pending[at].since, now.micros);
-        // The sync is answered like a read, when the requests before it are answered.
-        let body = std::mem::take(&mut client.pending[at].body);
-        client.pending[at].state = RequestState::WaitingRead(body.to_vec());
-        self.write_due_replies(now, conn, out);
-    }
-
-    /// Handles messages that leader and learners exchange on behalf of clients. `learner` sent the message; `None`
-    /// stands for the leader.
-    pub(super) fn on_forwarded(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        learner: Option<Sid>,
-        message: Message,
-        out: &mut Vec<Action>,
-    ) {
-        if let (Some(sid), Some(leader)) = (learner, self.learner_state.link) {
-            return self.relay(now, link, sid, message, leader);
-        }
-        match (learner, message) {
-            (Some(sid), message @ Message::Request { opcode, .. })
-                if self.zab.is_handing_over() && opcode != OpCode::Sync.wire() =>
-            {
-                self.held_forwards.push((link, sid, message));
-            }
-            (Some(sid), Message::Request { session, cxid, opcode, body, auth, observer }) => {
-                let owner = observer.unwrap_or(sid);
-                self.on_learner_request(now, link, owner, (session, cxid, opcode), &body, &auth, out);
-            }
-            (Some(sid), Message::Revalidate { body, observer }) => {
-                self.stats.count(Counter::RevalidationAsked, 1);
-                let sid = observer.unwrap_or(sid);
-                let mut reader = Reader::new(&body);
-                let (Ok(session), Ok(timeout_ms)) = (reader.i64(), reader.i32()) else { return };
-                let session = SessionId(session);
-                if self.claim_session(now, session, timeout_ms, sid) {
-                    self.answer_revalidation(link, session, true);
-                } else {
-                    self.reply_after_leadership_check(
-                        now,
-                        PendingReply::Revalidation { link, sid, session, timeout_ms },
-                    );
-                }
-            }
-            (Some(_), Message::Ping { touched, .. }) => {
-                self.on_touches(now, link, &touched.unwrap_or_default());
-            }
-            (None, Message::Ping { touched, .. }) => {
-                self.on_writes_refused(now, &touched.unwrap_or_default(), out)
-            }
-            (None, Message::Revalidate { body, .. }) => {
-                let mut reader = Reader::new(&body);
-                let (Ok(session), Ok(valid)) = (reader.i64(), reader.bool()) else { return };
-                let asked = &mut self.learner_state.revalidations;
-                let Some(at) = asked.iter().position(|(of, _)| *of == SessionId(session)) else { return };
-                match asked.remove(at) {
-                    Some((_, Asker::Client(conn))) => self.on_revalidated(now, conn, valid, out),
-                    Some((session, Asker::Observer(link))) => self.answer_revalidation(link, session, valid),
-                    None => {}
-                }
-            }
-            (None, Message::Sync(after)) => match self.learner_state.syncs.pop_front() {
-                Some((Asker::Client(conn), xid)) => self.answer_sync(now, conn, xid, out),
-                Some((Asker::Observer(link), _)) => {
-                    self.zab.answer_observer_sync(now.mono, link, after, &mut self.zab_out);
-                }
-                None => {}
-            },
-            _ => {}
-        }
-    }
-
-    #[allow(clippy::too_many_arguments, reason = "the parts of one packet")]
-    fn on_learner_request(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        sid: Sid,
-        (session, cxid, opcode): (SessionId, i32, i32),
-        body: &[u8],
-        auth: &[u8],
-        out: &mut Vec<Action>,
-    ) {
-        let identities: Vec<AuthInfo> = quorum::decode_auth(auth).unwrap_or_default();
-        match OpCode::from_wire(opcode) {
-            Some(OpCode::Sync) => {
-                self.zab.on_learner_sync(now.mono, link, &mut self.zab_out);
-            }
-            Some(op) if self.refuses_writes() && (op.is_write() || op == OpCode::CreateSession) => {
-                self.refuse_learner_write(now, link, session, cxid);
-            }
-            Some(op) if op.is_write() || op == OpCode::CreateSession => {
-                let request = WriteRequest { session, cxid, op, body, identities: &identities, owner: sid };
-                self.propose(now, &request);
-            }
-            _ => {
-                let text = format!(
-                    "ignored a request that learner {sid} forwarded: operation {opcode} is not a write"
-                );
-                out.push(Action::Log(Level::Warn, text));
+    pub(crate) fn on_leadership_confirmed(&mut self, ctx: &mut Ctx<'_>, id: u64) -> Option<Answer> {
+        match self.leader.as_mut()?.pending_replies.remove(&id)? {
+            PendingReply::Sync(conn, xid) => Some(Answer::Sync(conn, xid)),
+            PendingReply::Session { asker, owner, session, timeout_ms } => {
+                let valid = ctx.sessions.claim(ctx.now, session, timeout_ms, owner);
+                forwarded::answer_revalidation(ctx, asker, session, valid)
             }
         }
     }
 
-    fn on_touches(&mut self, now: Now, link: LinkId, touched: &[u8]) {
-        if let Some(room) = Server::disk_space_in(touched) {
-            self.zab_input(now, Input::LearnerDiskSpace { link, room });
-        }
-        let Some(leader_state) = &mut self.leader_state else { return };
-        let mut reader = Reader::new(touched);
-        while let (Ok(session), Ok(timeout_ms)) = (reader.i64(), reader.i32()) {
-            leader_state.tracker.touch(SessionId(session), timeout_ms, now.mono);
+    /// A txn is applied. Warns if a write has exceeded a quota, at most every `QUOTA_REPORT_MS`.
+    pub(crate) fn on_applied(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid) {
+        let Some(leader) = &mut self.leader else { return };
+        leader.prepare.committed(zxid);
+        if ctx.now.mono >= leader.next_quota_report
+            && let Some(exceeded) = leader.prepare.take_exceeded_limit()
+        {
+            leader.next_quota_report = ctx.now.mono + QUOTA_REPORT_MS;
+            ctx.out.push(Action::Log(Level::Warn, exceeded.to_string()));
         }
     }
 
-    /// While writes are refused, no session can be closed. After a pause, clients may only seem silent.
-    pub(super) fn may_expire_sessions(&self) -> bool {
-        self.service != Service::Down && self.may_propose() && self.zab.is_roll_complete()
+    /// Has the sessions closed whose clients left before their closeSession was decided, once a leader accepts writes.
+    pub(crate) fn submit_pending_closes(&mut self, ctx: &mut Ctx<'_>) {
+        let is_due = ctx.sessions.pending_close_count() > 0 && ctx.replica.has_leader();
+        if is_due && !ctx.replica.holds_writes() && !ctx.refuses_writes() {
+            for (session, cxid) in ctx.sessions.take_unsubmitted_closes(ctx.db.sessions()) {
+                self.submit(ctx, (session, cxid, OpCode::CloseSession), Bytes::new(), Bytes::new());
+            }
+        }
     }
 
     /// Proposes a closeSession for each expired session.
-    pub(super) fn expire_sessions(&mut self, now: Now) {
-        if !self.may_expire_sessions() || now.mono < self.sessions_expire_from {
-            return;
-        }
-        let Some(leader_state) = &mut self.leader_state else { return };
-        for session in leader_state.tracker.expired(now.mono, EXPIRIES_PER_TURN) {
-            self.stats.expired += 1;
-            self.details.add(|| format!("session {session} expires: its client was silent for its timeout"));
-            let request = WriteRequest {
-                session,
-                cxid: 0,
-                op: OpCode::CloseSession,
-                body: &[],
-                identities: &[],
-                owner: self.settings.me,
-            };
-            self.propose(now, &request);
-        }
-    }
-
-    /// Keeps the reply to the request at position `at` until the requests before it are answered.
-    pub(super) fn keep_reply(&mut self, conn: ConnId, at: usize, bytes: Vec<u8>, after: After) {
-        if let Some(pending) = self.clients.get_mut(&conn).and_then(|c| c.pending.get_mut(at)) {
-            pending.state = RequestState::Answered(bytes, after);
+    pub(crate) fn expire_sessions(&mut self, ctx: &mut Ctx<'_>) {
+        for session in ctx.sessions.expire_global(ctx.now, ctx.replica, ctx.metrics) {
+            self.submit(ctx, (session, 0, OpCode::CloseSession), Bytes::new(), Bytes::new());
         }
     }
 }

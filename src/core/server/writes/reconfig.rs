@@ -1,13 +1,12 @@
 //! Requests to change the members: from a client (`reconfig`), and from the operator.
 //!
-//! Checks them in the original's order, with its error codes. What the change does to votes and quorums is up to `zab`.
+//! Checks them in Apache ZooKeeper's order, with its error codes. What the change does to votes and quorums is up to `zab`.
 
-use super::event::Action;
-use super::{Server, Service};
+use super::{Ctx, WritePath};
 use crate::pipeline::WriteRequest;
+use crate::zab::{Service, Zab};
 use zkctl_proto::config::{Member, MemberList, is_loopback};
 use zkctl_proto::ids::Sid;
-use zkctl_proto::time::Now;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::request::ReconfigRequest;
 use zkctl_proto::zxid::Zxid;
@@ -16,7 +15,7 @@ use zkctl_proto::zxid::Zxid;
 fn next_list(now: &MemberList, request: &ReconfigRequest<'_>) -> Result<MemberList, ErrorCode> {
     let next = match request.members {
         Some(all) => whole_list(&all.replace(',', "\n"))?,
-        // As in the original, servers join and leave one by one only where every voter counts once.
+        // As in Apache ZooKeeper, servers join and leave one by one only where every voter counts once.
         None if now.groups.is_some() => return Err(ErrorCode::BADARGUMENTS),
         None => {
             let mut next = now.clone();
@@ -44,13 +43,13 @@ fn items(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
     text.unwrap_or_default().split(separator).map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// Parses a server id. The original does not expect that this fails, and answers with MARSHALLINGERROR then.
+/// Parses a server id. Apache ZooKeeper does not expect that this fails, and answers with MARSHALLINGERROR then.
 fn sid_in(text: &str) -> Result<Sid, ErrorCode> {
     text.parse().map(Sid).map_err(|_| ErrorCode::MARSHALLINGERROR)
 }
 
-/// The server that joins by a line such as `server.4=host:2182:2183;2181`. As in the original, only what follows the last dot of
-/// its name counts.
+/// The server that joins by a line such as `server.4=host:2182:2183;2181`. As in Apache ZooKeeper, only what follows the
+/// last dot of its name counts.
 fn joining(line: &str) -> Result<Member, ErrorCode> {
     let parts: Vec<&str> = items(Some(line), '=').collect();
     let [name, addresses] = parts[..] else { return Err(ErrorCode::BADARGUMENTS) };
@@ -82,7 +81,7 @@ fn whole_list(text: &str) -> Result<MemberList, ErrorCode> {
     })
 }
 
-/// The error for addresses that cannot be used. The original does not expect a number that is too large for a port.
+/// The error for addresses that cannot be used. Apache ZooKeeper does not expect a number that is too large for a port.
 fn refusal_of(addresses: &str) -> ErrorCode {
     let is_no_port = |part: &str| part.trim().parse::<i32>().is_ok_and(|n| u16::try_from(n).is_err());
     if addresses.split([':', ';', '|']).any(is_no_port) {
@@ -105,86 +104,74 @@ fn collide(a: &Member, b: &Member) -> bool {
     a.sid != b.sid && ports(b).iter().any(|port| taken.contains(port))
 }
 
-impl Server {
-    /// The member list that a client's request asks for, as text with the version `zxid`.
-    pub(super) fn requested_members(
-        &self,
-        request: &WriteRequest<'_>,
-        zxid: Zxid,
-    ) -> Result<String, ErrorCode> {
-        let members = self.zab.members();
-        if !self.settings.zab.reconfig {
-            return Err(ErrorCode::RECONFIGDISABLED);
-        }
-        if self.service == Service::Standalone {
-            return Err(ErrorCode::UNIMPLEMENTED);
-        }
-        if members.proposed().is_some() {
-            return Err(ErrorCode::RECONFIGINPROGRESS);
-        }
-        let asked = ReconfigRequest::decode(request.body).map_err(|_| ErrorCode::MARSHALLINGERROR)?;
-        self.next_members(&asked, self.settings.voters_min, zxid)
+/// The member list that a client's request asks for, as text with the version `zxid`.
+pub(super) fn requested_members(
+    ctx: &Ctx<'_>,
+    request: &WriteRequest<'_>,
+    zxid: Zxid,
+) -> Result<String, ErrorCode> {
+    let zab = ctx.replica.zab();
+    if !ctx.settings.zab.reconfig {
+        return Err(ErrorCode::RECONFIGDISABLED);
     }
-
-    /// The list that `asked` makes of the decided one, as text with the version `zxid`. It must have so many voters, and a
-    /// quorum of them must have joined.
-    fn next_members(
-        &self,
-        asked: &ReconfigRequest<'_>,
-        voters_min: usize,
-        zxid: Zxid,
-    ) -> Result<String, ErrorCode> {
-        let now = self.zab.members().list();
-        if asked.from_version != -1 && asked.from_version != now.version as i64 {
-            return Err(ErrorCode::BADVERSION);
-        }
-        let next = next_list(now, asked)?;
-        if next.voters().count() < voters_min {
-            // The original does not expect a whole list with observers and too few voters.
-            let is_unexpected = asked.members.is_some() && next.observers().next().is_some();
-            return Err(if is_unexpected { ErrorCode::MARSHALLINGERROR } else { ErrorCode::BADARGUMENTS });
-        }
-        match self.zab.can_change_to(&next) {
-            true => Ok(MemberList { version: zxid.0, ..next }.to_dynamic_text()),
-            false => Err(ErrorCode::NEWCONFIGNOQUORUM),
-        }
+    if ctx.replica.service() == Service::Standalone {
+        return Err(ErrorCode::UNIMPLEMENTED);
     }
-
-    /// Has the decided list recorded for the operator, and written to the configuration files if clients may change it. A server
-    /// that the list does not name keeps its files: it could not start with the new ones.
-    pub(super) fn save_members(&mut self, out: &mut Vec<Action>) {
-        let list = self.zab.members().list();
-        let is_new = list.version > std::mem::replace(&mut self.saved_members, list.version);
-        if is_new && list.is_from_reconfig() {
-            let to_config = self.settings.zab.reconfig && list.get(self.settings.me).is_some();
-            out.push(Action::SaveMembers { list: list.clone(), to_config });
-        }
+    if zab.members().proposed().is_some() {
+        return Err(ErrorCode::RECONFIGINPROGRESS);
     }
+    let asked = ReconfigRequest::decode(request.body).map_err(|_| ErrorCode::MARSHALLINGERROR)?;
+    next_members(zab, &asked, ctx.settings.voters_min, zxid)
+}
 
+/// The list that `asked` makes of the decided one, as text with the version `zxid`. It must have so many voters, and a
+/// quorum of them must have joined.
+fn next_members(
+    zab: &Zab,
+    asked: &ReconfigRequest<'_>,
+    voters_min: usize,
+    zxid: Zxid,
+) -> Result<String, ErrorCode> {
+    let now = zab.members().list();
+    if asked.from_version != -1 && asked.from_version != now.version as i64 {
+        return Err(ErrorCode::BADVERSION);
+    }
+    let next = next_list(now, asked)?;
+    if next.voters().count() < voters_min {
+        // Apache ZooKeeper does not expect a whole list with observers and too few voters.
+        let is_unexpected = asked.members.is_some() && next.observers().next().is_some();
+        return Err(if is_unexpected { ErrorCode::MARSHALLINGERROR } else { ErrorCode::BADARGUMENTS });
+    }
+    match zab.can_change_to(&next) {
+        true => Ok(MemberList { version: zxid.0, ..next }.to_dynamic_text()),
+        false => Err(ErrorCode::NEWCONFIGNOQUORUM),
+    }
+}
+
+impl WritePath {
     /// Proposes the operator's member list, and returns its version.
-    pub(super) fn propose_members(&mut self, now: Now, members: &str) -> Result<Zxid, String> {
-        let zxid = self.zab.next_zxid(now.mono).ok_or("this server does not lead")?;
-        if !self.settings.zab.reconfig && self.zab.has_apache_voter() {
+    pub(crate) fn propose_members(&mut self, ctx: &mut Ctx<'_>, members: &str) -> Result<Zxid, String> {
+        const NOT_LEADER: &str = "this server does not lead";
+        let zxid = ctx.replica.drive(|zab, _| zab.next_zxid(ctx.now.mono)).ok_or(NOT_LEADER)?;
+        let zab = ctx.replica.zab();
+        if !ctx.settings.zab.reconfig && zab.has_apache_voter() {
             return Err("an Apache voter without reconfigEnabled=true would ignore the change, and count votes by the old list"
                 .into());
         }
-        if self.zab.members().proposed().is_some() || self.zab.is_handing_over() {
+        if zab.members().proposed().is_some() || zab.is_handing_over() {
             return Err("another change is under way; try again".into());
         }
         let request =
             ReconfigRequest { joining: None, leaving: None, members: Some(members), from_version: -1 };
-        let config = self.next_members(&request, 1, zxid).map_err(|error| match error {
+        let config = next_members(zab, &request, 1, zxid).map_err(|error| match error {
             ErrorCode::NEWCONFIGNOQUORUM => {
                 "too few of the new voters have joined the leader for a majority of them".to_owned()
             }
             error => format!("{error:?}: this member list cannot replace the present one"),
         })?;
-        let Some(leader_state) = &mut self.leader_state else {
-            return Err("this server does not lead".into());
-        };
-        let bytes =
-            leader_state.prepare.prepare_members(&self.tree, &mut leader_state.tracker, zxid, now, &config);
-        self.broadcast(now, zxid, bytes);
+        let (leader, tracker) = self.leader.as_mut().zip(ctx.sessions.global_mut()).ok_or(NOT_LEADER)?;
+        let bytes = leader.prepare.prepare_members(ctx.db.tree(), tracker, zxid, ctx.now, &config);
+        ctx.broadcast(zxid, bytes);
         Ok(zxid)
     }
 }

@@ -1,0 +1,200 @@
+//! From a client's ConnectRequest to its session: a new one or a resumed one, global or local.
+//!
+//! The first create of an ephemeral makes a local session global, if `localSessionsUpgradingEnabled` allows that: its
+//! createSession is proposed before the create.
+
+use super::Connections;
+use super::client::{Client, ClientStage};
+use crate::server::common::{AfterFrame, SessionScope};
+use crate::server::metrics::Counter;
+use crate::server::sessions::Sessions;
+use crate::server::writes::{Ctx, WritePath};
+use crate::zab::Service;
+use bytes::Bytes;
+use zkctl_proto::ids::{ConnId, SessionId};
+use zkctl_proto::mutant;
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps};
+
+/// The scope of the session that a client gets, or why it gets none.
+fn admit(ctx: &mut Ctx<'_>, request: &ConnectRequest<'_>) -> Result<SessionScope, &'static str> {
+    let resumes = request.session != 0;
+    let refuses_clients = matches!(ctx.replica.service(), Service::Leading(_)) && !ctx.settings.leader_serves;
+    ctx.metrics.tally().count(Counter::SessionResumed, u64::from(resumes));
+    if !ctx.replica.serves() || refuses_clients {
+        ctx.metrics.tally().count(Counter::NotServing, 1);
+        return Err("this server does not serve clients now");
+    }
+    if ctx.replica.is_read_only() && request.read_only != Some(true) {
+        return Err("there is no quorum, and the client does not accept a read-only server");
+    }
+    if mutant!(request.last_zxid_seen > ctx.last_zxid(), AheadClientAccepted => false) {
+        // Single system image: the client would see a state that is older than what it has seen already.
+        return Err("the client has seen a later zxid than this server's last one");
+    }
+    let is_local = Sessions::are_new_ones_local(ctx.settings, ctx.replica);
+    if !resumes && !is_local && ctx.refuses_writes() {
+        return Err("no session can be opened while writes are refused");
+    }
+    let scope = if is_local { SessionScope::Local } else { SessionScope::Global };
+    if !ctx.sessions.admit(ctx.now, scope, resumes, ctx.metrics.tally()) {
+        return Err("too many sessions begin at the same time (connection_throttle_tokens)");
+    }
+    Ok(scope)
+}
+
+impl Connections {
+    pub(super) fn on_connect(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        conn: ConnId,
+        request: &ConnectRequest<'_>,
+    ) -> AfterFrame {
+        let mut is_local = match admit(ctx, request) {
+            Ok(scope) => scope == SessionScope::Local,
+            Err(reason) => return AfterFrame::Close(reason),
+        };
+        let (is_read_only, resumes) = (ctx.replica.is_read_only(), request.session != 0);
+        let session = if resumes { SessionId(request.session) } else { ctx.sessions.allocate_id() };
+        let (min, max) = ctx.settings.session_ms;
+        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        client.stage = ClientStage::OpeningSession;
+        client.opened = ctx.now.mono;
+        client.handshake_at = ctx.now.micros;
+        client.timeout_ms = request.timeout_ms.clamp(min, max);
+        client.read_only = request.read_only.map(|_| is_read_only);
+        (client.session, client.resumes) = (session, resumes);
+        if resumes {
+            if !ctx.settings.passwords.is_valid(session, request.password) {
+                return self.finish_handshake(ctx, conn, false);
+            }
+            self.close_session(ctx, session);
+            is_local = ctx.sessions.local().is_alive(session);
+            if is_read_only && !is_local {
+                return AfterFrame::Close("there is no quorum that knows whether its session goes on");
+            }
+        }
+        self.by_session.insert(session, conn);
+        let Some(client) = self.clients.get_mut(&conn).filter(|_| is_local) else {
+            return self.open_global_session(ctx, writes, conn);
+        };
+        client.make_local(ctx);
+        self.finish_handshake(ctx, conn, true)
+    }
+
+    /// Has the session of a new connection created or confirmed, as soon as there is a leader for that.
+    pub(super) fn open_global_session(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        conn: ConnId,
+    ) -> AfterFrame {
+        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        let is_changing = ctx.replica.service() == Service::Changing;
+        client.waits_for_leader = if client.resumes { is_changing } else { ctx.replica.holds_writes() };
+        if client.waits_for_leader {
+            return AfterFrame::KeepOpen;
+        }
+        if client.resumes {
+            let valid = writes.revalidate(ctx, conn, client.session, client.timeout_ms);
+            return valid.map_or_else(|after| after, |valid| self.finish_handshake(ctx, conn, valid));
+        }
+        client.propose_session(ctx, writes);
+        AfterFrame::KeepOpen
+    }
+
+    /// Answers the ConnectRequest. `valid` says whether the client gets the session.
+    pub(super) fn finish_handshake(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, valid: bool) -> AfterFrame {
+        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        if client.stage != ClientStage::OpeningSession {
+            return AfterFrame::KeepOpen;
+        }
+        let response = if valid {
+            ConnectResponse {
+                timeout_ms: client.timeout_ms,
+                session: client.session.0,
+                password: ctx.settings.passwords.of(client.session),
+                read_only: client.read_only,
+            }
+        } else {
+            ConnectResponse::expired(client.read_only)
+        };
+        let open = frame::begin(&mut client.out);
+        response.encode(&mut client.out);
+        open.end(&mut client.out);
+        client.stage = if valid { ClientStage::Open } else { ClientStage::Closing };
+        client.established = ctx.now.wall;
+        client.traffic.answered(OpCode::CreateSession, 0, ctx.last_zxid(), client.handshake_at);
+        self.debug(ctx, conn, |client| match (valid, client.resumes) {
+            (true, false) => format!("its session begins, with a timeout of {} ms", client.timeout_ms),
+            (true, true) => "its session goes on at this server".into(),
+            (false, _) => "it has come with a session that is over, or with a wrong password".into(),
+        });
+        self.mark_dirty(conn);
+        if valid {
+            AfterFrame::KeepOpen
+        } else {
+            AfterFrame::Close("its session has expired, or its password is wrong")
+        }
+    }
+}
+
+impl Client {
+    fn make_local(&mut self, ctx: &mut Ctx<'_>) {
+        self.scope = SessionScope::Local;
+        ctx.sessions.open_local(ctx.now, self.session, self.timeout_ms);
+    }
+
+    fn propose_session(&self, ctx: &mut Ctx<'_>, writes: &mut WritePath) {
+        let body = Bytes::copy_from_slice(&self.timeout_ms.to_be_bytes());
+        writes.submit(ctx, (self.session, 0, OpCode::CreateSession), body, self.identities_wire.clone());
+    }
+
+    /// Makes the session global if it is local and the write needs that. Without `localSessionsUpgradingEnabled` the leader
+    /// refuses the write.
+    pub(super) fn upgrade_session_for(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        op: OpCode,
+        body: &[u8],
+    ) {
+        if ctx.settings.upgrade_local_sessions
+            && self.scope == SessionScope::Local
+            && creates_ephemeral(op, body)
+        {
+            self.scope = SessionScope::Upgrading;
+            ctx.sessions.remove_local(ctx.now, self.session);
+            self.propose_session(ctx, writes);
+        }
+    }
+
+    /// The leader has not proposed the createSession that would make the session global: it is local again.
+    pub(super) fn cancel_upgrade(&mut self, ctx: &mut Ctx<'_>) {
+        if self.scope == SessionScope::Upgrading {
+            self.make_local(ctx);
+        }
+    }
+}
+
+/// Whether a write creates an ephemeral znode.
+fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
+    let is_ephemeral = |create: &CreateRequest<'_>| matches!(create.flags, 1 | 3);
+    match op {
+        OpCode::Create | OpCode::Create2 => CreateRequest::decode(op, body).is_ok_and(|c| is_ephemeral(&c)),
+        OpCode::Multi => MultiOps::new(body)
+            .any(|op| matches!(op, Ok(MultiOp::Create(_, create)) if is_ephemeral(&create))),
+        _ => false,
+    }
+}
+
+/// The error that a client gets for its write. An Apache leader refuses an ephemeral of a local session with SESSIONEXPIRED;
+/// the client is told what is wrong, as by Apache's followers.
+pub(super) fn error_for_client(err: ErrorCode, scope: SessionScope, op: OpCode, body: &[u8]) -> ErrorCode {
+    let is_local = err == ErrorCode::SESSIONEXPIRED && scope == SessionScope::Local;
+    if is_local && creates_ephemeral(op, body) { ErrorCode::EPHEMERALONLOCALSESSION } else { err }
+}

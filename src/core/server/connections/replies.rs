@@ -1,0 +1,263 @@
+//! Replies that wait: for a txn, for the leader, for earlier requests, or for a client that has too much to read.
+//!
+//! A write that is refused because disks are full is not proposed. Its client gets OPERATIONTIMEOUT in the order of its
+//! requests, and stays connected.
+
+use super::Connections;
+use super::client::{Client, ClientStage, PendingRequest, RequestState};
+use super::handshake::error_for_client;
+use crate::pipeline::{After, AnsweredRequest, answer};
+use crate::server::common::{AfterFrame, SessionScope, session_pairs};
+use crate::server::metrics::Counter;
+use crate::server::writes::{Answer, Ctx, WritePath};
+use crate::tree::Outcome;
+use bytes::Bytes;
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::limits;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
+use zkctl_proto::wire::txn::{Txn, TxnRecord};
+
+/// The number of a createSession. A client may have a write with this number, too.
+const CREATE_SESSION_CXID: i32 = 0;
+
+impl Connections {
+    /// A txn is applied: answers the client that asked for it, if that is connected to this server.
+    pub(crate) fn on_applied(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        record: &TxnRecord<'_>,
+        outcome: &mut Outcome,
+    ) {
+        let session = record.header.session;
+        let Some(conn) = self.by_session.get(&session).copied() else { return };
+        match record.txn {
+            Txn::CreateSession { .. } => {
+                if let Some(client) = self.clients.get_mut(&conn) {
+                    client.scope = SessionScope::Global;
+                    // It may also be a local session that becomes global.
+                    if client.stage == ClientStage::OpeningSession {
+                        let (zxid, since) = (Some(record.header.zxid), client.handshake_at);
+                        client.on_completed(ctx, OpCode::CreateSession, zxid, since);
+                    }
+                }
+                self.finish_handshake(ctx, conn, true);
+                self.handle_buffered(ctx, writes, conn);
+            }
+            Txn::CloseSession { .. } => {
+                self.debug(ctx, conn, |_| "its session is closed".into());
+                self.answer_write(ctx, writes, conn, record, outcome);
+                // A client that is about to resume this session learns that it has expired.
+                self.finish_handshake(ctx, conn, false);
+                ctx.sessions.forget_touch(session);
+                self.close_session(ctx, session);
+            }
+            _ => self.answer_write(ctx, writes, conn, record, outcome),
+        }
+    }
+
+    fn answer_write(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        writes: &mut WritePath,
+        conn: ConnId,
+        record: &TxnRecord<'_>,
+        outcome: &mut Outcome,
+    ) {
+        let last = ctx.last_zxid();
+        let Some(client) = self.clients.get_mut(&conn) else { return };
+        let xid = client.xid_of(record.header.cxid);
+        let Some(at) = client.submitted_position(xid) else { return };
+        let PendingRequest { op, since, ref body, .. } = client.pending[at];
+        if !is_txn_of(op, record.header.op) {
+            return;
+        }
+        client.on_completed(ctx, op, Some(record.header.zxid), since);
+        let request = AnsweredRequest { xid, op, body };
+        outcome.err = error_for_client(outcome.err, client.scope, op, body);
+        if self.audit.is_on() {
+            self.audit.write(client, &ctx.settings.rules, &request, record, outcome);
+        }
+        if at > 0 {
+            let mut bytes = Vec::new();
+            let after = answer(&mut bytes, &request, last, record, outcome);
+            client.pending[at].state = RequestState::Answered(bytes, after);
+            return;
+        }
+        let before = client.out.len();
+        let after = answer(&mut client.out, &request, last, record, outcome);
+        ctx.metrics.tally().reply.record_frame(client.out.len() - before);
+        client.traffic.answered(op, xid, last, since);
+        self.pop_request(conn);
+        if after == After::Close {
+            return self.close(ctx, conn);
+        }
+        self.write_due_replies(ctx, writes, conn);
+    }
+
+    /// Passes on to a client what the write path has found out.
+    pub(crate) fn on_answer(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, answer: Answer) {
+        match answer {
+            Answer::Sync(conn, xid) => {
+                let Some(client) = self.clients.get_mut(&conn) else { return };
+                let is_it = |p: &PendingRequest| p.xid == xid && p.op == OpCode::Sync && p.is_submitted();
+                let Some(at) = client.pending.iter().position(is_it) else { return };
+                client.on_completed(ctx, OpCode::Sync, None, client.pending[at].since);
+                // The sync is answered like a read, when the requests before it are answered.
+                let body = std::mem::take(&mut client.pending[at].body);
+                client.pending[at].state = RequestState::WaitingRead(body.to_vec());
+                self.write_due_replies(ctx, writes, conn);
+            }
+            Answer::Session(conn, valid) => {
+                if let AfterFrame::Close(_) = self.finish_handshake(ctx, conn, valid) {
+                    self.close(ctx, conn);
+                }
+                self.handle_buffered(ctx, writes, conn);
+            }
+            Answer::Refused(refused) => self.on_writes_refused(ctx, writes, &refused),
+        }
+    }
+
+    fn on_writes_refused(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, refused: &Bytes) {
+        for (session, cxid) in session_pairs(refused) {
+            let Some(conn) = self.by_session.get(&session).copied() else {
+                ctx.replica.relay_refusal(ctx.now, refused);
+                continue;
+            };
+            let Some(client) = self.clients.get_mut(&conn).filter(|c| c.stage != ClientStage::OpeningSession)
+            else {
+                self.close(ctx, conn);
+                continue;
+            };
+            if cxid == CREATE_SESSION_CXID {
+                client.cancel_upgrade(ctx);
+            }
+            client.refuse_write(ctx, client.xid_of(cxid), ErrorCode::OPERATIONTIMEOUT);
+            self.write_due_replies(ctx, writes, conn);
+        }
+    }
+
+    /// Everything sent to this client is written to the socket: goes on with its requests.
+    pub(crate) fn on_drained(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, conn: ConnId) {
+        let Some(client) = self.clients.get_mut(&conn) else { return };
+        if std::mem::take(&mut client.paused) {
+            client.counted = client.pending.len();
+            self.outstanding += client.counted;
+            self.write_due_replies(ctx, writes, conn);
+            self.handle_buffered(ctx, writes, conn);
+        }
+    }
+
+    /// Answers nothing more until the buffered output is written to the socket. Until then the client's requests do not
+    /// count as in flight, so that a client that does not read cannot use up the server's limit.
+    pub(super) fn pause(&mut self, conn: ConnId) {
+        if let Some(client) = self.clients.get_mut(&conn) {
+            client.paused = true;
+            self.outstanding -= std::mem::take(&mut client.counted);
+        }
+    }
+
+    /// Removes the first unanswered request.
+    fn pop_request(&mut self, conn: ConnId) -> Option<PendingRequest> {
+        let client = self.clients.get_mut(&conn)?;
+        let pending = client.pending.pop_front()?;
+        self.large_bytes -= pending.large;
+        if client.counted > 0 {
+            client.counted -= 1;
+            self.outstanding -= 1;
+        }
+        Some(pending)
+    }
+
+    /// Writes all replies that are due, in the order of the requests, and submits held writes that may be proposed now.
+    pub(super) fn write_due_replies(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, conn: ConnId) {
+        loop {
+            while let Some(request) = self.take_due_request(conn) {
+                if self.write_reply(ctx, conn, request) == After::Close {
+                    return self.close(ctx, conn);
+                }
+            }
+            let Some(client) = self.clients.get_mut(&conn).filter(|_| !ctx.replica.holds_writes()) else {
+                break;
+            };
+            let Some((xid, op, body)) = client.submit_next_held() else { break };
+            // If the write is refused, its reply is due at once.
+            if client.has_waited_too_long(ctx, xid) {
+                ctx.metrics.tally().count(Counter::Throttled, 1);
+                client.refuse_write(ctx, xid, ErrorCode::THROTTLEDOP);
+            } else if let AfterFrame::Close(_) = self.submit(ctx, writes, conn, (xid, op), &body) {
+                return self.close(ctx, conn);
+            }
+        }
+        self.mark_dirty(conn);
+    }
+
+    /// Removes the first unanswered request if its reply is due, unless the client has too much to read already or this turn
+    /// has cost enough.
+    fn take_due_request(&mut self, conn: ConnId) -> Option<PendingRequest> {
+        let client = self.clients.get(&conn).filter(|client| client.is_reply_due())?;
+        let is_full = client.paused || client.out.len() > limits::CLIENT_OUT_BYTES_MAX;
+        let waits = is_full || self.budget.is_spent() && client.is_read_next();
+        if waits && !client.has_submitted_write() {
+            if is_full {
+                self.pause(conn)
+            } else {
+                self.postpone(conn)
+            }
+            return None;
+        }
+        self.pop_request(conn)
+    }
+
+    fn write_reply(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, request: PendingRequest) -> After {
+        match request.state {
+            RequestState::Submitted | RequestState::HeldWrite(_) => After::Keep,
+            RequestState::WaitingRead(body) => {
+                self.answer_read(ctx, conn, (request.xid, request.since), request.op, &body)
+            }
+            RequestState::Answered(mut bytes, after) => {
+                // Replies before this one may have a later zxid. A client must never see the zxid decrease.
+                let zxid = ctx.last_zxid();
+                if let Some(field) = bytes.get_mut(8..16) {
+                    field.copy_from_slice(&zxid.to_be_bytes());
+                }
+                ctx.metrics.tally().reply.record_frame(bytes.len());
+                if let Some(client) = self.clients.get_mut(&conn) {
+                    client.traffic.answered(request.op, request.xid, zxid, request.since);
+                    client.out.extend_from_slice(&bytes);
+                }
+                after
+            }
+        }
+    }
+}
+
+impl Client {
+    /// Whether a write was held for longer than `throttled_op_wait_time`. The end of a session never is.
+    fn has_waited_too_long(&self, ctx: &Ctx<'_>, xid: i32) -> bool {
+        let limit_ms = ctx.settings.throttles.write_wait_ms;
+        limit_ms > 0
+            && self.submitted_position(xid).map(|at| &self.pending[at]).is_some_and(|r| {
+                r.op != OpCode::CloseSession && ctx.now.micros.saturating_sub(r.since) > limit_ms * 1000
+            })
+    }
+
+    /// Refuses a submitted write: `write_due_replies` sends the error when the requests before it are answered. The connection
+    /// stays open, except after a closeSession: the session then expires once writes are accepted again.
+    pub(super) fn refuse_write(&mut self, ctx: &mut Ctx<'_>, xid: i32, err: ErrorCode) {
+        let Some(at) = self.submitted_position(xid) else { return };
+        let mut bytes = Vec::new();
+        put_header_only(&mut bytes, ReplyHeader { xid, zxid: ctx.last_zxid(), err });
+        let ends = self.pending[at].op == OpCode::CloseSession;
+        let after = if ends { After::Close } else { After::Keep };
+        self.pending[at].state = RequestState::Answered(bytes, after);
+        ctx.metrics.tally().refused += 1;
+    }
+}
+
+/// Whether a txn of type `txn` can result from a request of type `op`.
+fn is_txn_of(op: OpCode, txn: OpCode) -> bool {
+    txn == op || txn == OpCode::Error || (op == OpCode::Reconfig && txn == OpCode::SetData)
+}

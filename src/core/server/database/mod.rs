@@ -1,0 +1,215 @@
+//! The replicated state, which is the tree and the session table, and the storage that keeps it on disk.
+
+mod snapshots;
+
+pub(crate) use snapshots::{IncomingSnapshot, Received, SAVED_BYTES_MAX};
+
+use crate::server::common::{Action, Level, OrderId, RareWarning, Settings};
+use crate::server::front::{Front, Notes};
+use crate::server::metrics::{Metrics, Stats};
+use crate::session::SessionTable;
+use crate::storage::{
+    Batch, BatchDone, DiskSpaceMarks, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent,
+};
+use crate::tree::shared::Shared;
+use crate::tree::{CursorId, DigestCheck, Outcome, Tree, Trigger};
+use crate::zab::{DiskSpace, Ticket, Zab};
+use std::collections::VecDeque;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::LinkId;
+use zkctl_proto::time::Now;
+use zkctl_proto::wire::txn::TxnRecord;
+use zkctl_proto::zxid::Zxid;
+
+/// How often differing digests are reported, in milliseconds; as in Apache ZooKeeper.
+const MISMATCH_REPORT_MS: u64 = 15 * 60 * 1000;
+/// `hash` shows the tree's digest after every 128th zxid, as in Apache ZooKeeper.
+const DIGEST_EVERY: u64 = 128;
+/// The number of digests kept for `hash`.
+const DIGESTS_MAX: usize = 1024;
+
+pub(crate) struct Database {
+    /// Fronts read it between two events.
+    tree: Shared<Tree, Notes>,
+    sessions: SessionTable,
+    /// Whether the tree is consistent at one zxid. A snapshot from an Apache leader is fuzzy: until the txns after it
+    /// are applied, digest mismatches are expected and not reported.
+    is_tree_exact: bool,
+    mismatch_warning: RareWarning,
+    /// Digests of the tree after certain zxids, as `hash` shows them.
+    digests: VecDeque<(Zxid, u64)>,
+    storage: Storage,
+    batches: Vec<Batch>,
+    /// Disk space as measured last.
+    spaces: Option<Spaces>,
+    /// The cursor of the snapshot that is being written.
+    snapshot_cursor: Option<CursorId>,
+    /// An admin command that waits for a snapshot of this zxid or a later one.
+    requested_snapshot: Option<(OrderId, Zxid)>,
+}
+
+impl Database {
+    pub(crate) fn new(tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
+        Database {
+            tree: Shared::new(tree),
+            sessions,
+            is_tree_exact: true,
+            mismatch_warning: RareWarning::new(MISMATCH_REPORT_MS),
+            digests: VecDeque::new(),
+            storage,
+            batches: Vec::new(),
+            spaces: None,
+            snapshot_cursor: None,
+            requested_snapshot: None,
+        }
+    }
+
+    pub(crate) fn tree(&self) -> &Tree {
+        &self.tree
+    }
+
+    pub(crate) fn sessions(&self) -> &SessionTable {
+        &self.sessions
+    }
+
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
+    pub(crate) fn digests(&self) -> impl Iterator<Item = (Zxid, u64)> {
+        self.digests.iter().copied()
+    }
+
+    pub(crate) fn spaces(&self) -> Option<&Spaces> {
+        self.spaces.as_ref()
+    }
+
+    pub(crate) fn add_front(&mut self, settings: &Settings) -> Front {
+        Front::new(self.tree.add_reader(Notes::default()), settings)
+    }
+
+    /// Lets the fronts read the tree until its next change.
+    pub(crate) fn lend_tree(&mut self) {
+        self.tree.lend();
+    }
+
+    /// Takes the tree back from the fronts, and shows the notes of each.
+    pub(crate) fn visit_notes(&mut self, visit: impl FnMut(&mut Notes)) {
+        self.tree.visit_notes(visit);
+    }
+
+    /// Applies a committed txn. `events` gets each change that can trigger watches.
+    pub(crate) fn apply(&mut self, record: &TxnRecord<'_>, events: &mut dyn FnMut(Trigger<'_>)) -> Outcome {
+        let outcome = self.tree.change().apply(&record.header, &record.txn, record.digest, events);
+        self.sessions.apply(&record.header, &record.txn);
+        self.is_tree_exact |= outcome.digest == DigestCheck::Match;
+        let zxid = record.header.zxid;
+        if zxid.0.is_multiple_of(DIGEST_EVERY) {
+            self.digests.push_back((zxid, self.tree.digest()));
+            if self.digests.len() > DIGESTS_MAX {
+                self.digests.pop_front();
+            }
+        }
+        outcome
+    }
+
+    /// Warns if the digest of the tree after `zxid` is not the leader's. It covers the whole tree, so the digest after
+    /// every later txn differs too: these are counted, and reported rarely.
+    pub(crate) fn report_mismatch(&mut self, now: Now, zxid: Zxid, stats: &mut Stats, out: &mut Vec<Action>) {
+        if !self.is_tree_exact {
+            return;
+        }
+        stats.digest_mismatches += 1;
+        let others = match self.mismatch_warning.admit(now.mono) {
+            None => return,
+            Some(0) => String::new(),
+            Some(count) => format!(", as it did after {count} other txns since the last report"),
+        };
+        let text = format!(
+            "this server's tree differs from the leader's: the digests after txn {zxid} differ{others}"
+        );
+        out.push(Action::Log(Level::Warn, text));
+    }
+
+    pub(crate) fn replace(&mut self, tree: Tree, sessions: SessionTable) {
+        (*self.tree.change(), self.sessions) = (tree, sessions);
+    }
+
+    /// Writes the member list to `/zookeeper/config`.
+    pub(crate) fn set_config(&mut self, now: Now, members: &MemberList) {
+        let text = members.to_dynamic_text();
+        self.tree.change().set_config(text.as_bytes(), members.version as i64, now.wall.0);
+    }
+
+    pub(crate) fn submit(&mut self, ticket: Ticket, item: LogItem) {
+        if matches!(item, LogItem::Truncate { reload: true, .. }) {
+            self.abandon_snapshot();
+        }
+        self.storage.submit(ticket, item);
+    }
+
+    /// Has up to `bytes` of the log read for the learner on this link.
+    pub(crate) fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
+        self.storage.read_log(link, from, upto, bytes);
+    }
+
+    pub(crate) fn on_disk_done(&mut self, done: BatchDone) -> Vec<StorageEvent> {
+        let mut events = Vec::new();
+        self.storage.on_done(done, &mut events);
+        events
+    }
+
+    /// Ends a turn: hands out the batches for the disk. Returns true if the server is stopping and everything is on disk.
+    pub(crate) fn flush(
+        &mut self,
+        now: Now,
+        stopping: bool,
+        metrics: &mut Metrics,
+        out: &mut Vec<Action>,
+    ) -> bool {
+        self.storage.flush(now.mono, &mut self.batches);
+        if stopping && self.storage.is_idle() {
+            self.storage.stop(&mut self.batches);
+            if self.batches.is_empty() {
+                return self.storage.bulk_is_idle();
+            }
+        }
+        if self.batches.iter().any(|batch| batch.lane == Lane::Log) {
+            metrics.on_log_write_begun(now);
+        }
+        out.extend(self.batches.drain(..).map(Action::Disk));
+        false
+    }
+
+    pub(crate) fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
+        self.storage.watch_disk_space(marks);
+    }
+
+    /// Whether writes must be refused because disks are full: those of a quorum, or this server's.
+    pub(crate) fn refuses_writes(&self, zab: &Zab) -> bool {
+        zab.refuses_writes() || self.storage.may_have_reached_reserve()
+    }
+
+    /// Handles a measurement of the free disk space. Returns the new state if it differs from `before`.
+    pub(crate) fn on_spaces(
+        &mut self,
+        spaces: Spaces,
+        before: DiskSpace,
+        out: &mut Vec<Action>,
+    ) -> Option<DiskSpace> {
+        self.spaces = Some(spaces);
+        let room = self.storage.judge_disk_space(&spaces, self.snapshot_bytes());
+        if !self.storage.is_writing_snapshot() {
+            // Storage may have given up the snapshot, because its disk is full.
+            self.abandon_snapshot();
+        }
+        if room == before {
+            return None;
+        }
+        let mb = |space: Space| format!("{} of {} MB", space.free >> 20, space.total >> 20);
+        let log = if spaces.shared { String::new() } else { format!(", dataLogDir {}", mb(spaces.log)) };
+        let text = format!("disk space is {}: free in dataDir {}{log}", room.text(), mb(spaces.data));
+        out.push(Action::Log(if room < before { Level::Warn } else { Level::Info }, text));
+        Some(room)
+    }
+}

@@ -1,0 +1,103 @@
+//! The two ends of a connection's permits: the core issues and revokes them, and a front holds one.
+
+use super::notes::Activity;
+use crate::server::common::{Holder, Permit, SessionScope};
+use crate::tree::shared::Generation;
+use std::sync::Arc;
+use zkctl_proto::ids::{ConnId, SessionId};
+use zkctl_proto::mutant;
+use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::quorum::AuthInfo;
+
+/// A front's state of one connection. It begins with `Event::ClientMoved`, and goes along from one front to another.
+#[derive(Debug, Default)]
+pub struct FrontClient {
+    pub(super) permit: Option<Permit>,
+    /// Bytes passed on to the core.
+    forwarded: u64,
+    /// Bytes that are neither answered nor forwarded: requests that wait for their turn, or the beginning of one.
+    pub(super) kept: Vec<u8>,
+    /// Whether `kept` holds requests that wait for their turn.
+    pub(super) has_more: bool,
+    /// Where the connection last stood in the front's notes.
+    pub(super) note: usize,
+    /// Bytes of the front's last answers.
+    pub(super) last_out: usize,
+}
+
+impl FrontClient {
+    /// Executes `Action::ClientPermit`.
+    pub fn on_permit(&mut self, permit: Permit) {
+        let is_current = mutant!(permit.received == self.forwarded, LatePermitAccepted => true);
+        self.permit = is_current.then_some(permit);
+    }
+
+    /// Whether `Front::on_bytes` must be called again, without new bytes, once the client has room for more answers.
+    pub fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    /// Whether this state may be dropped while the connection goes on without a front.
+    pub fn keeps_nothing(&self) -> bool {
+        self.kept.is_empty()
+    }
+
+    /// The connection is lost. Returns the requests that had to wait; the core must get them, since a closeSession may be
+    /// among them.
+    pub fn into_unanswered(self) -> Vec<u8> {
+        self.kept
+    }
+
+    pub(super) fn on_forwarded(&mut self, bytes: usize) {
+        self.forwarded += bytes as u64;
+        if bytes > 0 && !mutants::on(Mutant::PermitOutlivesWrite) {
+            self.permit = None;
+        }
+    }
+}
+
+/// The core's state of a connection that is at a front.
+#[derive(Debug, Default)]
+pub(crate) struct AtFront {
+    /// Bytes that fronts have forwarded.
+    received: u64,
+    holder: Option<Arc<Holder>>,
+}
+
+impl AtFront {
+    pub(crate) fn on_received(&mut self, bytes: usize) {
+        self.received += bytes as u64;
+    }
+
+    /// Whether the front has forwarded nothing since it answered the last of these reads.
+    pub(crate) fn is_latest(&self, activity: &Activity) -> bool {
+        self.received == activity.received
+    }
+
+    /// The next permit. If the session's scope or the client's identities have changed, earlier ones are revoked.
+    pub(crate) fn issue(
+        &mut self,
+        conn: ConnId,
+        (session, scope, timeout_ms): (SessionId, SessionScope, i32),
+        identities: &[AuthInfo],
+    ) -> Permit {
+        let keeps_identities = mutants::on(Mutant::FrontKeepsIdentities);
+        let has_changed =
+            |old: &mut Arc<Holder>| old.scope != scope || old.identities != identities && !keeps_identities;
+        if let Some(old) = self.holder.take_if(has_changed) {
+            old.generation.raise();
+        }
+        let holder = self.holder.get_or_insert_with(|| {
+            let (identities, generation) = (identities.to_vec(), Generation::default());
+            Arc::new(Holder { conn, session, scope, timeout_ms, identities, generation })
+        });
+        Permit { holder: Arc::clone(holder), generation: holder.generation.get(), received: self.received }
+    }
+
+    /// Makes the front forward the connection's reads, until it gets the next permit.
+    pub(crate) fn revoke(&self) {
+        if let Some(holder) = &self.holder {
+            holder.generation.raise();
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Warnings about elections that fail, and about servers that are kept out of the ensemble.
+
+use super::Replica;
+use crate::server::common::{Action, Level, not_logged};
+use zkctl_proto::config::Member;
+use zkctl_proto::ids::Sid;
+use zkctl_proto::time::Now;
+
+impl Replica {
+    pub(crate) fn warn_kept_out(&mut self, now: Now, sid: Sid, out: &mut Vec<Action>) {
+        if let Some(more) = self.kept_out_warning.admit(now.mono) {
+            let text = format!(
+                "a server with id {sid} is kept out: another server has taken over its id since; stop the old one on its host, \
+                 and keep it from starting again{}",
+                not_logged(more)
+            );
+            out.push(Action::Log(Level::Warn, text));
+        }
+    }
+
+    /// The warning that no leader can be elected, with the reason for each missing voter.
+    pub(crate) fn no_leader_text(&self, missing: &[(Sid, bool)], is_new: bool, data_dir: &str) -> String {
+        let name = |(sid, reachable): &(Sid, bool)| {
+            let address = self.zab.members().find(*sid).map(Member::address);
+            let at = address.map(|a| format!(" ({}:{})", a.host, a.election_port));
+            let why = match (reachable, is_new) {
+                (false, _) => "does not answer",
+                (true, true) => "is up but has not reported an empty disk",
+                (true, false) => "is up without a vote: its database is incomplete, or its disk is full",
+            };
+            format!("server {sid}{} {why}", at.unwrap_or_default())
+        };
+        let names = missing.iter().map(name).collect::<Vec<_>>().join("; ");
+        if !is_new && self.zab.members().proposed().is_some() {
+            return format!(
+                "no leader can be elected: the members are being changed, and that needs a majority of the old voters and one of \
+                 the new. {names}"
+            );
+        }
+        if !is_new && !self.zab.members().quorum().is_plain() {
+            return format!(
+                "no leader can be elected: voters with the majority of the weight in a majority of the groups are needed. {names}"
+            );
+        }
+        if !is_new {
+            let voters = self.zab.members().quorum().voters().len();
+            return format!(
+                "no leader can be elected: {} of {voters} voters are needed, {} are there. {names}",
+                voters / 2 + 1,
+                voters - missing.len()
+            );
+        }
+        format!(
+            "this server's data directory is empty. A new ensemble begins when all its voters are up with empty \
+             directories: {names}. If a missing server holds data, start that server, or its data can be lost. If none \
+             does, create the empty file `initialize` in dataDir ({}) on each new server that is up, and restart it",
+            data_dir.trim_end_matches("/version-2")
+        )
+    }
+}

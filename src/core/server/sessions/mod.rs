@@ -1,0 +1,228 @@
+//! The lifetime of sessions: admission, ids, liveness and expiry. Which sessions exist is replicated, in `database`.
+//!
+//! The leader tracks the deadlines of global sessions; a learner tells it which ones were active, with each answer to a PING.
+//!
+//! Local sessions (`localSessionsEnabled`) are known to this server only, and are created and closed without a txn. They write
+//! as others do, but own no ephemerals. Unlike Apache ZooKeeper's, they outlive elections.
+
+mod pending_closes;
+mod throttle;
+
+use crate::server::common::{SessionScope, Settings};
+use crate::server::metrics::{Metrics, Sample, Stats};
+use crate::server::replica::Replica;
+use crate::session::password::SessionIds;
+use crate::session::{SessionTable, SessionTracker, Touches};
+use crate::zab::Service;
+use pending_closes::PendingClose;
+use std::collections::BTreeMap;
+use throttle::Throttle;
+use zkctl_proto::ids::{SessionId, Sid};
+use zkctl_proto::mutant;
+use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::wire::txn::{Txn, TxnRecord};
+
+/// Expired global sessions that are closed in one tick, so that many at once do not block the server (ZOOKEEPER-1049).
+const EXPIRIES_PER_TURN: usize = 200;
+/// Likewise for local sessions, which need no txn.
+const LOCAL_EXPIRIES_PER_TURN: usize = 1000;
+
+pub(crate) struct Sessions {
+    ids: SessionIds,
+    throttle: Throttle,
+    local: SessionTracker,
+    /// `Some` while this server leads or is standalone.
+    global: Option<SessionTracker>,
+    /// On a learner: the sessions that were active since the last PING.
+    touches: Touches,
+    pending_closes: BTreeMap<SessionId, PendingClose>,
+    /// No session expires, and no idle client is closed, before this time. It is set after this server was suspended,
+    /// when bytes from clients are still unread.
+    expire_from: Millis,
+}
+
+fn empty_tracker(settings: &Settings) -> SessionTracker {
+    SessionTracker::new(settings.tick_ms, settings.seed, &SessionTable::new(), Millis(0))
+}
+
+impl Sessions {
+    pub(crate) fn new(settings: &Settings) -> Sessions {
+        Sessions {
+            ids: SessionIds::new(settings.me, settings.began_wall_ms as u64),
+            throttle: Throttle::new(settings.throttles.sessions.clone(), settings.seed),
+            local: empty_tracker(settings),
+            global: None,
+            touches: Touches::default(),
+            pending_closes: BTreeMap::new(),
+            expire_from: Millis(0),
+        }
+    }
+
+    pub(crate) fn local(&self) -> &SessionTracker {
+        &self.local
+    }
+
+    pub(crate) fn global(&self) -> Option<&SessionTracker> {
+        self.global.as_ref()
+    }
+
+    /// For `Prepare`, which checks the session of each write and marks closing ones.
+    pub(crate) fn global_mut(&mut self) -> Option<&mut SessionTracker> {
+        self.global.as_mut()
+    }
+
+    /// Whether new sessions are local. While only reads are served there is no other kind.
+    pub(crate) fn are_new_ones_local(settings: &Settings, replica: &Replica) -> bool {
+        replica.is_read_only() || (settings.local_sessions && replica.service() != Service::Standalone)
+    }
+
+    /// Whether the throttle lets a session begin, or be resumed.
+    pub(crate) fn admit(&mut self, now: Now, scope: SessionScope, resumes: bool, stats: &mut Stats) -> bool {
+        let is_admitted = self.throttle.admits(now.mono, scope, resumes);
+        stats.record(Sample::TokenDeficit, self.throttle.missing_tokens());
+        stats.connections_rejected += u64::from(!is_admitted);
+        is_admitted
+    }
+
+    /// The share of sessions that the throttle refuses at random, from 0 to 1.
+    pub(crate) fn drop_probability(&self) -> f64 {
+        self.throttle.share_dropped()
+    }
+
+    pub(crate) fn allocate_id(&mut self) -> SessionId {
+        self.ids.allocate()
+    }
+
+    pub(crate) fn open_local(&mut self, now: Now, session: SessionId, timeout_ms: i32) {
+        self.local.track(session, timeout_ms, now.mono);
+    }
+
+    pub(crate) fn remove_local(&mut self, now: Now, session: SessionId) {
+        self.local.remove(session, now.mono);
+    }
+
+    /// Gives all local sessions a whole timeout, because clients are served again.
+    pub(crate) fn renew_local(&mut self, now: Now) {
+        self.local.renew_all(now.mono);
+    }
+
+    /// Read-only mode has ended. Without `localSessionsEnabled` its sessions end too: no server accepts their writes.
+    pub(crate) fn on_read_only_ended(&mut self, settings: &Settings) {
+        if !settings.local_sessions {
+            self.local = empty_tracker(settings);
+        }
+    }
+
+    /// Renews a session's deadline: on a leader at once, on a learner with the next answer to a PING.
+    pub(crate) fn touch(&mut self, session: SessionId, scope: SessionScope, timeout_ms: i32, at: Millis) {
+        let tracker = if scope == SessionScope::Local { Some(&mut self.local) } else { self.global.as_mut() };
+        match tracker {
+            Some(tracker) => _ = tracker.touch(session, timeout_ms, at),
+            None => self.touches.touch(session, timeout_ms),
+        }
+    }
+
+    /// The sessions to report to the leader, with their timeouts.
+    pub(crate) fn take_touches(&mut self) -> BTreeMap<SessionId, i32> {
+        let touched = self.touches.take();
+        mutant!(touched, TouchesNotRelayed => BTreeMap::new())
+    }
+
+    pub(crate) fn forget_touch(&mut self, session: SessionId) {
+        self.touches.forget(session);
+    }
+
+    /// Renews a session and makes `owner` the server that it belongs to. False if the session is unknown or closing.
+    ///
+    /// A client may be refused only after a leadership check. A leader that was cut off does not know the sessions that
+    /// its successor has created, nor whether a closeSession that it has proposed will be committed. (Apache ZooKeeper
+    /// answers at once, from the leader's memory.)
+    pub(crate) fn claim(&mut self, now: Now, session: SessionId, timeout_ms: i32, owner: Sid) -> bool {
+        let Some(global) = &mut self.global else { return false };
+        let alive = global.touch(session, timeout_ms, now.mono);
+        mutant!(alive && global.set_owner(session, owner).is_ok(), ExpiredSessionTakenUp => true)
+    }
+
+    /// There is another leader, or none.
+    pub(crate) fn on_leader_changed(&mut self) {
+        (self.global, self.touches) = (None, Touches::default());
+        self.pending_closes.values_mut().for_each(|close| close.is_submitted = false);
+    }
+
+    /// Begins to track all sessions of `table`, each with a whole timeout.
+    pub(crate) fn lead(&mut self, now: Now, settings: &Settings, table: &SessionTable, service: Service) {
+        let tracker = SessionTracker::new(settings.tick_ms, settings.seed, table, now.mono);
+        // Other servers may have local sessions although this one has none: the setting is changed server by server. A closed
+        // session is remembered for longer than a learner may lag behind.
+        self.global = Some(match service {
+            Service::Standalone => tracker,
+            _ => tracker.with_local_sessions(2 * settings.tick_ms * settings.zab.sync_limit),
+        });
+    }
+
+    pub(crate) fn on_applied(&mut self, now: Now, record: &TxnRecord<'_>) {
+        let session = record.header.session;
+        match (&mut self.global, &record.txn) {
+            (Some(global), Txn::CreateSession { timeout_ms }) => global.track(session, *timeout_ms, now.mono),
+            (Some(global), Txn::CloseSession { .. }) => global.remove(session, now.mono),
+            _ => {}
+        }
+        self.forget_decided_close(&record.header);
+    }
+
+    /// This server was suspended: no session expires before `until`.
+    pub(crate) fn postpone_expiry(&mut self, until: Millis) {
+        self.expire_from = until;
+    }
+
+    pub(crate) fn is_expiry_postponed(&self, now: Now) -> bool {
+        now.mono < self.expire_from
+    }
+
+    /// On a leader: gives all global sessions a whole timeout.
+    pub(crate) fn renew_global(&mut self, now: Now) {
+        self.global.iter_mut().for_each(|global| global.renew_all(now.mono));
+    }
+
+    /// When the next session expires, of those that this server may expire now.
+    pub(crate) fn next_deadline(&self, replica: &Replica) -> Option<Millis> {
+        let global = self.global.as_ref().filter(|_| replica.may_expire_sessions());
+        let trackers = global.into_iter().chain(replica.serves().then_some(&self.local));
+        trackers.filter_map(SessionTracker::next_deadline).min().map(|at| at.max(self.expire_from))
+    }
+
+    /// The global sessions that have expired. The caller must propose their closeSession.
+    pub(crate) fn expire_global(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        metrics: &mut Metrics,
+    ) -> Vec<SessionId> {
+        let may_expire = replica.may_expire_sessions() && !self.is_expiry_postponed(now);
+        let Some(global) = self.global.as_mut().filter(|_| may_expire) else { return Vec::new() };
+        count_expired(global.expired(now.mono, EXPIRIES_PER_TURN), "session", metrics)
+    }
+
+    /// Removes the local sessions that have expired, and returns them.
+    pub(crate) fn expire_local(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        metrics: &mut Metrics,
+    ) -> Vec<SessionId> {
+        if !replica.serves() || self.is_expiry_postponed(now) {
+            return Vec::new();
+        }
+        let expired = self.local.expired(now.mono, LOCAL_EXPIRIES_PER_TURN);
+        expired.iter().for_each(|session| self.local.remove(*session, now.mono));
+        count_expired(expired, "local session", metrics)
+    }
+}
+
+fn count_expired(sessions: Vec<SessionId>, kind: &str, metrics: &mut Metrics) -> Vec<SessionId> {
+    for session in &sessions {
+        metrics.tally().expired += 1;
+        metrics.debug(|| format!("{kind} {session} expires: its client was silent for its timeout"));
+    }
+    sessions
+}
