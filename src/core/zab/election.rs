@@ -7,10 +7,11 @@
 //! votes ends early when all voters are known to run zkctl and no vote is missing. A vote is not missing if the voter
 //! was unreachable in this round, or is an observer by its own member list.
 
-use super::hand_over::Appointment;
 use super::members::Members;
 use super::quorum::Majority;
-use super::votes::{NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list};
+use super::votes::{
+    Appointment, NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;

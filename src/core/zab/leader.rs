@@ -5,18 +5,17 @@
 
 mod promises;
 mod reconfig;
+mod successor;
 
 use super::action::{Action, LearnerPort, Service};
 use super::disk_space::{self, DiskSpace, Voter};
-use super::hand_over::Successor;
 use super::history::Proposal;
 use super::learners::Learners;
 use super::message::Message;
-use super::oracle::epoch_alone;
 use super::progress::{Kind, LearnerProgress, Stage};
 use super::shared::{Ctx, DatabaseState, DiskWrite, NextRole};
-pub(super) use promises::HistoryEnd;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use successor::Successor;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -96,7 +95,7 @@ pub(super) struct Leader {
     /// Since when another voter has had more disk space.
     better_candidate_since: Option<Millis>,
     /// Who is to lead next, as soon as it has everything.
-    pub(super) successor: Option<Successor>,
+    successor: Option<Successor>,
 }
 
 impl Leader {
@@ -141,7 +140,7 @@ impl Leader {
             return NextRole::looking("there is no later epoch: the last one is used up");
         };
         self.learners.epoch = match quorum.decides_alone() {
-            true => epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied()),
+            true => promises::epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied()),
             false => epoch,
         };
         self.phase = Phase::Promising;

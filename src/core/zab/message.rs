@@ -3,8 +3,8 @@
 //! Converts to and from the packets of `wire::quorum`. Packets with invalid contents are refused here, so the roles
 //! only see valid messages.
 
-use super::hand_over::Appointment;
 use super::history::Proposal;
+use super::votes::Appointment;
 use bytes::Bytes;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::jute::{self, Error, Reader};

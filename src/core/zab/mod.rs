@@ -26,7 +26,6 @@ mod votes;
 
 pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
 pub use disk_space::DiskSpace;
-pub use hand_over::Appointment;
 pub use history::{Gap, History, Proposal};
 pub use members::{MemberLists, Members, MembersDiffer};
 pub use message::Message;
@@ -34,6 +33,7 @@ pub use quorum::Majority;
 pub use reconfig::reconfigured;
 pub use shared::{Config, DatabaseState, Recovered};
 pub use sync_plan::{SyncPlan, plan};
+pub use votes::Appointment;
 
 use disk_full::DiskFullBackoff;
 use election::{Election, ElectionAction, ElectionCtx, Setup};

@@ -4,13 +4,13 @@
 //! ahead of the next one. Deliberately absent: the requests of clients, which the server passes on to the leader.
 
 use super::action::{Action, LearnerPort};
-use super::hand_over::Appointment;
 use super::learner::Learner;
 use super::learners::Learners;
 use super::message::Message;
 use super::progress::{Kind, LearnerProgress, Stage};
 use super::reconfig::reconfigured;
 use super::shared::{Ctx, Shared};
+use super::votes::Appointment;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;

@@ -6,9 +6,7 @@
 use super::action::Action;
 use super::members::Members;
 use super::{Role, Zab};
-use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Millis;
-use zkctl_proto::zxid::Epoch;
 
 impl Zab {
     /// The oracle was asked. What it says counts for syncLimit.
@@ -51,26 +49,5 @@ impl Members {
     /// Whether to follow the other voter when it says that it leads. Nobody else can confirm it, and the oracle lets it lead.
     pub(super) fn believes_leader(&self) -> bool {
         self.has_oracle && self.has_two_voters()
-    }
-}
-
-/// The epoch that one of two voters may begin alone. The other one may do the same later without knowing of it, and must
-/// not choose the same: the larger id takes the even epochs.
-pub(super) fn epoch_alone(epoch: Epoch, me: Sid, voters: impl Iterator<Item = Sid>) -> Epoch {
-    let takes_even = voters.max() == Some(me);
-    if epoch.0.is_multiple_of(2) == takes_even { epoch } else { epoch.successor().unwrap_or(epoch) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_of_two_voters_begins_epochs_of_its_own() {
-        let both = [Sid(1), Sid(2)];
-        let begun =
-            |me| (1..9).map(|from| epoch_alone(Epoch(from), me, both.into_iter()).0).collect::<Vec<_>>();
-        assert_eq!(begun(Sid(1)), [1, 3, 3, 5, 5, 7, 7, 9]);
-        assert_eq!(begun(Sid(2)), [2, 2, 4, 4, 6, 6, 8, 8]);
     }
 }

@@ -1,8 +1,7 @@
 //! What a leader knows about one of its learners: the state of the original's LearnerHandler, without its thread.
 
-use super::Proposal;
 use super::disk_space::DiskSpace;
-use super::leader::HistoryEnd;
+use super::history::Proposal;
 use super::message::Message;
 use super::quorum::Majority;
 use super::shared::Ctx;
@@ -11,6 +10,9 @@ use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// The epoch that a server entered last and its last txn. The greater one is the later history.
+pub(super) type HistoryEnd = (Epoch, Zxid);
 
 /// How far a learner has come in joining this leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,10 +3,10 @@
 use super::action::{Action, Reloaded, Ticket};
 use super::disk_space::DiskSpace;
 use super::election::OwnState;
-use super::hand_over::Appointment;
 use super::history::{History, Proposal};
 use super::members::Members;
 use super::message::Message;
+use super::votes::Appointment;
 use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::config::SyncsMax;
 use zkctl_proto::ids::{LinkId, Sid};

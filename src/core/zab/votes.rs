@@ -6,6 +6,7 @@ use super::members::MemberLists;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::vote::{Notification, PeerState};
+use zkctl_proto::zxid::Zxid;
 
 /// A vote for a candidate. Votes are compared by epoch, then zxid, then sid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,4 +65,24 @@ pub(super) fn votes_by_unnamed_list(from: Sid, n: &Notification) -> bool {
         lists.proposed.is_none() && lists.decided.get(from).is_none_or(|member| !member.votes())
     };
     n.zkctl && n.leader != NO_VOTE.leader && MemberLists::from_text(&n.config).is_some_and(has_no_vote)
+}
+
+/// A leader's choice of its successor. It takes the place of an election's result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appointment {
+    /// The server that leads next.
+    pub leader: Sid,
+    /// The election round that this takes the place of.
+    pub round: i64,
+    /// The last txn. It is committed, and on the disk of the next leader.
+    pub last: Zxid,
+    /// The epoch of the leader that hands over.
+    pub epoch: i64,
+}
+
+impl Appointment {
+    /// The vote that all servers would have agreed on.
+    pub(super) fn vote(&self) -> Vote {
+        Vote { epoch: self.epoch, zxid: self.last.wire(), leader: self.leader }
+    }
 }

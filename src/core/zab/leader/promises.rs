@@ -2,15 +2,12 @@
 
 use super::{Leader, Phase};
 use crate::zab::members::Members;
-use crate::zab::progress::{Kind, LearnerProgress, Stage};
+use crate::zab::progress::{HistoryEnd, Kind, LearnerProgress, Stage};
 use crate::zab::shared::{Ctx, NextRole};
 use std::collections::BTreeSet;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::{Epoch, Zxid};
-
-/// The epoch that a server entered last and its last txn. The greater one is the later history.
-pub(crate) type HistoryEnd = (Epoch, Zxid);
 
 impl Leader {
     /// Begins synchronization when a quorum has promised the epoch. Gives up if one of these followers may hold committed txns
@@ -72,4 +69,25 @@ fn may_be_committed(
         continues_ours || follower.members_version >= list.version
     });
     members.quorum().can_decide_without(behind, follows_reconfig)
+}
+
+/// The epoch that one of two voters may begin alone (`oracle`). The other one may do the same later without knowing of it, and must
+/// not choose the same: the larger id takes the even epochs.
+pub(super) fn epoch_alone(epoch: Epoch, me: Sid, voters: impl Iterator<Item = Sid>) -> Epoch {
+    let takes_even = voters.max() == Some(me);
+    if epoch.0.is_multiple_of(2) == takes_even { epoch } else { epoch.successor().unwrap_or(epoch) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_of_two_voters_begins_epochs_of_its_own() {
+        let both = [Sid(1), Sid(2)];
+        let begun =
+            |me| (1..9).map(|from| epoch_alone(Epoch(from), me, both.into_iter()).0).collect::<Vec<_>>();
+        assert_eq!(begun(Sid(1)), [1, 3, 3, 5, 5, 7, 7, 9]);
+        assert_eq!(begun(Sid(2)), [2, 2, 4, 4, 6, 6, 8, 8]);
+    }
 }
