@@ -190,7 +190,7 @@ impl Proof<'_> {
             first.update(format!(":{authzid}"));
         }
         let second = Md5::digest(format!("{method}:{}", self.service.uri()));
-        let [first, second] = [first.finalize(), second].map(|hash| hex::encode(hash));
+        let [first, second] = [first.finalize(), second].map(hex::encode);
         let (nonce, cnonce) = (self.nonce, self.cnonce);
         hex::encode(Md5::digest(format!("{first}:{nonce}:{NONCE_COUNT}:{cnonce}:auth:{second}")))
     }

@@ -4,6 +4,8 @@
 //! the tree back from every reader, and waits only for the batches of reads that have begun. A reader never waits for a change: it is
 //! told that the tree is away. `tests/handover.rs` checks this with many orders of steps.
 
+#![allow(clippy::disallowed_types, reason = "the only locks below the runtime")]
+
 use super::sync::{Arc, AtomicBool, AtomicU64, Mutex, MutexGuard, Ordering, PoisonError};
 use std::ops::Deref;
 
