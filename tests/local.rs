@@ -7,6 +7,8 @@
 
 mod cli {
     mod commands;
+    mod compat;
+    mod reference;
     mod screens;
 }
 

@@ -15,6 +15,10 @@ mod systemd;
 mod torture;
 mod ui;
 
+mod cli {
+    mod default_ports;
+}
+
 mod operate {
     mod apache_adoption;
     mod apache_install;

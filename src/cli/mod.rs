@@ -1,144 +1,131 @@
-//! Flags, output, prompts and exit codes; the only place that prints.
+//! The command line: flags, output, prompts and exit codes. The only place that prints.
 //!
-//! | file | owns |
+//! | module | owns |
 //! |---|---|
-//! | `arguments` | every verb, flag and help text |
-//! | `serve` | `zkctl serve` |
-//! | `bench` `scaling` | `zkctl bench` |
-//! | `operate` | the verbs that operate ensembles |
-//! | `members` | the flags of verbs that change the members |
-//! | `audit` | `zkctl audit` |
-//! | `backup` | `backup` and `restore` |
-//! | `check` | the output of `check` |
-//! | `everywhere` | `exec`, `words`, `logs`, `log-level` and `snapshot take` |
-//! | `import` | `zkctl import` |
-//! | `init` | `zkctl init`, `zkctl schema` |
-//! | `lint`, `purge` | `zkctl lint`, `zkctl purge` |
-//! | `files` | `zkctl snapshot` and `zkctl txnlog` on files |
-//! | `complete` | what a shell completes |
-//! | `man` | man pages |
-//! | `hidden` | what the operator's side calls on hosts |
-//! | `shell` | `zkctl shell` and `zkCli.sh` |
-//! | `tls` | `zkctl tls` |
-//! | `show` | plans, status tables, JSON |
-//! | `ui` | `zkctl ui` |
-//! | `progress` | events as they happen |
-//! | `prompt` | questions |
-//!
-//! Results go to stdout; progress, questions and errors to stderr.
+//! | `commands` | one file for each command, with its flags, help and run function |
+//! | `invocation` | what commands share: global flags, completion, the way to `ops` |
+//! | `output` | results on stdout; progress, questions and errors on stderr |
+//! | `compat` | flags and JSON keys of earlier releases |
 
-mod arguments;
-mod audit;
-mod backup;
-mod bench;
-mod check;
-mod complete;
-mod everywhere;
-mod files;
-mod hidden;
-mod import;
-mod init;
-mod lint;
-mod man;
-mod members;
-mod operate;
-mod progress;
-mod prompt;
-mod purge;
-mod scaling;
-mod serve;
-mod shell;
-mod show;
-mod tls;
-mod ui;
+mod commands;
+mod compat;
+mod invocation;
+mod output;
 
-use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::FromArgMatches as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Args as _, Command};
 
-use arguments::{Arguments, Output, Verb};
-use backup::{Backup, BackupVerb};
-use files::SnapshotVerb;
-
+use invocation::{Globals, Invocation};
 use zkctl_proto::config::nearest;
+
+const EXAMPLES: &str = "\
+Examples
+  zkctl init --local
+  zkctl deploy inventories/local.yaml
+  zkctl status
+  zkctl help deploy";
+
+const DETAILS: &str = "\
+Which inventory a command acts on
+  The one named as argument or with -i; else ZKCTL_INVENTORY; else the one that
+  was deployed last in this project (.zkctl/current); else the only file in
+  inventories/. The project is this directory, or the nearest one above that has
+  either of these.
+
+Exit codes
+  0 done   1 failed   2 wrong usage, or no inventory   3 the inventory is wrong
+  4 some hosts failed or cannot be reached   5 the quorum would be lost
+  6 another operator holds the lock   7 changes are pending (--exit-code)
+  8 a host cannot work as it is   9 declined, or --yes is needed
+  130 interrupted
+  status: 0 healthy, 10 degraded, 11 no quorum
+  serve: those of Apache ZooKeeper (0 to 4, 10, 12 to 14); its own from 64";
+
+/// The first line is the version alone: every release reads it from a binary that it deploys.
+const LONG_VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000"
+);
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    complete::answer();
-    let matches = arguments::command().try_get_matches();
-    let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
-        Ok(arguments) => arguments,
-        Err(error) => {
-            let error = with_nearest_verb(error);
-            let code = u8::try_from(error.exit_code()).unwrap_or(2);
-            let _ = error.print();
-            return ExitCode::from(code);
-        }
-    };
-    let code = match &arguments.verb {
-        Verb::Serve(serve) => serve::run(serve),
-        Verb::Lint(files) => lint::run(files, arguments.output),
-        Verb::Purge(purge) => purge::run(purge),
-        Verb::Snapshot(SnapshotVerb::Read(verb)) => files::snapshot(verb, arguments.output),
-        Verb::Backup(Backup { verb: Some(BackupVerb::Verify { files }), .. }) => {
-            backup::verify(files, arguments.output)
-        }
-        Verb::Txnlog(verb) => files::txn_log(verb, arguments.output),
-        Verb::Bench(bench) => bench::run(bench, &arguments),
-        Verb::Shell(wanted) => shell::run(wanted, &arguments),
-        Verb::Init(wanted) => init::init(
-            wanted,
-            arguments.inventory.as_deref(),
-            arguments.yes,
-            arguments.output == Output::Json,
-        ),
-        Verb::Schema => init::schema(),
-        Verb::Completions { shell } => complete::script(*shell),
-        Verb::Man { directory } => man::man(directory),
-        Verb::Probe { request } => hidden::probe(request),
-        Verb::Host(verb) => hidden::host(verb),
-        _ => operate::run(&arguments),
-    };
-    ExitCode::from(code)
+    invocation::complete::answer(definition);
+    let matches = definition().try_get_matches();
+    let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
+    ExitCode::from(ran.unwrap_or_else(|error| {
+        let error = with_nearest_command(error);
+        let _ = error.print();
+        u8::try_from(error.exit_code()).unwrap_or(2)
+    }))
 }
 
-/// Suggests the verb that a mistyped one resembles most, and no other.
-fn with_nearest_verb(mut error: clap::Error) -> clap::Error {
+/// The whole command line as clap sees it.
+fn definition() -> Command {
+    // In this order, the help of a command lists its own options before the global ones.
+    let (root, listing) = commands::add_to(Command::new("zkctl"));
+    let root = Globals::augment_args(root).about(env!("CARGO_PKG_DESCRIPTION"));
+    let template = format!(
+        "{{name}} {{version}} - a ZooKeeper server, and the tool that operates ensembles of it\n\n\
+         Usage: zkctl <COMMAND> [OPTIONS]\n{listing}\nOptions\n{{options}}{{after-help}}"
+    );
+    root.version(env!("CARGO_PKG_VERSION"))
+        .long_version(LONG_VERSION)
+        .help_template(template)
+        .after_help(EXAMPLES)
+        .after_long_help(format!("{EXAMPLES}\n\n{DETAILS}"))
+        .max_term_width(80)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+}
+
+/// Suggests only the command that a mistyped one resembles most.
+fn with_nearest_command(mut error: clap::Error) -> clap::Error {
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
     {
-        let root = arguments::command();
-        let verbs = root.get_subcommands().filter(|verb| !verb.is_hide_set()).map(clap::Command::get_name);
-        let near = nearest(word, verbs).map(str::to_owned);
+        let root = definition();
+        let names = root.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name);
+        let near = nearest(word, names).map(str::to_owned);
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(near.into_iter().collect()));
     }
     error
 }
 
-/// Writes to stdout. A reader that has gone (as `head` does) is no error.
-fn out(text: &str) {
-    let mut stdout = std::io::stdout().lock();
-    let _ = stdout.write_all(text.as_bytes());
-    let _ = stdout.flush();
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Writes to stderr.
-fn err(text: &str) {
-    let _ = std::io::stderr().lock().write_all(text.as_bytes());
-}
+    #[test]
+    fn the_definitions_are_consistent() {
+        definition().debug_assert();
+    }
 
-/// Tells people why something is not done; answers the exit code.
-fn refuse(code: u8, why: &str) -> u8 {
-    err(&format!("error: {why}\n"));
-    code
-}
+    #[test]
+    fn the_grouped_help_names_every_command_and_no_other() {
+        let mut command = definition();
+        let help = command.render_help().to_string();
+        for sub in command.get_subcommands().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
+            assert!(help.contains(&format!("\n  {} ", sub.get_name())), "{}\n{help}", sub.get_name());
+        }
+    }
 
-/// Runs an operating verb to its end. What other threads still do for a verb that was interrupted ends with the process.
-fn block_on<F: Future>(future: F) -> std::io::Result<F::Output> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let output = runtime.block_on(future);
-    runtime.shutdown_background();
-    Ok(output)
+    #[test]
+    fn no_help_is_wider_than_eighty_columns_and_each_has_two_examples() {
+        let mut root = definition();
+        root.build();
+        let mut all = vec![root.render_long_help().to_string()];
+        for sub in root.get_subcommands_mut().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
+            let text = sub.render_long_help().to_string();
+            let examples = text.lines().filter(|l| l.starts_with("  zkctl ")).count();
+            assert!(examples >= 2, "{}: {examples} examples", sub.get_name());
+            all.push(text);
+        }
+        for text in all {
+            for line in text.lines() {
+                assert!(line.chars().count() <= 80, "{line}");
+            }
+        }
+    }
 }

@@ -16,6 +16,7 @@
 //! | `watches` | the watches that servers hold for this client |
 //! | `word` | four-letter words |
 //! | `port` | whether a server takes connections with or without TLS |
+//! | `bench`, `shell` | the load generator and the commands of `zkctl shell` |
 //!
 //! Deliberately absent: SASL.
 
@@ -28,6 +29,8 @@ mod path;
 mod port;
 mod servers;
 mod session;
+#[doc(hidden)]
+pub mod shell;
 mod stream;
 #[cfg(test)]
 mod tests;

@@ -101,7 +101,7 @@ impl Watches {
         lists(kind).iter().any(|(list, _)| self.paths[*list].contains(path))
     }
 
-    /// Removes the watches of a kind from a path. Returns the removed kinds, in the order in which the original reports
+    /// Removes the watches of a kind from a path. Returns the removed kinds, in the order in which Apache ZooKeeper reports
     /// them.
     pub(super) fn remove(&mut self, kind: WatchKind, path: &str) -> Vec<WatchKind> {
         let mut removed = Vec::new();
@@ -136,7 +136,7 @@ impl Watches {
     }
 }
 
-/// The lists that belong to a kind, each with the kind as which the original reports a removed watch.
+/// The lists that belong to a kind, each with the kind as which Apache ZooKeeper reports a removed watch.
 fn lists(kind: WatchKind) -> &'static [(usize, WatchKind)] {
     use WatchKind::{Any, Children, Data, Persistent, PersistentRecursive};
     match kind {

@@ -130,6 +130,29 @@ fn a_new_inventory_is_written_once_and_can_be_deployed() {
 }
 
 #[test]
+fn init_local_writes_what_the_shipped_inventory_says() {
+    let (project, checkout) = (Project::empty("init-local"), Project::empty("init-shipped"));
+    checkout.write("inventories/local.yaml", &shipped("local.yaml"));
+    assert!(project.expect("init --local", 0).contains("next: zkctl deploy inventories/local.yaml"));
+    let rendered =
+        |project: &Project| project.expect("render", 0).replace(project.path.to_str().unwrap(), "");
+    let lines = |text: String| {
+        let keys = ["server.", "clientPort", "dataDir", "==>"];
+        text.lines()
+            .filter(|line| keys.iter().any(|key| line.starts_with(key)))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    assert!(rendered(&project).contains("server.3=127.0.0.1:2382:2383"));
+    assert_eq!(lines(rendered(&project)), lines(rendered(&checkout)));
+    assert!(project.expect("init --local", 1).contains("it exists"));
+    // The data stays in the project wherever the file is.
+    project.expect("init try --local -i try.yaml", 0);
+    let data = format!("dataDir={}/.zkctl/try/zk1/data", project.path.display());
+    assert!(project.expect("render try.yaml", 0).contains(&data));
+}
+
+#[test]
 fn a_wrong_inventory_is_shown_with_every_problem() {
     let project = Project::empty("wrong");
     project.write("inv.yaml", "cluster: c\nnods: []\nnodes:\n  - { name: zk1, id: 1, hots: h }\n");

@@ -122,11 +122,11 @@ fn every_help_text() {
     let terminal = Terminal::new("help", 24_100);
     terminal.shows("help", "--help", "");
     let help = terminal.screen(200, "--help", "");
-    let verbs = help.lines().skip_while(|l| !l.starts_with("Make")).take_while(|l| *l != "Options");
-    let verbs: Vec<_> = verbs.filter_map(|l| l.strip_prefix("  ")?.split(' ').next()).collect();
-    assert!(verbs.len() > 20, "{verbs:?}");
-    for verb in verbs {
-        terminal.shows(&format!("help-{verb}"), &format!("{verb} --help"), "");
+    let commands = help.lines().skip_while(|l| !l.starts_with("Make")).take_while(|l| *l != "Options");
+    let commands: Vec<_> = commands.filter_map(|l| l.strip_prefix("  ")?.split(' ').next()).collect();
+    assert!(commands.len() > 20, "{commands:?}");
+    for command in commands {
+        terminal.shows(&format!("help-{command}"), &format!("{command} --help"), "");
     }
 }
 
@@ -134,8 +134,8 @@ fn every_help_text() {
 fn errors_before_anything_is_done() {
     let terminal = Terminal::new("errors", 24_200);
     for (name, line) in [
-        ("no-verb", ""),
-        ("wrong-verb", "depoly"),
+        ("no-command", ""),
+        ("wrong-command", "depoly"),
         ("wrong-flag", "deploy --dry"),
         ("unknown-node", "restart zk9"),
         ("no-such-inventory", "status -i inventories/prod.yaml"),

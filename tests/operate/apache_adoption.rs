@@ -122,9 +122,9 @@ fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
     assert_eq!(after, before + "autopurge.purgeInterval=24\n");
 
     let said = project.expect("migrate --to zkctl zk3 --yes", 0);
-    assert_eq!(said.matches("zkctl.0.1.0").count(), 1, "{said}");
+    assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 1, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);
-    assert_eq!(said.matches("zkctl.0.1.0").count(), 3, "{said}");
+    assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3, "{said}");
     assert!(fs::read_to_string(&inventory).unwrap().contains("# Apache's, for now\nengine: zkctl\n"));
     assert!(!files(&project, "*/version-2/zkctl.*").is_empty());
     assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
@@ -138,9 +138,9 @@ fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
         .unwrap();
     let said = project.expect("migrate --to apache --yes", 4);
     assert!(said.contains("run the command again"), "{said}");
-    assert_eq!(project.expect("status", 0).matches("zkctl.0.1.0").count(), 3);
+    assert_eq!(project.expect("status", 0).matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3);
     let said = project.expect("migrate --to apache --yes", 0);
-    assert_eq!(said.matches("zkctl.0.1.0").count(), 0, "{said}");
+    assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 0, "{said}");
     assert_eq!(files(&project, "*/version-2/zkctl.*"), [""; 0], "Apache's server gets no marks of zkctl");
     assert_eq!(fs::read_to_string(zoo_cfg(&project, 1)).unwrap(), after);
     stop.store(true, Ordering::Relaxed);

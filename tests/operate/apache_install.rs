@@ -73,7 +73,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     let said = project.expect("rollback --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);
-    assert_eq!(said.matches("zkctl.0.1.0").count(), 3, "{said}");
+    assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3, "{said}");
     assert!(project.expect("rollback --yes", 1).contains("no node has a release from before"));
     let said = project.expect("migrate --to apache zk3 --yes", 0);
     assert_eq!(said.matches("Apache 3.9.6").count(), 1, "{said}");

@@ -63,7 +63,7 @@ fn migrations_that_are_interrupted_lose_nothing() {
             }
             let said = project.expect(&line, 0);
             let ours = if engine == "zkctl" { 3 } else { 0 };
-            assert_eq!(said.matches("zkctl.0.1.0").count(), ours, "{said}");
+            assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), ours, "{said}");
         }
     }
     stop.store(true, Ordering::Relaxed);

@@ -13,8 +13,7 @@
 //! | `null_server` | a server that does nothing, to measure the cost of the kernel and of the generator |
 //! | `usage` | reads CPU times |
 //! | `report` | the results, as a table and as JSON |
-//!
-//! Deliberately absent: printing (`cli`), and starting servers.
+//! | `scaling` | starts servers with more and more I/O threads, and compares them |
 
 mod connection;
 mod fan_out;
@@ -23,6 +22,7 @@ mod null_server;
 mod replies;
 mod report;
 mod requests;
+pub mod scaling;
 mod socket;
 mod subtree;
 mod usage;

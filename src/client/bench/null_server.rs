@@ -110,7 +110,7 @@ struct NullClient {
     opened: bool,
     /// It has asked for the end of its session.
     ends: bool,
-    /// It has changed something, and nobody has heard of it yet.
+    /// It has changed something, and its watchers are not notified yet.
     changed: bool,
 }
 

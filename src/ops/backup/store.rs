@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::archive::{pack, unpack};
 use super::manifest::Manifest;
 use crate::failure::{Failure, exit};
+use zkctl_proto::format::contents::Contents;
 
 /// A directory for files that are not complete, removed with its value.
 pub struct Stage(pub PathBuf);
@@ -39,6 +40,22 @@ impl Stage {
         fs::DirBuilder::new().mode(0o700).create(&path).map_err(failed)?;
         Ok(Stage(path))
     }
+
+    /// Packs the database that was copied here into an archive, named for cluster and time. Returns its path.
+    pub async fn pack(&self, manifest: &Manifest) -> Result<PathBuf, Failure> {
+        let name = format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""));
+        let (stage, manifest, archive) =
+            (self.0.clone(), manifest.clone(), self.0.join(format!("{name}.tar.gz")));
+        in_background(move || write_archive(&stage, &name, manifest, &archive).map(|()| archive)).await
+    }
+
+    /// Moves the archive durably into `dir`, and removes the stage. Returns the archive's new path.
+    pub fn publish(self, archive: &Path, dir: &Path) -> Result<PathBuf, Failure> {
+        let file = dir.join(archive.file_name().unwrap_or_default());
+        let renamed = fs::rename(archive, &file).and_then(|()| File::open(dir)?.sync_all());
+        renamed.map_err(|e| failed(format!("{}: {e}", file.display())))?;
+        Ok(file)
+    }
 }
 
 impl Drop for Stage {
@@ -48,7 +65,7 @@ impl Drop for Stage {
 }
 
 /// Writes an archive, and reads it back.
-pub fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -> Result<(), Failure> {
+fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -> Result<(), Failure> {
     let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
     // Whoever may read it sees all znodes, whatever their ACLs say.
     let file =
@@ -76,6 +93,36 @@ pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Fai
     all.truncate(all.len().saturating_sub(keep));
     all.iter().try_for_each(fs::remove_file).map_err(io)?;
     Ok(all)
+}
+
+/// Unpacks the backup `file` (`-` for stdin) into `stage`, where `read` reads its database. If that reads it `whole`, its contents
+/// must be those of the manifest. Returns the manifest with the contents that were read, and the database.
+pub fn open<D>(
+    file: &Path,
+    stage: &Path,
+    whole: bool,
+    read: impl FnOnce(&Path) -> Result<(Contents, D), String>,
+) -> Result<(Manifest, D), Failure> {
+    let is_stdin = file.as_os_str() == "-";
+    let name = if is_stdin { Path::new("standard input") } else { file }.display();
+    let named = |why: String| failed(format!("{name}: {why}"));
+    let manifest = match is_stdin {
+        true => unpack(io::stdin().lock(), Some(stage)),
+        false => unpack(BufReader::new(File::open(file).map_err(|e| named(e.to_string()))?), Some(stage)),
+    };
+    let manifest = manifest.map_err(|e| named(e.to_string()))?;
+    let (contents, database) = read(stage).map_err(named)?;
+    if whole && contents != manifest.contents {
+        return Err(named("the database in it is not the one that was backed up".into()));
+    }
+    Ok((Manifest { contents, ..manifest }, database))
+}
+
+/// Runs slow file work on another thread, so that Ctrl-C is still noticed.
+pub async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| Err(failed(e)))
 }
 
 fn failed(why: impl ToString) -> Failure {

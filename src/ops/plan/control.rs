@@ -112,6 +112,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
     }
     let seen = Seen::new(views, &MemberList::default(), &BTreeSet::new());
+    plan.leaderless = seen.change.model.leader().is_none();
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
     if due == 0 || !plan.refusals.is_empty() {
         return plan;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::connections::{self, Adopted, Progress};
 use super::differences::{self, Need, NodePlan};
 use super::membership::Change;
-use super::model::{Effect, Registry, each};
+use super::model::{Effect, Registry, each, set_of};
 use super::zoo_cfg_edit::edited;
 use super::{
     Action, Obstacle, Plan, Refusal, Seen, Step, apache, arithmetic, first_on_each_host, identity,
@@ -58,6 +58,8 @@ pub struct AllowedChanges {
     pub moves: BTreeSet<String>,
     /// Members whose hosts are gone for good.
     pub gone: BTreeSet<Sid>,
+    /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
+    pub forget: BTreeSet<Sid>,
     /// Servers that leave go on serving clients, without a vote.
     pub keep_old: bool,
 }
@@ -161,7 +163,12 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
         return Plan { refusals, ..Plan::default() };
     }
     let members = goal.ensemble.members();
-    let mut seen = Seen::new(views, &members, &goal.allowed.gone);
+    let AllowedChanges { gone, forget, .. } = &goal.allowed;
+    // A forgotten member leaves like one that is gone, but until then it may lead.
+    let mut seen = Seen::new(views, &members, &(gone - forget));
+    let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
+    seen.change.gone |= forgotten;
+    let leaderless = seen.change.model.leader().is_none();
     let outdated = views.iter().filter(|view| view.in_inventory).filter(|view| {
         let facts = view.facts.as_ref().ok();
         facts.is_some_and(|facts| !differences::reasons_to_restart(goal, view, facts).is_empty())
@@ -186,7 +193,8 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let kept = views.iter().filter(is_kept).filter_map(|view| differences::of_kept(view, &cluster_file));
     let nodes: Vec<NodePlan> = differing.chain(kept).collect();
     let may_lose_writes = seen.change.gives_up_a_majority();
-    let mut plan = Plan { nodes, refusals, initialize, may_lose_writes, ..Plan::default() };
+    refusals.extend((may_lose_writes && forgotten != 0).then(refuse_minority));
+    let mut plan = Plan { nodes, refusals, initialize, may_lose_writes, leaderless, ..Plan::default() };
     // The list that all go by, where it changes while they run.
     let common = last.values().next().filter(|_| seen.change.live);
     plan.steps = before_the_moves(goal, views, &plan, &steps, common);
@@ -212,9 +220,17 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     if let Some(live) = &seen.live {
         plan.notes.extend(changed_by_clients(goal, views, live));
     }
+    each(forgotten).for_each(|server| end.model.forget(server));
     later(goal, views, &end, &mut plan);
     notes(goal, views, &members, &mut plan);
     plan
+}
+
+/// Forgotten members may hold acknowledged writes, and may go on as an ensemble of their own.
+fn refuse_minority() -> Refusal {
+    let message = "the other voters are no majority without the members of --forget, which may still run; start those, or use --gone \
+                   if they are permanently lost";
+    Refusal { exit: exit::QUORUM, message: message.into() }
 }
 
 /// Whether this is the first start of a new ensemble, and what is in its way.

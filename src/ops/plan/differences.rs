@@ -42,6 +42,9 @@ pub struct NodePlan {
     pub why: Vec<String>,
     /// The release it gets, if it has another one.
     pub release: Option<String>,
+    /// The release that `release` replaces.
+    #[serde(skip)]
+    pub replaces: Option<String>,
     pub files: Vec<FileChange>,
 }
 
@@ -93,7 +96,8 @@ pub(super) fn of(
         why.push("bin leads to another release".into());
     }
     let release = release.filter(|_| other_release).map(str::to_owned);
-    Some(NodePlan { node: view.node.name.clone(), need, why, release, files: changes })
+    let replaces = facts.release.clone().filter(|_| other_release);
+    Some(NodePlan { node: view.node.name.clone(), need, why, release, replaces, files: changes })
 }
 
 /// What a server that goes on outside the ensemble needs: from its host, too, the others are found if they are to be given up again.
@@ -106,6 +110,7 @@ pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
         need: Need::Files,
         why,
         release: None,
+        replaces: None,
         files: Vec::new(),
     })
 }

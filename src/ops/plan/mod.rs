@@ -233,6 +233,9 @@ pub struct Plan {
     /// Client connections of servers that stop for good and were moved away from: the clients may know no other addresses.
     #[serde(skip)]
     pub stranded_clients: u64,
+    /// Whether no server leads before the first step.
+    #[serde(skip)]
+    pub leaderless: bool,
 }
 
 impl Plan {

@@ -71,7 +71,12 @@ pub(super) async fn converge(
     let job = Job::new(context, ensemble);
     let mut views = job.settled_facts().await;
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
-    let goal = goal(&job, renderer, program, options.allowed.clone(), &views);
+    let mut allowed = options.allowed.clone();
+    // A forgotten member that can be reached leaves like any other, and is stopped.
+    let is_known =
+        |sid| views.iter().any(|view| view.node.sid == sid && (view.in_inventory || view.facts.is_ok()));
+    allowed.gone.extend(allowed.forget.iter().filter(|sid| !is_known(**sid)));
+    let goal = goal(&job, renderer, program, allowed, &views);
     let (certificates, authority) = certificates::issue(&job.ensemble, &views)?;
     let goal = Arc::new(Goal { archive, certificates, ..goal });
     let outcome = carry_out(&job, options, &Wish { authority, ..wish }, goal, views).await;

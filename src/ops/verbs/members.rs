@@ -174,6 +174,10 @@ fn edit(
                     let next = format!("to move it: zkctl replace {} --host {}", node.name, new.host);
                     return Err(Failure::new(exit::USAGE, what).next(next));
                 }
+                if *role == Role::Observer && node.role != *role {
+                    let convert = MemberChange::Convert { name: node.name.clone(), role: *role };
+                    return edit(context, inventory, &convert, file, base);
+                }
                 already(format!("{} is in the inventory already", node.name));
                 return Ok(Edited { verb, text: None, question });
             }

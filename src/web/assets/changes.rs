@@ -10,7 +10,7 @@ use zkctl_proto::format::files;
 use zkctl_proto::format::txn_log::{Records, find_record};
 use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 
-/// Changes that the page shows.
+/// Changes that the web UI shows.
 pub const CHANGES: usize = 1000;
 /// Log files that are read at most, newest first.
 const FILES_MAX: usize = 3;

@@ -1,4 +1,4 @@
-//! The state of an ensemble: `zkctl status -o json` and the page have it in this form.
+//! The state of an ensemble: `zkctl status -o json` and the web UI have it in this form.
 
 use serde::Serialize;
 
@@ -79,7 +79,7 @@ pub struct Row {
 pub enum Health {
     /// Every node serves in its role.
     Healthy,
-    /// One server serves, and cannot see how the others are. Only the page of an admin port says so.
+    /// One server serves, and cannot see how the others are. Only the web UI of an admin port says so.
     Unknown,
     /// Writes are acknowledged, but something is wrong.
     Degraded,

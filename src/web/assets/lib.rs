@@ -1,4 +1,4 @@
-//! The page about an ensemble, which `zkctl ui` and a server's admin port both serve: its files, the form of the answers that it
+//! The web UI of an ensemble, which `zkctl ui` and a server's admin port both serve: its files, the form of the answers that it
 //! reads, and the header fields that keep other sites away from it.
 //!
 //! | file | owns |
@@ -16,7 +16,7 @@ pub mod ensemble;
 pub mod sessions;
 pub mod znode;
 
-/// A file of the page.
+/// A file of the web UI.
 #[derive(Clone, Copy, Debug)]
 pub struct File {
     pub path: &'static str,
@@ -33,7 +33,7 @@ macro_rules! file {
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// All of them. The first is the page itself.
+/// All of them. The first is the HTML page.
 pub const FILES: &[File] = &[
     file!("/", "index.html", "text/html; charset=utf-8"),
     file!("/style.css", "style.css", "text/css; charset=utf-8"),
@@ -48,7 +48,7 @@ pub const FILES: &[File] = &[
     file!("/changes.js", "changes.js", SCRIPT),
 ];
 
-/// Sent with every answer. Nothing but the page's own files is loaded, and no other page can show it in a frame.
+/// Sent with every answer. Nothing but the web UI's own files is loaded, and no other page can show it in a frame.
 pub const HEADERS: &[(&str, &str)] = &[
     (
         "content-security-policy",

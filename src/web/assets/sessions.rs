@@ -119,7 +119,7 @@ pub struct SessionsWanted {
     /// Only connections with this text in their session, address or server, or in a path.
     #[serde(default)]
     pub find: String,
-    /// How many rows the page shows.
+    /// How many rows the web UI shows.
     pub count: usize,
     /// The session or address whose paths are shown.
     #[serde(default)]
@@ -148,7 +148,7 @@ impl Sessions {
         }
     }
 
-    /// Puts connections in the order in which the page shows them.
+    /// Puts connections in the order in which the web UI shows them.
     pub fn sort(&mut self) {
         self.refused.sort_unstable();
         self.refused.dedup();

@@ -1,4 +1,4 @@
-//! Znodes as the page reads them.
+//! Znodes as the web UI reads them.
 
 use std::collections::VecDeque;
 
@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use super::hex;
 use zkctl_proto::wire::reply::Stat;
 
-/// Children in one answer. The page asks for more when it is told to.
+/// Children in one answer. The web UI asks for more when it is told to.
 pub const CHILDREN: usize = 200;
 
 /// Znodes that a search still has to visit at most.
 const SEARCHED_MAX: usize = 200_000;
-/// How long a search through the tree goes on, in milliseconds: as long as somebody waits who is typing, and who has asked for more.
+/// How long a search through the tree goes on, in milliseconds: while the user types, and after a request for more.
 const SEARCH_MS: u64 = 300;
 const LONG_SEARCH_MS: u64 = 20_000;
 

@@ -106,7 +106,7 @@ pub(super) async fn ensemble(State(site): Shared) -> impl IntoResponse {
 
 #[derive(Deserialize)]
 pub(super) struct HistoryWanted {
-    /// The second up to which the page knows it.
+    /// The second up to which the web UI knows it.
     after: u64,
 }
 
@@ -127,7 +127,7 @@ pub(super) async fn history(State(site): Shared, Query(wanted): Query<HistoryWan
 /// The last changes of znodes. Any server has them; the leader has them first.
 pub(super) async fn changes(State(site): Shared) -> Reply {
     let told = last_changes(&site).await;
-    // Beside Apache's servers that somebody else installed there may be no agent yet.
+    // Beside Apache's servers that zkctl did not install there may be no agent yet.
     if told.is_ok() || !site.ensemble.nodes.iter().any(Node::is_foreign) {
         return told;
     }

@@ -7,9 +7,9 @@
 //! | `tree` | znodes: reading them, and changing them if that is allowed |
 //! | `sessions` | sessions with their watches and ephemerals |
 //!
-//! The page itself is `zkctl_web_assets`, which the servers' admin ports have, too.
+//! The web UI itself is `zkctl_web_assets`, which the servers' admin ports have, too.
 //!
-//! Deliberately absent: any way to change the servers themselves. The verbs do that, which show a plan first.
+//! Deliberately absent: any way to change the servers themselves. The commands do that, which show a plan first.
 
 mod ensemble;
 mod guard;
@@ -47,7 +47,7 @@ struct Site {
     observer: Observer,
     tree: Tree,
     sessions: Told,
-    /// Whether the page may change znodes.
+    /// Whether the web UI may change znodes.
     allow_changes: bool,
 }
 
@@ -64,15 +64,15 @@ impl IntoResponse for Refusal {
 
 type Reply = Result<Json<Value>, Refusal>;
 
-/// The page has no terminal to report to: it shows the state itself.
+/// The web UI has no terminal to report to: it shows the state itself.
 struct Silent;
 
 impl Reporter for Silent {
     fn report(&self, _: &Event<'_>) {}
 }
 
-/// Serves the page on this machine until the operator ends it. `port` 0 takes a free one. `tls` is how to connect to servers, if the
-/// operator has named files for it. `opened` gets the address that lets a browser in.
+/// Serves the web UI on this machine until the operator ends it. `port` 0 takes a free one. `tls` is how to connect to servers,
+/// if the operator has named files for it. `opened` gets the address that lets a browser in.
 pub async fn serve(
     context: &Context,
     port: u16,

@@ -20,7 +20,7 @@ use zkctl_web_assets::sessions::{Sessions, SessionsWanted};
 
 /// How long a server may take to answer a word.
 const ANSWER: Duration = Duration::from_secs(3);
-/// How long an answer of the servers is used: somebody who types a search asks many times.
+/// How long an answer of the servers is used: a search sends a request for each key.
 const FRESH: Duration = Duration::from_secs(4);
 /// The servers rest for this multiple of the time that they took: long lists are made by the threads that serve.
 const REST: u32 = 10;

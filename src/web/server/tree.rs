@@ -1,4 +1,4 @@
-//! Znodes, read and changed by an ordinary client with the permissions of whoever has logged in.
+//! Znodes, read and changed by an ordinary client with the permissions of the authenticated user.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ use zkctl_client::{
 use zkctl_proto::wire::acl::perms;
 use zkctl_web_assets::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
 
-/// A long list of names is read again after this multiple of the time that it took, so that nobody else waits for it.
+/// A long list of names is read again after this multiple of the time that it took, so that it does not delay other clients.
 const REST: u32 = 50;
 /// Requests in flight during a search.
 const AT_ONCE: usize = 64;
 /// How long a page waits for a server.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// The client behind the page.
+/// The client behind the web UI.
 pub(super) struct Tree {
     servers: Vec<(String, u16)>,
     tls: Option<Tls>,
@@ -67,14 +67,14 @@ impl Tree {
 
     async fn client(&self) -> Client {
         let mut identity = self.identity.lock().await;
-        // A client that was given up, for example because the servers refuse its login, does not come back.
+        // A client that was given up, for example because the servers refuse its authentication, does not come back.
         if identity.client.as_ref().is_some_and(|client| client.link() == Link::Closed) {
             *identity = Identity::default();
         }
         identity.client.get_or_insert_with(|| self.connect()).clone()
     }
 
-    /// Those of the paths whose names whoever is logged in may see: their parents may be read.
+    /// The paths that the authenticated user may see: those whose parent it may read.
     pub(super) async fn known(&self, mut paths: BTreeSet<String>) -> BTreeSet<String> {
         if paths.is_empty() {
             return paths;
@@ -88,7 +88,7 @@ impl Tree {
                 let client = client.clone();
                 asked.spawn(async move {
                     let path = if parent.is_empty() { "/" } else { &parent };
-                    // Whoever may read a znode may read its ACL.
+                    // Permission to read a znode includes its ACL.
                     client.acl(path).await.ok().map(|_| parent)
                 });
             }
@@ -144,7 +144,7 @@ fn explain(error: &ClientError, path: &str) -> Refusal {
     Refusal(status, what)
 }
 
-/// The names of the children of one znode, in order. The page asks for them again and again while somebody looks at it: part by
+/// The names of the children of one znode, in order. The web UI asks for them again and again while it is shown: part by
 /// part, and with each letter of a search.
 struct Names {
     path: String,
@@ -264,13 +264,13 @@ pub(super) async fn log_out(State(site): Shared) -> Reply {
     Ok(Json(json!({})))
 }
 
-/// The client for a change. A login is no permission to change things: anybody can log in, with any password.
+/// The client for a change. Authentication alone does not permit changes: it succeeds with any password.
 async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
     if !site.allow_changes {
         let why = "This page only reads. `zkctl ui --allow-changes` lets it change znodes.";
         return Err(Refusal(StatusCode::FORBIDDEN, why.into()));
     }
-    // Whoever changes something looks whether it is there.
+    // After a change the user expects to see it.
     *site.tree.names.lock().await = None;
     Ok(site.tree.client().await)
 }
@@ -281,7 +281,7 @@ pub(super) struct Creation {
     data: String,
     /// Whether the server appends a number to the name.
     sequential: bool,
-    /// Whether only who is logged in may use it.
+    /// Whether only the authenticated user may use it.
     #[serde(default)]
     own: bool,
 }

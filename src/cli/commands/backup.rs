@@ -1,0 +1,140 @@
+//! `zkctl backup` and `zkctl backup verify`.
+
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _, Write as _};
+
+use super::prelude::*;
+use zkctl_ops::backup::manifest::Manifest;
+use zkctl_ops::backup::store::{self, Stage, purge};
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_runtime::{Database, Until};
+
+/// Copy all data from a server, which keeps serving
+#[derive(Parser)]
+#[command(name = "backup", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl backup --to /backup/zookeeper --keep 14
+  zkctl backup --to - | ssh nas 'cat > zookeeper.tar.gz'
+  zkctl backup zk3 --to .
+  zkctl backup verify /backup/zookeeper/prod-20261222T040000Z.tar.gz
+
+Every write that was acknowledged before is in it. A backup is read back before
+it gets its name, or goes to standard output. One that fails leaves nothing, and
+the exit code is not 0. Reading back takes as much memory as a server has.
+`tar` opens backups too; version-2 in them is a data directory.")]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(super) struct Backup {
+    #[command(subcommand)]
+    verify: Option<Verify>,
+    /// Take the files of this node; by default, of one that serves and does not lead
+    #[arg(add = complete::nodes())]
+    node: Option<String>,
+    /// The directory that gets the backup; - for standard output
+    #[arg(long, value_name = "DIR", required = true)]
+    to: Option<PathBuf>,
+    /// Delete all but the newest N backups of this cluster in DIR afterwards
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
+}
+
+#[derive(Subcommand)]
+enum Verify {
+    /// Read backups, and show what they contain
+    Verify {
+        /// The backups
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+}
+
+impl Run for Backup {
+    fn run(self, cli: Invocation) -> u8 {
+        match (&self.verify, &self.to) {
+            (Some(Verify::Verify { files }), _) => verify(files, cli.screen),
+            (None, Some(to)) => cli.operate(async |context, screen| backup(context, &self, to, screen).await),
+            (None, None) => exit::USAGE,
+        }
+    }
+}
+
+async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> Result<u8, Failure> {
+    let to_stdout = to.as_os_str() == "-";
+    if to_stdout && wanted.keep.is_some() {
+        let why = "--keep needs a directory: what standard output becomes is not known";
+        return Err(Failure::new(exit::USAGE, why));
+    }
+    if to_stdout && io::stdout().is_terminal() {
+        let failure = Failure::new(exit::USAGE, "a backup is no text, and standard output is this terminal");
+        return Err(failure.next("send it to a file or a program: `zkctl backup --to - >FILE`"));
+    }
+    let dir = if to_stdout { std::env::temp_dir() } else { context.directory.join(to) };
+    fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
+    let stage = Stage::new(&dir)?;
+    let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
+    let manifest = zkctl_ops::backup::backup(context, wanted.node.as_deref(), &stage.0, read).await?;
+    let archive = stage.pack(&manifest).await?;
+    if to_stdout {
+        store::in_background(move || copy_out(&archive)).await?;
+        err(&format!("{}the backup is on standard output\n", summary(&manifest)));
+        return Ok(0);
+    }
+    let file = stage.publish(&archive, &dir)?;
+    let removed = wanted.keep.map_or(Ok(Vec::new()), |keep| purge(&dir, &manifest.cluster, keep as usize))?;
+    if screen.json {
+        print_json(&json!({ "schema": 1, "file": file, "backup": manifest, "removed": removed }));
+        return Ok(0);
+    }
+    out(&format!("{}{}\n", summary(&manifest), file.display()));
+    for old in removed {
+        out(&format!("removed {}\n", old.display()));
+    }
+    Ok(0)
+}
+
+/// Copies the verified archive to stdout. A pipe that closes early fails the backup.
+fn copy_out(archive: &Path) -> Result<(), Failure> {
+    let mut stdout = io::stdout().lock();
+    let copied = File::open(archive).and_then(|mut file| io::copy(&mut file, &mut stdout));
+    copied
+        .and_then(|_| stdout.flush())
+        .map_err(|e| Failure::new(exit::FAILED, format!("writing to standard output: {e}")))
+}
+
+/// A backup's contents as text.
+fn summary(manifest: &Manifest) -> String {
+    let Contents { first_zxid, last_zxid, last_time, znodes, bytes, ephemerals, sessions, digest } =
+        &manifest.contents;
+    let time = last_time.as_deref().map(|time| format!(" of {time}")).unwrap_or_default();
+    let note = match digest {
+        Digest::Differs => "\nwarning: the znodes are not those that the leader had",
+        Digest::Same | Digest::Absent => "",
+    };
+    format!(
+        "cluster {}, from {} at {}\n{znodes} znodes with {bytes} bytes, {ephemerals} of them ephemeral; {sessions} sessions\n\
+         up to zxid {last_zxid}{time}; can be restored as of each zxid since {first_zxid}{note}\n",
+        manifest.cluster, manifest.node, manifest.taken
+    )
+}
+
+/// Unpacks a backup into `stage` and reads its database up to `until`. The manifest that it returns describes that database.
+pub(super) fn open(file: &Path, stage: &Path, until: Until) -> Result<(Manifest, Database), Failure> {
+    let read =
+        |dir: &Path| Database::read(dir, until).map(|database| (database.contents().clone(), database));
+    store::open(file, stage, until == Until::End, read)
+}
+
+fn verify(files: &[PathBuf], screen: Screen) -> u8 {
+    let mut code = 0;
+    for file in files {
+        let opened = Stage::new(&std::env::temp_dir()).and_then(|stage| open(file, &stage.0, Until::End));
+        match opened {
+            Ok((manifest, _)) if screen.json => {
+                out(&format!("{}\n", json!({ "schema": 1, "file": file, "backup": manifest })));
+            }
+            Ok((manifest, _)) => out(&format!("{}: whole\n{}", file.display(), summary(&manifest))),
+            Err(failure) => code = refuse(failure.exit, &failure.what),
+        }
+    }
+    code
+}

@@ -1,0 +1,247 @@
+//! `zkctl bench`: the flags and the output of the load generator.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::ValueEnum;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+use super::prelude::*;
+use zkctl_client::bench::scaling::{self, Row};
+use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
+use zkctl_client::{ServerList, Tls, mismatch};
+use zkctl_ops::event::Question;
+
+/// Load servers and measure them
+#[derive(Parser)]
+#[command(name = "bench")]
+#[command(after_help = "\
+Examples
+  zkctl bench
+  zkctl bench --mix set -c 50 -p 16 127.0.0.1:2181
+  zkctl bench --null -c 64 -p 16
+  zkctl bench --mix watch -c 5000 127.0.0.1:2181  # with maxClientCnxns: 0
+  zkctl bench --mix get -c 64 --scaling
+
+It makes its znodes below /zkctl-bench-<pid> and removes them at the end, also
+when interrupted. At a fixed rate requests leave when they are due, as those of
+many independent clients do, and latency counts from when a request was due.")]
+pub(super) struct Bench {
+    /// Servers as HOST:PORT; the inventory's nodes by default. Sessions are spread over them in turn
+    #[arg(value_name = "SERVER", value_delimiter = ',')]
+    servers: Vec<String>,
+    /// Sessions, each with a connection of its own
+    #[arg(short, long, value_name = "N", default_value_t = 16)]
+    connections: usize,
+    /// Requests that each session keeps in flight
+    #[arg(short, long, value_name = "N", default_value_t = 1)]
+    pipeline: usize,
+    /// What to ask for
+    #[arg(short, long, value_enum, default_value_t = Operations::Mixed)]
+    mix: Operations,
+    /// Bytes of data in each znode
+    #[arg(short, long, value_name = "BYTES", default_value_t = 1024)]
+    size: usize,
+    /// Znodes that get and set choose from
+    #[arg(short, long, value_name = "N", default_value_t = 1000)]
+    keys: u64,
+    /// Measure for so long
+    #[arg(short, long, value_name = "SECONDS", default_value_t = 10.0)]
+    time: f64,
+    /// Measure so many operations instead
+    #[arg(short = 'n', long, value_name = "N", conflicts_with = "time")]
+    count: Option<u64>,
+    /// Load before measuring
+    #[arg(long, value_name = "SECONDS", default_value_t = 1.0)]
+    warm_up: f64,
+    /// Requests per second in all, sent when due; latency counts from then
+    #[arg(short, long, value_name = "N")]
+    rate: Option<u64>,
+    /// Report the CPU time and memory of these processes of this host, such as 812,813
+    #[arg(long, value_name = "PID", value_delimiter = ',')]
+    server_pids: Vec<u32>,
+    /// Measure a server that does nothing: the cost of the kernel alone
+    #[arg(long)]
+    null: bool,
+    /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and
+    /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
+    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert"])]
+    scaling: bool,
+    /// Leave the znodes of the run where they are
+    #[arg(long)]
+    keep: bool,
+    /// Seed of the choice of keys
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    seed: u64,
+    #[command(flatten)]
+    tls: TlsFiles,
+}
+
+/// Mixes of operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Operations {
+    /// setData of random keys
+    Set,
+    /// getData of random keys
+    Get,
+    /// create of new znodes
+    Create,
+    /// Nine getData to one setData
+    Mixed,
+    /// Sessions that are opened and closed
+    Connect,
+    /// Changes of one znode that all sessions watch, until the last of them has heard
+    Watch,
+    /// Nothing, to see what idle sessions cost
+    Idle,
+}
+
+impl Bench {
+    /// `tls`: how to connect, if the operator has named files for it.
+    fn options(&self, tls: Option<&Tls>) -> Result<BenchOptions, String> {
+        let seconds = |value: f64, flag: &str| {
+            Duration::try_from_secs_f64(value).map_err(|_| format!("{flag} {value} is no time"))
+        };
+        let length = match self.count {
+            Some(count) => Length::Operations(count),
+            None => Length::Time(seconds(self.time, "--time")?),
+        };
+        Ok(BenchOptions {
+            servers: self.servers.clone(),
+            tls: tls.map(Tls::config),
+            connections: self.connections,
+            pipeline: self.pipeline,
+            mix: match self.mix {
+                Operations::Set => Mix::Set,
+                Operations::Get => Mix::Get,
+                Operations::Create => Mix::Create,
+                Operations::Mixed => Mix::Mixed,
+                Operations::Connect => Mix::Connect,
+                Operations::Watch => Mix::Watch,
+                Operations::Idle => Mix::Idle,
+            },
+            value_bytes: self.size,
+            keys: self.keys,
+            warm_up: seconds(self.warm_up, "--warm-up")?,
+            length,
+            rate: self.rate,
+            server_pids: self.server_pids.clone(),
+            null: self.null,
+            keep: self.keep,
+            seed: self.seed,
+            stop: Arc::default(),
+        })
+    }
+}
+
+/// The first SIGINT, SIGTERM or SIGHUP stops the load, which cleans up; a second one terminates the process. `timeout` sends two
+/// at once, which count as one.
+fn stop_on_interrupt(stop: &Arc<AtomicBool>) -> std::io::Result<()> {
+    const AT_ONCE: Duration = Duration::from_millis(500);
+    let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP])?;
+    let stop = Arc::clone(stop);
+    thread::Builder::new().name("signals".into()).spawn(move || {
+        let mut first = None;
+        for _ in signals.forever() {
+            if first.get_or_insert_with(Instant::now).elapsed() > AT_ONCE {
+                std::process::exit(130);
+            }
+            stop.store(true, Ordering::Relaxed);
+        }
+    })?;
+    Ok(())
+}
+
+/// Prints an error and returns `code`.
+fn fail(text: &str, code: u8) -> u8 {
+    err(&format!("zkctl bench: {text}\n"));
+    code
+}
+
+/// Compares servers with more and more I/O threads. Returns the exit code.
+fn compare(options: &BenchOptions, screen: Screen) -> u8 {
+    let (mix, is_text) = (options.mix.name(), !screen.json);
+    if !options.mix.is_stream() {
+        let why = format!("--scaling needs requests, and `{mix}` is about sessions");
+        return fail(&format!("{why}; use -m get, set, create or mixed"), 2);
+    }
+    if is_text {
+        let BenchOptions { value_bytes, connections, pipeline, .. } = options;
+        out(&format!(
+            "{mix} of {value_bytes} bytes, {connections} connections x {pipeline} in flight, one server\n"
+        ));
+        out(&format!("{}\n", scaling::HEAD));
+    }
+    let each = |row: &Row| {
+        if is_text {
+            out(&format!("{}\n", row.line()));
+        }
+    };
+    match scaling::run(options, each) {
+        Ok(scaling) if !is_text => print_json(&scaling),
+        Ok(scaling) if !scaling.apart => out(&format!(
+            "Server and clients share the {} cores of this machine, so ops/s shows no gain.\n\
+             Read `serial` in a row with fronts: it is the main loop's part of the work,\n\
+             which more cores cannot share.\n",
+            scaling.cores
+        )),
+        Ok(_) => {}
+        Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {
+            return fail(&error.to_string(), 130);
+        }
+        Err(error) => return fail(&error.to_string(), 1),
+    }
+    0
+}
+
+impl Run for Bench {
+    fn run(self, cli: Invocation) -> u8 {
+        let options = self.tls.load().and_then(|tls| Ok((self.options(tls.as_ref())?, tls)));
+        let (mut options, given) = match options {
+            Ok(options) => options,
+            Err(text) => return fail(&text, 2),
+        };
+        zkctl_runtime::raise_file_limit();
+        if let Err(error) = stop_on_interrupt(&options.stop) {
+            return fail(&error.to_string(), 1);
+        }
+        if self.scaling {
+            return compare(&options, cli.screen);
+        }
+        let lacks_servers = options.servers.is_empty() && !options.null;
+        if lacks_servers
+            && cli.globals.inventory.is_none()
+            && let Some(server) = compat::local_server()
+        {
+            err(&format!("no inventory: loading {server}\n"));
+            options.servers.push(server);
+        } else if lacks_servers {
+            let ask = |cluster: &str| Some(Question::plain(format!("Put cluster {cluster} under load?")));
+            match cli.servers("zkctl bench HOST:PORT", given, ask) {
+                Ok((list, tls)) => {
+                    options.servers = list.to_string().split(',').map(str::to_owned).collect();
+                    options.tls = tls.map(|tls| tls.config());
+                }
+                Err(failure) => return cli.screen.fail(&failure),
+            }
+        }
+        // The load itself would go on trying for half a minute.
+        let first = options.servers.first().and_then(|server| server.parse::<ServerList>().ok());
+        if let Some(server) = first.as_ref().and_then(|list| list.servers.first())
+            && let Ok(Some(why)) = block_on(mismatch(server, options.tls.is_some()))
+        {
+            return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
+        }
+        match run_load(&options) {
+            Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
+            Ok(report) => out(&report.to_table()),
+            Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),
+            Err(error @ BenchError::Interrupted) => return fail(&error.to_string(), 130),
+            Err(error) => return fail(&error.to_string(), 1),
+        }
+        0
+    }
+}

@@ -1,0 +1,115 @@
+//! `zkctl check`: prints each finding with its fix.
+
+use super::prelude::*;
+use zkctl_ops::check::{Checked, Finding, Severity, exit_code};
+
+/// Find what would make a deploy fail or a server slow
+#[derive(Parser)]
+#[command(name = "check", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl check inventories/prod.yaml
+  zkctl check zk3
+  zkctl check -o json | jq '.findings[].fix'
+
+All hosts are asked at once: ssh and sudo, ports from each host to the others,
+names, clocks, disks, limits, other clusters. Each finding comes with its fix.
+Nothing is changed; to time its disk, each host writes a small file and removes
+it again.
+
+Exit code: 0 nothing is in the way of a deploy (there may be warnings), 8 a host
+cannot work as it is, 4 a host cannot be reached.")]
+pub(super) struct Check {
+    #[command(flatten)]
+    nodes: Nodes,
+}
+
+impl Run for Check {
+    fn run(self, cli: Invocation) -> u8 {
+        cli.on(self.nodes.inventory()).operate(async |context, screen| {
+    let checked = zkctl_ops::check::check(context, &self.nodes.names()).await?;
+    if screen.json {
+        let Checked { cluster, hosts, findings } = &checked;
+        print_json(&json!({
+            "schema": 1, "cluster": cluster, "hosts": hosts, "summary": summary(&checked), "findings": findings,
+        }));
+    } else {
+        out(&text(&checked, screen.colour_out));
+    }
+    Ok(exit_code(&checked.findings))
+})
+    }
+}
+
+fn text(checked: &Checked, colour: bool) -> String {
+    let lines: String = checked.findings.iter().map(|finding| lines(finding, colour)).collect();
+    format!("{lines}{}\n", summary(checked))
+}
+
+fn lines(finding: &Finding, colour: bool) -> String {
+    let (word, code) = match finding.severity {
+        Severity::Error => ("error", "31"),
+        Severity::Unreachable => ("unreachable", "31"),
+        Severity::Warning => ("warning", "33"),
+    };
+    let at = match (finding.nodes.join(", "), finding.hosts.as_slice()) {
+        (nodes, _) if nodes.is_empty() => String::new(),
+        (nodes, [host]) if nodes != *host => format!(" {nodes} ({host}):"),
+        (nodes, _) => format!(" {nodes}:"),
+    };
+    let fix = if finding.fix.is_empty() { String::new() } else { format!("  fix: {}\n", finding.fix) };
+    format!("{}{at} {}\n{fix}", paint(colour, code, &format!("{word}:")), finding.what)
+}
+
+/// What was found, in one line.
+fn summary(checked: &Checked) -> String {
+    let count = |severity: Severity| checked.findings.iter().filter(|f| f.severity == severity).count();
+    let number = |n: usize, one: &str, many: &str| match n {
+        0 => None,
+        1 => Some(format!("1 {one}")),
+        n => Some(format!("{n} {many}")),
+    };
+    let unreachable: usize =
+        checked.findings.iter().filter(|f| f.severity == Severity::Unreachable).map(|f| f.hosts.len()).sum();
+    let parts = [
+        number(count(Severity::Error), "error", "errors"),
+        number(unreachable, "host cannot be reached", "hosts cannot be reached"),
+        number(count(Severity::Warning), "warning", "warnings"),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    let hosts = number(checked.hosts, "host", "hosts").unwrap_or_default();
+    let verdict = match exit_code(&checked.findings) {
+        0 => "ready",
+        _ => "not ready",
+    };
+    let found = if parts.is_empty() { "nothing is wrong".to_owned() } else { parts.join(", ") };
+    format!("{verdict}: {hosts} checked, {found}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finding(severity: Severity, nodes: &[&str], hosts: &[&str]) -> Finding {
+        let list = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        let (nodes, hosts) = (list(nodes), list(hosts));
+        Finding { severity, nodes, hosts, from: Vec::new(), what: "it is so".into(), fix: "do that".into() }
+    }
+
+    #[test]
+    fn each_finding_has_its_place_and_its_fix() {
+        let mut checked = Checked { cluster: "prod".into(), hosts: 3, findings: Vec::new() };
+        assert_eq!(text(&checked, false), "ready: 3 hosts checked, nothing is wrong\n");
+        checked.findings = vec![finding(Severity::Warning, &["zk1", "zk2"], &["10.0.0.1", "10.0.0.2"])];
+        let expected = "warning: zk1, zk2: it is so\n  fix: do that\nready: 3 hosts checked, 1 warning\n";
+        assert_eq!(text(&checked, false), expected);
+        checked.findings = vec![
+            finding(Severity::Error, &["zk1"], &["10.0.0.1"]),
+            finding(Severity::Error, &[], &[]),
+            finding(Severity::Unreachable, &["zk3"], &["zk3"]),
+        ];
+        let expected = "error: zk1 (10.0.0.1): it is so\n  fix: do that\nerror: it is so\n  fix: do that\n\
+            unreachable: zk3: it is so\n  fix: do that\nnot ready: 3 hosts checked, 2 errors, 1 host cannot be reached\n";
+        assert_eq!(text(&checked, false), expected);
+    }
+}

@@ -1,0 +1,114 @@
+//! The commands that start and stop servers or transfer leadership: `start`, `stop`, `restart` and `lead`.
+
+use super::prelude::*;
+use zkctl_ops::verbs::{ControlOptions, Verb};
+
+/// Start nodes
+#[derive(Parser)]
+#[command(name = "start", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl start
+  zkctl start zk2")]
+pub(super) struct Start {
+    #[command(flatten)]
+    control: Control,
+}
+
+impl Run for Start {
+    fn run(self, cli: Invocation) -> u8 {
+        self.control.run(cli, Verb::Start, false)
+    }
+}
+
+/// Stop nodes
+#[derive(Parser)]
+#[command(name = "stop")]
+#[command(after_help = "\
+Examples
+  zkctl stop
+  zkctl stop zk2 --yes
+
+Stopping some nodes is refused when the others would lose their quorum, unless
+--force is given.")]
+pub(super) struct Stop {
+    #[command(flatten)]
+    control: Control,
+    /// Stop even if the others lose their quorum
+    #[arg(long)]
+    force: bool,
+}
+
+impl Run for Stop {
+    fn run(self, cli: Invocation) -> u8 {
+        self.control.run(cli, Verb::Stop, self.force)
+    }
+}
+
+/// Do a rolling restart of nodes, the leader last
+#[derive(Parser)]
+#[command(name = "restart")]
+#[command(after_help = "\
+Examples
+  zkctl restart
+  zkctl restart zk1 zk2
+
+Each restart is proven by an acknowledged write before the next. The command
+asks first if writes would stop, and if no server leads: then it restarts all
+at once.")]
+pub(super) struct Restart {
+    #[command(flatten)]
+    control: Control,
+}
+
+impl Run for Restart {
+    fn run(self, cli: Invocation) -> u8 {
+        self.control.run(cli, Verb::Restart, false)
+    }
+}
+
+/// Transfer leadership to a node; clients stay connected
+#[derive(Parser)]
+#[command(name = "lead", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl lead zk3
+  zkctl lead zk3 --dry-run
+
+There is no election. Writes wait some milliseconds, and clients stay connected.
+`stop`, `restart` and `upgrade` transfer leadership by themselves.")]
+pub(super) struct Lead {
+    /// The next leader
+    #[arg(add = complete::nodes())]
+    node: String,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Lead {
+    fn run(self, cli: Invocation) -> u8 {
+        let options = ControlOptions { nodes: vec![self.node], force: false, dry_run: self.dry.dry_run };
+        cli.change(&self.dry, async |context| verbs::control(context, Verb::Lead, &options).await)
+    }
+}
+
+/// The flags of `start`, `stop` and `restart`.
+#[derive(Args)]
+struct Control {
+    #[command(flatten)]
+    nodes: Nodes,
+    #[command(flatten)]
+    dry: DryRun,
+    #[command(flatten)]
+    old: compat::Limit,
+}
+
+impl Control {
+    fn run(self, cli: Invocation, verb: Verb, force: bool) -> u8 {
+        let (inventory, mut nodes) = self.nodes.split();
+        nodes.extend_from_slice(&self.old.limit);
+        let options = ControlOptions { nodes, force, dry_run: self.dry.dry_run };
+        let work = async |context: &Context| verbs::control(context, verb, &options).await;
+        self.old.exit_code(cli.on(inventory).change(&self.dry, work))
+    }
+}

@@ -1,0 +1,31 @@
+//! `zkctl destroy`.
+
+use super::prelude::*;
+
+/// Stop an ensemble and remove what deploy made
+#[derive(Parser)]
+#[command(name = "destroy")]
+#[command(after_help = "\
+Examples
+  zkctl destroy
+  zkctl destroy --data --confirm test
+
+Snapshots and txn logs stay unless --data is given. The cluster's name has to be
+typed; where there is no terminal, --confirm gives it.")]
+pub(super) struct Destroy {
+    /// Remove snapshots and txn logs too
+    #[arg(long)]
+    data: bool,
+    /// The cluster's name, instead of typing it
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Destroy {
+    fn run(self, mut cli: Invocation) -> u8 {
+        cli.confirm = self.confirm;
+        cli.change(&self.dry, async |context| verbs::destroy(context, self.data, self.dry.dry_run).await)
+    }
+}

@@ -1,0 +1,191 @@
+//! `zkctl import`: shows a running ensemble and what is wrong with it, and writes its inventory.
+
+use std::io;
+
+use super::init::{host, name, user, write_new};
+use super::prelude::*;
+use crate::cli::output::plan;
+use zkctl_ops::agent::protocol::Answer;
+use zkctl_ops::import::{self, Finding, Found, ImportOptions, Login, Weight, has_secrets, version};
+
+/// Write the inventory of an ensemble that is already running
+#[derive(Parser)]
+#[command(name = "import", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl import zk1.example
+  zkctl import 10.0.0.1 10.0.0.2 10.0.0.3 --user deploy --sudo --name prod
+  zkctl import zk1.example -i - > prod.yaml
+
+It may be Apache ZooKeeper, set up by hand. The other members are found from the
+member list. The command shows what is wrong with the ensemble and what to do
+about it. It neither changes nor installs anything on the hosts.
+
+The inventory is inventories/NAME.yaml unless -i names another. An existing file
+is not changed.")]
+pub(super) struct Import {
+    /// Hosts of the ensemble, as ssh reaches them; one is enough
+    #[arg(required = true, value_name = "HOST", value_parser = host)]
+    hosts: Vec<String>,
+    /// What to call the ensemble; zookeeper by default
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    name: Option<String>,
+    /// The client port of one of its servers, if a host has several ensembles
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+    /// The login name on the hosts; that of your ssh configuration by default
+    #[arg(long, value_parser = user)]
+    user: Option<String>,
+    /// Run commands on the hosts with sudo
+    #[arg(long)]
+    sudo: bool,
+}
+
+impl Run for Import {
+    fn run(self, cli: Invocation) -> u8 {
+        cli.operate(async |context, screen| {
+    let to_stdout = context.argument.as_deref() == Some(Path::new("-"));
+    let options = ImportOptions {
+        hosts: self.hosts.clone(),
+        name: self.name.clone(),
+        port: self.port,
+        login: Login { user: self.user.clone(), sudo: self.sudo },
+        file: context.argument.clone().filter(|_| !to_stdout),
+    };
+    let import = import::import(context, &options).await?;
+    let (shown, findings) = (import.file.display(), &import.findings);
+    if screen.json {
+        print_json(&json!({
+            "schema": 1, "cluster": import.cluster, "file": (!to_stdout).then(|| shown.to_string()),
+            "inventory": import.text, "nodes": import.imported.members.iter().map(node_json).collect::<Vec<_>>(),
+            "findings": findings, "plan": import.plan,
+        }));
+    } else {
+        let told =
+            nodes(&import.imported.members) + &others(&import) + &self::findings(findings, screen.colour_out);
+        if to_stdout { err(&told) } else { out(&told) }
+    }
+    if to_stdout {
+        if !screen.json {
+            out(&import.text);
+        }
+        return Ok(0);
+    }
+    save(&import.file, &import.text, has_secrets(&import.imported))?;
+    if !screen.json {
+        out(&format!("wrote {shown}; nothing on the hosts was changed\n{}", next(&import)));
+    }
+    Ok(0)
+})
+    }
+}
+
+/// What the operator can do now.
+fn next(import: &import::Import) -> String {
+    let plan = &import.plan;
+    if plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() {
+        let file = import.file.display();
+        return format!("`zkctl deploy {file}` would change nothing either\nnext: zkctl status {file}\n");
+    }
+    let refusals: String = plan.refusals.iter().map(|refusal| format!("{}\n", refusal.message)).collect();
+    if plan.is_empty() {
+        return format!("`zkctl deploy` cannot say yet what it would change:\n{refusals}");
+    }
+    format!("`zkctl deploy` would not leave everything as it is:\n{}{refusals}", plan::plan(plan, false))
+}
+
+/// Writes the inventory. One that is there already is left alone.
+fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
+    let failed = |why: &str| Failure::new(exit::FAILED, format!("{} was not written: {why}", file.display()));
+    match write_new(file, text, secret) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            if std::fs::read_to_string(file).is_ok_and(|known| known == text) {
+                return Ok(());
+            }
+            Err(failed("it exists, and says something else")
+                .next("name another file with -i, or another ensemble with --name; `-i -` only shows it"))
+        }
+        Err(error) => Err(failed(&error.to_string())),
+    }
+}
+
+/// A row for each node.
+fn nodes(members: &[Found]) -> String {
+    let mut rows = vec![["NODE", "ID", "HOST", "MODE", "VERSION", "CLIENTS", "ZOO.CFG"].map(str::to_owned)];
+    for found in members {
+        let place = [found.name.clone(), found.member.sid.to_string(), found.host.clone()];
+        let [name, id, host] = place;
+        let row = match &found.server {
+            Err(_) => [name, id, host, "?".into(), "?".into(), "?".into(), "not known".into()],
+            Ok(server) => {
+                let mode = match &server.answer {
+                    Answer::Serving(srvr) => srvr.mode.to_string(),
+                    Answer::NotServing => "no leader".into(),
+                    _ => "no answer".into(),
+                };
+                let engine = if server.process.is_apache() { "Apache " } else { "" };
+                let version = version(server).map_or("?".into(), |version| format!("{engine}{version}"));
+                let port = server.config.client.as_ref().map_or("-".into(), |client| client.port.to_string());
+                [name, id, host, mode, version, port, server.zoo_cfg.clone()]
+            }
+        };
+        rows.push(row);
+    }
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let line = |row: &[String; 7]| {
+        let cells: String =
+            row.iter().enumerate().map(|(at, cell)| format!("{cell:0$}  ", width(at))).collect();
+        format!("{}\n", cells.trim_end())
+    };
+    rows.iter().map(line).collect()
+}
+
+/// Members that could not be read, and servers of other ensembles on the same hosts.
+fn others(import: &import::Import) -> String {
+    let mut out = String::new();
+    for found in &import.imported.members {
+        if let Err(reason) = &found.server {
+            out.push_str(&format!("{} is not known: {reason}\n", found.name));
+        }
+    }
+    for (host, port) in &import.imported.others {
+        out.push_str(&format!(
+            "{host} also has a server of another ensemble: zkctl import {host} --port {port}\n"
+        ));
+    }
+    out
+}
+
+/// The findings, the most serious first.
+fn findings(all: &[Finding], colour: bool) -> String {
+    let mut out = String::new();
+    for (weight, head, code) in [
+        (Weight::Danger, "Can stop the service or lose data", "31"),
+        (Weight::Advice, "Could be better", "33"),
+    ] {
+        let mut some = all.iter().filter(|finding| finding.weight == weight).peekable();
+        if some.peek().is_some() {
+            out.push_str(&format!("\n{}\n", paint(colour, code, head)));
+        }
+        for Finding { nodes, what, fix, .. } in some {
+            let at = if nodes.is_empty() { String::new() } else { format!("{}: ", nodes.join(", ")) };
+            let fix = if fix.is_empty() { String::new() } else { format!("    fix: {fix}\n") };
+            out.push_str(&format!("  {at}{what}\n{fix}"));
+        }
+    }
+    out + "\n"
+}
+
+fn node_json(found: &Found) -> serde_json::Value {
+    let server = found.server.as_ref().ok();
+    let mode = server.and_then(|server| match &server.answer {
+        Answer::Serving(srvr) => Some(srvr.mode.to_string()),
+        _ => None,
+    });
+    json!({
+        "node": found.name, "id": found.member.sid.0, "host": found.host, "mode": mode,
+        "version": server.and_then(version), "zoo_cfg": server.map(|server| &server.zoo_cfg),
+        "unknown": found.server.as_ref().err(),
+    })
+}

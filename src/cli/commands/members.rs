@@ -1,0 +1,199 @@
+//! The commands that change the members: `add`, `add-observer`, `promote`, `remove` and `replace`.
+
+use clap::value_parser;
+
+use super::prelude::*;
+use zkctl_ops::verbs::{ConvergeOptions, MemberChange, NewMember, Ports};
+use zkctl_proto::config::Role;
+
+/// Add a node as a voter
+#[derive(Parser)]
+#[command(name = "add")]
+#[command(after_help = "\
+Examples
+  zkctl add zk4 --host 10.0.0.4
+  zkctl add zk4 --host 10.0.0.1 --client-port 2191    beside another node
+
+The new server joins as an observer, and gets its vote when it has the database.
+No server is restarted.")]
+pub(super) struct Add {
+    /// The new node's name
+    node: String,
+    /// The new node's host, as ssh reaches it
+    #[arg(long)]
+    host: String,
+    #[command(flatten)]
+    ports: Endpoints,
+    /// The new node's id; the next free one by default
+    #[arg(long)]
+    id: Option<i64>,
+    /// What it runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
+    #[arg(long)]
+    engine: Option<EngineName>,
+    #[command(flatten)]
+    converge: Converge,
+}
+
+impl Run for Add {
+    fn run(self, cli: Invocation) -> u8 {
+        let new = self.ports.node(self.node, self.host, self.id, self.engine);
+        let wanted = MemberChange::Add { new, role: Role::Participant };
+        change(&cli, &self.converge.dry, self.converge.options(), &wanted)
+    }
+}
+
+/// Convert a node to an observer, or add a new one
+#[derive(Parser)]
+#[command(name = "add-observer")]
+#[command(after_help = "\
+Examples
+  zkctl add-observer zk3                    convert zk3
+  zkctl add-observer zk4 --host 10.0.0.4    add a new node
+
+An observer serves clients and has no vote. The new quorum size is shown before
+anything is done. The inventory is changed in place, comments and layout kept.")]
+pub(super) struct AddObserver {
+    /// The node: an existing one is converted, a new one added
+    #[arg(add = complete::nodes())]
+    node: String,
+    /// The new node's host, as ssh reaches it
+    #[arg(long)]
+    host: Option<String>,
+    #[command(flatten)]
+    ports: Endpoints,
+    /// The new node's id; the next free one by default
+    #[arg(long, requires = "host")]
+    id: Option<i64>,
+    /// What the new node runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
+    #[arg(long, requires = "host")]
+    engine: Option<EngineName>,
+    #[command(flatten)]
+    converge: Converge,
+    #[command(flatten)]
+    forget: compat::Forget,
+}
+
+impl Run for AddObserver {
+    fn run(self, cli: Invocation) -> u8 {
+        let role = Role::Observer;
+        let wanted = match self.host {
+            Some(host) => {
+                MemberChange::Add { new: self.ports.node(self.node, host, self.id, self.engine), role }
+            }
+            None => MemberChange::Convert { name: self.node, role },
+        };
+        change(&cli, &self.converge.dry, self.forget.allow(self.converge.options()), &wanted)
+    }
+}
+
+/// Make an observer a voter
+#[derive(Parser)]
+#[command(name = "promote")]
+#[command(after_help = "\
+Examples
+  zkctl promote zk3
+  zkctl promote zk3 --dry-run")]
+pub(super) struct Promote {
+    /// The observer
+    #[arg(add = complete::nodes())]
+    node: String,
+    #[command(flatten)]
+    converge: Converge,
+    #[command(flatten)]
+    forget: compat::Forget,
+}
+
+impl Run for Promote {
+    fn run(self, cli: Invocation) -> u8 {
+        let wanted = MemberChange::Convert { name: self.node, role: Role::Participant };
+        change(&cli, &self.converge.dry, self.forget.allow(self.converge.options()), &wanted)
+    }
+}
+
+/// Remove a node permanently
+#[derive(Parser)]
+#[command(name = "remove")]
+#[command(after_help = "\
+Examples
+  zkctl remove zk4
+  zkctl remove zk3 --gone       its host does not exist any more
+
+The other servers continue without it, and none is restarted. Then the node's
+server is stopped permanently. Its data stays on its host.")]
+pub(super) struct Remove {
+    /// The node
+    #[arg(add = complete::nodes())]
+    node: String,
+    /// Its host is permanently lost, and its server will never run again
+    #[arg(long)]
+    gone: bool,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Remove {
+    fn run(self, cli: Invocation) -> u8 {
+        let wanted = MemberChange::Remove { name: self.node, gone: self.gone };
+        change(&cli, &self.dry, ConvergeOptions::default(), &wanted)
+    }
+}
+
+/// Give a node another host, with the same id
+#[derive(Parser)]
+#[command(name = "replace")]
+#[command(after_help = "\
+Examples
+  zkctl replace zk3 --host 10.0.0.9
+  zkctl replace zk3 --host 10.0.0.9 --dry-run
+
+The new server takes the database from the others. If the old one still runs, it
+is stopped permanently first.")]
+pub(super) struct Replace {
+    /// The node
+    #[arg(add = complete::nodes())]
+    node: String,
+    /// Its new host, as ssh reaches it
+    #[arg(long)]
+    host: String,
+    #[command(flatten)]
+    ports: Endpoints,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Replace {
+    fn run(self, cli: Invocation) -> u8 {
+        let NewMember { name, host, address, ports, .. } = self.ports.node(self.node, self.host, None, None);
+        let wanted = MemberChange::Replace { name, host, address, ports };
+        change(&cli, &self.dry, ConvergeOptions::default(), &wanted)
+    }
+}
+
+/// The address and the ports of a node on a new host.
+#[derive(Args)]
+struct Endpoints {
+    /// Its address for the other servers, where it differs
+    #[arg(long, requires = "host")]
+    address: Option<String>,
+    /// Its client port. Beside another node, free ports are chosen
+    #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
+    client_port: Option<u16>,
+    /// Its quorum port
+    #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
+    quorum_port: Option<u16>,
+    /// Its election port
+    #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
+    election_port: Option<u16>,
+}
+
+impl Endpoints {
+    fn node(self, name: String, host: String, id: Option<i64>, engine: Option<EngineName>) -> NewMember {
+        let ports: Ports = [self.client_port, self.quorum_port, self.election_port];
+        NewMember { name, host, address: self.address, engine: engine.map(Into::into), id, ports }
+    }
+}
+
+fn change(cli: &Invocation, dry: &DryRun, options: ConvergeOptions, wanted: &MemberChange) -> u8 {
+    let options = ConvergeOptions { dry_run: dry.dry_run, ..options };
+    cli.change(dry, async |context| verbs::change_members(context, &options, wanted).await)
+}

@@ -1,0 +1,42 @@
+//! `zkctl migrate`.
+
+use super::prelude::*;
+
+/// Migrate from Apache ZooKeeper to zkctl, or back, while it serves
+#[derive(Parser)]
+#[command(name = "migrate")]
+#[command(after_help = "\
+Examples
+  zkctl migrate --to zkctl --dry-run
+  zkctl migrate --to zkctl zk3              only this node, as a trial
+  zkctl migrate --to apache                 back again
+  zkctl migrate --finish                    permanently
+
+The servers are replaced in a rolling restart, the leader last, on the same data
+directories, ports and zoo.cfg. Sessions survive. You can stop after any node
+and continue, or revert, later: an ensemble of both kinds works.
+
+--finish gives zkctl's servers a zoo.cfg of their own, so that Apache ZooKeeper
+can be removed, and new sessions get passwords that cannot be predicted.")]
+pub(super) struct Migrate {
+    #[command(flatten)]
+    nodes: Nodes,
+    /// The server that takes over
+    #[arg(long, value_name = "ENGINE", required_unless_present = "finish")]
+    to: Option<EngineName>,
+    /// All run zkctl, and Apache ZooKeeper is not needed any more
+    #[arg(long, conflicts_with = "to")]
+    finish: bool,
+    #[command(flatten)]
+    converge: Converge,
+}
+
+impl Run for Migrate {
+    fn run(self, cli: Invocation) -> u8 {
+        let (options, nodes) = (self.converge.options(), self.nodes.names());
+        cli.on(self.nodes.inventory()).change(&self.converge.dry, async |context| match self.to {
+            Some(engine) => verbs::migrate(context, &options, engine.into(), &nodes).await,
+            None => verbs::finish_migration(context, &options, &nodes).await,
+        })
+    }
+}

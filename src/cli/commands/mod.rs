@@ -1,0 +1,133 @@
+//! The commands. To add one, implement `Run` in a new file and name it in `GROUPS`; help, completions and man pages follow.
+
+mod agent;
+mod audit;
+mod backup;
+mod bench;
+mod check;
+mod completions;
+mod control;
+mod deploy;
+mod destroy;
+mod exec;
+mod import;
+mod init;
+mod lint;
+mod log_level;
+mod logs;
+mod man;
+mod members;
+mod migrate;
+mod move_ensemble;
+mod prelude;
+mod purge;
+mod render;
+mod restore;
+mod schema;
+mod serve;
+mod shell;
+mod snapshot;
+mod status;
+mod tls;
+mod txnlog;
+mod ui;
+mod upgrade;
+mod words;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command};
+
+use crate::cli::invocation::{Invocation, Run};
+
+/// Every command, below its heading in the help.
+const GROUPS: &[(&str, &[Entry])] = &[
+    (
+        "Make and change an ensemble",
+        &[
+            entry::<init::Init>(),
+            entry::<import::Import>(),
+            entry::<deploy::Deploy>(),
+            entry::<members::Add>(),
+            entry::<members::Remove>(),
+            entry::<members::Replace>(),
+            entry::<members::AddObserver>(),
+            entry::<members::Promote>(),
+            entry::<move_ensemble::Move>(),
+            entry::<migrate::Migrate>(),
+            entry::<upgrade::Upgrade>(),
+            entry::<upgrade::Rollback>(),
+            entry::<render::Render>(),
+            entry::<destroy::Destroy>(),
+        ],
+    ),
+    (
+        "Operate it",
+        &[
+            entry::<check::Check>(),
+            entry::<status::Status>(),
+            entry::<control::Start>(),
+            entry::<control::Stop>(),
+            entry::<control::Restart>(),
+            entry::<control::Lead>(),
+            entry::<audit::Audit>(),
+            entry::<logs::Logs>(),
+            entry::<log_level::LogLevel>(),
+            entry::<tls::Tls>(),
+            entry::<words::Words>(),
+            entry::<exec::Exec>(),
+            entry::<backup::Backup>(),
+            entry::<restore::Restore>(),
+            entry::<shell::Shell>(),
+            entry::<ui::Ui>(),
+        ],
+    ),
+    (
+        "Run and check servers",
+        &[
+            entry::<serve::Serve>(),
+            entry::<lint::Lint>(),
+            entry::<purge::Purge>(),
+            entry::<snapshot::Snapshot>(),
+            entry::<txnlog::TxnLog>(),
+            entry::<bench::Bench>(),
+            entry::<schema::Schema>(),
+            entry::<completions::Completions>(),
+            entry::<man::Man>(),
+            entry::<agent::Probe>(),
+            entry::<agent::Host>(),
+        ],
+    ),
+];
+
+/// A command's definition, and the function that runs it with its parsed arguments.
+struct Entry {
+    define: fn() -> Command,
+    run: fn(&ArgMatches, Invocation) -> Result<u8, clap::Error>,
+}
+
+const fn entry<C: Run>() -> Entry {
+    Entry { define: C::command, run: |matches, cli| Ok(C::from_arg_matches(matches)?.run(cli)) }
+}
+
+/// Adds every command to `root`. Also returns their list for the help.
+pub(super) fn add_to(mut root: Command) -> (Command, String) {
+    let mut listing = String::new();
+    for (heading, entries) in GROUPS {
+        listing += &format!("\n{heading}\n");
+        for command in entries.iter().map(|entry| (entry.define)()) {
+            if let Some(about) = command.get_about().filter(|_| !command.is_hide_set()) {
+                listing += &format!("  {:14}{about}\n", command.get_name());
+            }
+            root = root.subcommand(command);
+        }
+    }
+    (root, listing)
+}
+
+/// Runs the command that `matches` names. Returns its exit code.
+pub(super) fn run(matches: &ArgMatches, cli: Invocation) -> Result<u8, clap::Error> {
+    let (name, own) = matches.subcommand().ok_or(clap::Error::new(ErrorKind::MissingSubcommand))?;
+    let mut entries = GROUPS.iter().flat_map(|(_, entries)| *entries);
+    let entry = entries.find(|entry| (entry.define)().get_name() == name);
+    (entry.ok_or(clap::Error::new(ErrorKind::InvalidSubcommand))?.run)(own, cli)
+}

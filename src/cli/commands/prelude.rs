@@ -1,0 +1,15 @@
+//! What most commands import.
+
+pub(super) use std::path::{Path, PathBuf};
+
+pub(super) use clap::{Args, Parser, Subcommand};
+pub(super) use serde_json::json;
+
+pub(super) use crate::cli::compat;
+pub(super) use crate::cli::invocation::flags::{
+    Converge, DryRun, EngineName, Nodes, TlsFiles, ignores, ignores_all,
+};
+pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete};
+pub(super) use crate::cli::output::{Screen, err, failure_json, missing, out, paint, print_json, refuse};
+pub(super) use zkctl_ops::failure::{Failure, exit};
+pub(super) use zkctl_ops::verbs::{self, Context};

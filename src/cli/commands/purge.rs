@@ -1,0 +1,71 @@
+//! `zkctl purge`, which `bin/zkCleanup.sh` calls.
+
+use std::fs;
+
+use super::prelude::*;
+use zkctl_ops::files::purge::{PurgeError, find, remove};
+use zkctl_proto::config::{Draft, MyId};
+use zkctl_proto::time::rfc3339;
+
+/// Delete snapshots and logs that are no longer needed
+#[derive(Parser)]
+#[command(name = "purge", args = ignores_all())]
+#[command(after_help = "\
+Examples
+  zkctl purge -c /data/server/zk1/conf/zoo.cfg -n 5
+  zkctl purge /data/server/zk1/data /data/server/zk1/txlog -n 3 --dry-run
+
+The newest COUNT intact snapshots stay, and every log that one of them needs.
+The server may be running; by itself it purges as autopurge.* in its zoo.cfg
+says. bin/zkCleanup.sh on the hosts takes the arguments of Apache ZooKeeper's.")]
+pub(super) struct Purge {
+    /// dataDir and dataLogDir, in any order; one where they are the same
+    #[arg(value_name = "DIR", conflicts_with = "config", required_unless_present = "config", num_args = 1..=2)]
+    directories: Vec<PathBuf>,
+    /// Take the directories from this zoo.cfg
+    #[arg(short, long, value_name = "CONFIG")]
+    config: Option<PathBuf>,
+    /// How many of the newest snapshots stay, 3 at least
+    #[arg(short = 'n', long, value_name = "COUNT")]
+    count: usize,
+    /// Show what would be deleted, and delete nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Run for Purge {
+    fn run(self, _: Invocation) -> u8 {
+        let directories = match &self.config {
+            None => self.directories.clone(),
+            Some(config) => match of_config(config) {
+                Ok(directories) => directories,
+                Err(why) => return refuse(exit::INVALID, &why),
+            },
+        };
+        let found = match find(&directories, self.count) {
+            Ok(found) => found,
+            Err(error @ PurgeError::TooFew(_)) => return refuse(exit::USAGE, &error.to_string()),
+            Err(error) => return refuse(exit::FAILED, &format!("{error}; nothing was deleted")),
+        };
+        for file in &found {
+            if self.dry_run {
+                out(&format!("would remove {}\n", file.display()));
+                continue;
+            }
+            match remove(file) {
+                // Apache ZooKeeper's message.
+                Ok(written) => out(&format!("Removing file: {}\t{}\n", rfc3339(written), file.display())),
+                Err(error) => return refuse(exit::FAILED, &error.to_string()),
+            }
+        }
+        0
+    }
+}
+
+fn of_config(config: &Path) -> Result<Vec<PathBuf>, String> {
+    let name = config.display().to_string();
+    let text = fs::read_to_string(config).map_err(|error| format!("{name}: {error}"))?;
+    let (parsed, _) =
+        Draft::read(&name, &text, &[]).finish(MyId::Unchecked, None).map_err(|e| e.to_string())?;
+    Ok(vec![parsed.data_dir.into(), parsed.data_log_dir.into()])
+}

@@ -1,0 +1,209 @@
+//! `zkctl shell`: the flags and the printing of `zkctl_client::shell`.
+
+mod editor;
+pub(super) mod zkcli;
+
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use super::prelude::*;
+use zkctl_client::shell::{self, Next, Output, OutputStyle};
+use zkctl_client::{Options, ServerList};
+
+/// Read and change znodes, as with zkCli.sh
+#[derive(Parser)]
+#[command(name = "shell", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl shell
+  zkctl shell --server zk1:2181,zk2:2181/app ls -R /
+  zkctl shell get /app/config -o json
+  zkctl shell < commands.txt
+  zkctl shell --server zk1:2281 --ca ca.pem --cert me.pem ls /
+
+Without a command it is interactive, or reads commands from standard input.
+`help` in it lists the commands, which have the options and the output of Apache
+ZooKeeper's zkCli.sh. bin/zkCli.sh on the hosts also takes the same arguments.
+
+Exit code of a command: 0 done, 1 the servers refused it, 2 wrong usage, 4 no
+server could be reached or the connection was lost. Of standard input: the last
+command's.")]
+pub(super) struct Shell {
+    /// Servers to connect to, as HOST:PORT,HOST:PORT/ROOT; the inventory's nodes by default
+    #[arg(short, long, value_name = "LIST")]
+    server: Option<ServerList>,
+    /// The session timeout to ask for, in milliseconds
+    #[arg(short, long, value_name = "MS")]
+    timeout: Option<u64>,
+    /// Also use a server that has lost its quorum and only answers reads
+    #[arg(short, long)]
+    read_only: bool,
+    #[command(flatten)]
+    tls: TlsFiles,
+    /// One command with its arguments
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+impl Run for Shell {
+    fn run(self, cli: Invocation) -> u8 {
+        let mut command = self.command.clone();
+        // `-server` is accepted as in zkCli.sh.
+        let server = match command.first().map(String::as_str) {
+            Some("-server") if command.len() > 1 => match command[1].parse() {
+                Ok(list) => {
+                    command.drain(..2);
+                    Some(list)
+                }
+                Err(why) => return refuse(exit::USAGE, &format!("-server: {why}")),
+            },
+            _ => self.server.clone(),
+        };
+        // A whole command may come as one argument.
+        if let [line] = command.as_slice()
+            && let Ok(split) = shell::split(line)
+        {
+            command = split;
+        }
+        let json = trailing_format(&mut command).unwrap_or(cli.screen.json);
+        // These two commands need no server, so they work without an inventory.
+        let alone = matches!(command.first().map(String::as_str), Some("help" | "version"));
+        let given = match self.tls.load() {
+            Ok(given) => given,
+            Err(why) => return refuse(exit::USAGE, &why),
+        };
+        let list = match server {
+            Some(list) => Ok((list, given)),
+            None if alone => Ok((ServerList { servers: Vec::new(), chroot: String::new() }, None)),
+            None => cli.servers("zkctl shell --server HOST:PORT", given, |_| None),
+        };
+        let (list, tls) = match list {
+            Ok(found) => found,
+            Err(failure) => return cli.screen.fail(&failure),
+        };
+        let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
+        let options = Options { tls, ..options(self.timeout, self.read_only) };
+        serve(list, options, style, &command)
+    }
+}
+
+/// The session timeout of Apache ZooKeeper's shell.
+const SESSION_MS: u64 = 30_000;
+
+fn options(timeout_ms: Option<u64>, read_only: bool) -> Options {
+    let session = Duration::from_millis(timeout_ms.unwrap_or(SESSION_MS));
+    let retry = Duration::from_millis(250);
+    Options { session, retry, read_only, ..Options::default() }
+}
+
+/// Removes `-o json` from the end of a command, where users also write it. No command has an option -o.
+/// Returns whether the format is JSON.
+fn trailing_format(command: &mut Vec<String>) -> Option<bool> {
+    let [.., option, form] = command.as_slice() else { return None };
+    let form = match (option.as_str(), form.as_str()) {
+        ("-o" | "--output", "json") => true,
+        ("-o" | "--output", "table") => false,
+        _ => return None,
+    };
+    command.truncate(command.len() - 2);
+    Some(form)
+}
+
+/// Whether stdin and stdout are a terminal that can be edited on.
+fn typed() -> bool {
+    let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    std::io::stdin().is_terminal() && std::io::stdout().is_terminal() && !dumb
+}
+
+/// Runs one command, or a shell.
+fn serve(list: ServerList, options: Options, style: OutputStyle, command: &[String]) -> u8 {
+    let person = command.is_empty() && style != OutputStyle::Json && typed();
+    let style = if person { OutputStyle::Interactive } else { style };
+    let ran = block_on(async {
+        let mut shell = shell::Shell::open(list, options, style, zkctl_core::server::VERSION, print);
+        if person {
+            return editor::run(shell).await;
+        }
+        if command.is_empty() {
+            return lines(shell).await;
+        }
+        let (Next::Line(code) | Next::Leave(code)) = shell.command(command).await;
+        shell.end().await;
+        code
+    });
+    ran.unwrap_or_else(|error| refuse(exit::FAILED, &error.to_string()))
+}
+
+/// Commands from standard input; the exit code is the last one's, as in Apache ZooKeeper.
+async fn lines(mut shell: shell::Shell) -> u8 {
+    let mut input = BufReader::new(tokio::io::stdin()).lines();
+    let mut code = 0;
+    loop {
+        let line = tokio::select! {
+            line = input.next_line() => line,
+            () = shell.print_next_event() => continue,
+        };
+        match line {
+            Ok(Some(line)) => match shell.line(&line).await {
+                Next::Line(last) => code = last,
+                Next::Leave(last) => return last,
+            },
+            Ok(None) => break,
+            Err(error) => {
+                err(&format!("standard input cannot be read: {error}\n"));
+                code = exit::FAILED;
+                break;
+            }
+        }
+    }
+    shell.end().await;
+    code
+}
+
+/// Prints what the shell has to say. Returns false when stdout is closed.
+fn print(output: Output<'_>) -> bool {
+    let described = |failure: &shell::Failure| {
+        let mut all = Failure::new(failure.exit, &failure.what);
+        (all.state, all.next) = (failure.state.clone(), failure.next.clone());
+        all
+    };
+    match output {
+        Output::Stdout(text) => out(text),
+        Output::Stderr(text) => err(text),
+        Output::Json(value) => print_json(value),
+        Output::Failure(failure) => err(&format!("{}\n", described(failure))),
+        Output::FailureJson(failure) => print_json(&failure_json(&described(failure))),
+        Output::Data(data) => {
+            let mut stdout = std::io::stdout().lock();
+            let escaped = stdout.is_terminal().then(|| escape_control(data).into_bytes());
+            let data = escaped.as_deref().unwrap_or(data);
+            return stdout.write_all(data).and_then(|()| stdout.flush()).is_ok();
+        }
+    }
+    true
+}
+
+/// Escapes control characters, so that data cannot change the terminal.
+fn escape_control(text: &[u8]) -> String {
+    let mut out = String::new();
+    for c in String::from_utf8_lossy(text).chars() {
+        match c {
+            '\n' | '\t' => out.push(c),
+            c if c.is_control() => out.extend(c.escape_default()),
+            c => out.push(c),
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_cannot_steer_the_terminal() {
+        assert_eq!(escape_control(b"a\tb\n\x1b[2J\xc3\xa9"), "a\tb\n\\u{1b}[2J\u{e9}");
+    }
+}

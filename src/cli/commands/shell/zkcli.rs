@@ -1,0 +1,115 @@
+//! `bin/zkCli.sh` on the hosts: the shell with the command line of Apache ZooKeeper's.
+
+use std::path::{Path, PathBuf};
+
+use super::{options, serve, typed};
+use crate::cli::output::{err, out};
+use zkctl_client::ServerList;
+use zkctl_client::shell::OutputStyle;
+use zkctl_ops::agent;
+use zkctl_ops::failure::exit;
+
+/// Parsed arguments of `zkCli.sh`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Arguments {
+    /// `-server`.
+    servers: Option<String>,
+    /// `-timeout`, in milliseconds.
+    timeout_ms: Option<u64>,
+    /// `-r`.
+    read_only: bool,
+    /// The words of a command; none for a shell.
+    command: Vec<String>,
+}
+
+const OPTIONS: &str = "-server HOST:PORT,..., -timeout MS, -r and -waitforconnection";
+
+/// `zkCli.sh` with its arguments. Without `-server` it connects to the server that `config`, a zoo.cfg, belongs to.
+pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
+    let wanted = parse(arguments).and_then(|wanted| {
+        let own = || agent::client_address_of(config).unwrap_or_else(|| "localhost:2181".into());
+        let list: ServerList = wanted.servers.clone().unwrap_or_else(own).parse()?;
+        Ok((wanted, list))
+    });
+    let (wanted, list) = match wanted {
+        Ok(wanted) => wanted,
+        Err(why) => {
+            err(&format!("Error: {why}\n"));
+            return exit::USAGE;
+        }
+    };
+    let options = options(wanted.timeout_ms, wanted.read_only);
+    // Some scripts skip a fixed number of lines.
+    if !wanted.command.is_empty() {
+        out(&format!("Connecting to {list}\n"));
+    } else if !typed() {
+        out(&format!("Connecting to {list}\nWelcome to ZooKeeper!\nJLine support is disabled\n"));
+    }
+    serve(list, options, OutputStyle::Apache, &wanted.command)
+}
+
+/// Parses the arguments. Apache ZooKeeper ignores unknown options; here they are errors, because a command without the
+/// option it was given may do something else than intended.
+fn parse(arguments: &[String]) -> Result<Arguments, String> {
+    let mut wanted = Arguments::default();
+    let mut rest = arguments.iter();
+    while let Some(option) = rest.next() {
+        let mut value =
+            || rest.next().cloned().ok_or_else(|| format!("no argument found for option {option}"));
+        match option.as_str() {
+            "-server" => wanted.servers = Some(value()?),
+            "-timeout" => {
+                let ms = value()?;
+                wanted.timeout_ms =
+                    Some(ms.parse().map_err(|_| format!("-timeout: `{ms}` is not a number"))?);
+            }
+            "-r" => wanted.read_only = true,
+            // Every command waits for a connection.
+            "-waitforconnection" => {}
+            "-client-configuration" => {
+                let file = PathBuf::from(value()?);
+                return Err(format!(
+                    "-client-configuration {}: TLS and SASL are not supported by this zkCli.sh; connect to a port \
+                     without them, or use Apache ZooKeeper's",
+                    file.display()
+                ));
+            }
+            other if other.starts_with('-') => {
+                return Err(format!("there is no option {other}; there are {OPTIONS}"));
+            }
+            _ => {
+                wanted.command = std::iter::once(option).chain(rest).cloned().collect();
+                break;
+            }
+        }
+    }
+    Ok(wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str) -> Result<Arguments, String> {
+        parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn the_originals_options_are_taken() {
+        let wanted = read("-server a:1,b:2/x -timeout 5000 -r -waitforconnection get -s /a").unwrap();
+        let command = ["get", "-s", "/a"].map(str::to_owned).to_vec();
+        let servers = Some("a:1,b:2/x".to_owned());
+        assert_eq!(wanted, Arguments { servers, timeout_ms: Some(5000), read_only: true, command });
+        assert_eq!(read(""), Ok(Arguments::default()));
+    }
+
+    #[test]
+    fn what_cannot_be_done_is_refused() {
+        assert_eq!(read("-server"), Err("no argument found for option -server".into()));
+        assert_eq!(read("-timeout x"), Err("-timeout: `x` is not a number".into()));
+        assert!(read("-client-configuration f ls /").unwrap_err().contains("TLS and SASL are not supported"));
+        assert!(
+            read("-secure ls /").unwrap_err().starts_with("there is no option -secure; there are -server")
+        );
+    }
+}

@@ -1,0 +1,52 @@
+//! `zkctl status`.
+
+use std::time::Duration;
+
+use super::prelude::*;
+use crate::cli::output::status;
+
+/// Show every node, and whether writes are acknowledged
+#[derive(Parser)]
+#[command(name = "status", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl status
+  zkctl status --wide
+  zkctl status -w
+  zkctl status -o json | jq -r .health
+
+Writes are proven by opening a session on each node that serves. Exit code: 0
+healthy, 10 degraded, 11 no write is acknowledged.")]
+pub(super) struct Status {
+    #[command(flatten)]
+    nodes: Nodes,
+    /// Show the three ports of each node too
+    #[arg(long)]
+    wide: bool,
+    /// Show it again every two seconds
+    #[arg(short, long)]
+    watch: bool,
+}
+
+impl Run for Status {
+    fn run(self, cli: Invocation) -> u8 {
+        let (inventory, nodes) = self.nodes.split();
+        cli.on(inventory).operate(async |context, screen| {
+            let context = if self.watch { context.settled()? } else { context.clone() };
+            loop {
+                let status = verbs::show(&context, &nodes).await?;
+                if screen.json {
+                    print_json(&status);
+                } else {
+                    // Watching clears the screen and prints from its top.
+                    out(if self.watch { "\x1b[H\x1b[2J" } else { "" });
+                    status::print(&status, self.wide, screen.colour_out);
+                }
+                if !self.watch {
+                    return Ok(status.exit());
+                }
+                tokio::time::sleep(Duration::from_secs(2)).await;
+            }
+        })
+    }
+}

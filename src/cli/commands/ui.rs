@@ -1,0 +1,50 @@
+//! `zkctl ui`: starts the web UI and prints its address.
+
+use super::prelude::*;
+use zkctl_web::serve;
+
+/// Show servers, znodes and sessions in a browser
+#[derive(Parser)]
+#[command(name = "ui", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl ui
+  zkctl ui inventories/prod.yaml --allow-changes
+  ssh -L 8000:127.0.0.1:8000 ops.example zkctl ui --port 8000
+
+It prints an address for a browser on this machine, which works once. The web UI
+shows the servers, the tree and the sessions until you press Ctrl-C.
+
+It reads znodes unauthenticated; you can authenticate in it as a user that ACLs
+name. Where clients must use TLS, it issues itself a certificate if it can.
+Without the key of the cluster's CA, name files with --ca and --cert.")]
+pub(super) struct Ui {
+    /// The inventory to show
+    #[arg(value_name = "INVENTORY", add = complete::inventories())]
+    file: Option<PathBuf>,
+    /// The port on this machine; any free one by default
+    #[arg(short, long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    port: u16,
+    /// Let the web UI create, change and delete znodes
+    #[arg(long)]
+    allow_changes: bool,
+    #[command(flatten)]
+    tls: TlsFiles,
+}
+
+impl Run for Ui {
+    fn run(self, cli: Invocation) -> u8 {
+        cli.on(self.file).operate(async |context, screen| {
+            let opened = |address: &str| {
+                if screen.json {
+                    print_json(&json!({ "schema": 1, "address": address }));
+                } else {
+                    out(&format!("{address}\n"));
+                    err("open this address in a browser; it works once. Ctrl-C stops the web UI\n");
+                }
+            };
+            let tls = self.tls.load().map_err(|why| Failure::new(exit::USAGE, why))?;
+            serve(context, self.port, self.allow_changes, tls, opened).await.map(|()| 0)
+        })
+    }
+}

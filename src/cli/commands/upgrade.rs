@@ -1,0 +1,57 @@
+//! `zkctl upgrade` and `zkctl rollback`.
+
+use super::prelude::*;
+
+/// Give the servers another release in a rolling upgrade
+#[derive(Parser)]
+#[command(name = "upgrade")]
+#[command(after_help = "\
+Examples
+  zkctl upgrade                         this binary
+  zkctl upgrade --binary ./zkctl-0.2    another one
+  zkctl upgrade zk3                     on one node first
+
+The leader is last, and each server has to acknowledge a write before the next.
+One that does not come back gets its old binary again, and the upgrade stops.
+The configuration stays as it is.
+
+Servers of Apache ZooKeeper get the archive that the inventory names.")]
+pub(super) struct Upgrade {
+    #[command(flatten)]
+    nodes: Nodes,
+    /// The binary to use; this one by default
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Upgrade {
+    fn run(self, cli: Invocation) -> u8 {
+        cli.on(self.nodes.inventory()).change(&self.dry, async |context| {
+            verbs::upgrade(context, self.binary.as_deref(), &self.nodes.names(), self.dry.dry_run).await
+        })
+    }
+}
+
+/// Give the servers the release that they had before
+#[derive(Parser)]
+#[command(name = "rollback")]
+#[command(after_help = "\
+Examples
+  zkctl rollback
+  zkctl rollback zk3")]
+pub(super) struct Rollback {
+    #[command(flatten)]
+    nodes: Nodes,
+    #[command(flatten)]
+    dry: DryRun,
+}
+
+impl Run for Rollback {
+    fn run(self, cli: Invocation) -> u8 {
+        cli.on(self.nodes.inventory()).change(&self.dry, async |context| {
+            verbs::rollback(context, &self.nodes.names(), self.dry.dry_run).await
+        })
+    }
+}

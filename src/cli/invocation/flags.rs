@@ -1,0 +1,190 @@
+//! Flags that several commands take.
+
+use std::path::PathBuf;
+
+use clap::{Arg, Args, Command, ValueEnum};
+
+use super::complete;
+use crate::cli::compat;
+use zkctl_client::Tls;
+use zkctl_ops::inventory::Engine;
+use zkctl_ops::plan::converge::AllowedChanges;
+use zkctl_ops::verbs::ConvergeOptions;
+use zkctl_proto::config::{Store, TlsSettings};
+use zkctl_proto::ids::Sid;
+
+/// The flags of every command.
+#[derive(Args)]
+pub(crate) struct Globals {
+    /// The inventory to act on
+    #[arg(short, long, global = true, value_name = "FILE", add = complete::inventories())]
+    pub(crate) inventory: Option<PathBuf>,
+    /// Answer yes to every question
+    #[arg(short, long, global = true)]
+    pub(crate) yes: bool,
+    /// The format of stdout
+    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table, value_name = "FORMAT")]
+    pub(super) output: Format,
+    /// Print no progress
+    #[arg(short, long, global = true)]
+    pub(super) quiet: bool,
+    /// When to use colour
+    #[arg(long, global = true, value_enum, default_value_t = Colour::Auto, value_name = "WHEN")]
+    pub(super) color: Colour,
+}
+
+/// Hides global flags that have no effect on a command. It still accepts them: scripts pass the same flags to all commands.
+pub(crate) fn ignores(flags: &[&str]) -> Vec<Arg> {
+    let globals = Globals::augment_args(Command::new(""));
+    let ignored = globals.get_arguments().filter(|arg| flags.contains(&arg.get_id().as_str()));
+    ignored.map(|arg| arg.clone().hide(true)).collect()
+}
+
+/// Hides all global flags.
+pub(crate) fn ignores_all() -> Vec<Arg> {
+    ignores(&["inventory", "yes", "output", "quiet", "color"])
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Format {
+    /// For people
+    Table,
+    /// For scripts
+    Json,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(super) enum Colour {
+    /// On a terminal, unless NO_COLOR is set
+    Auto,
+    /// Always
+    Always,
+    /// Never
+    Never,
+}
+
+/// The nodes that a command acts on.
+#[derive(Args)]
+pub(crate) struct Nodes {
+    /// Only these nodes. A name that ends in .yaml is the inventory
+    #[arg(value_name = "NODE", add = complete::nodes_or_inventory())]
+    nodes: Vec<String>,
+}
+
+impl Nodes {
+    pub(crate) fn inventory(&self) -> Option<PathBuf> {
+        self.nodes.iter().find(|name| complete::is_yaml(name.as_ref())).map(PathBuf::from)
+    }
+
+    /// The names, which may be separated by commas. Empty for all nodes.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let names = self
+            .nodes
+            .iter()
+            .filter(|name| !complete::is_yaml(name.as_ref()))
+            .flat_map(|name| name.split(','));
+        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// The inventory and the names, for commands whose only argument may be an inventory with any file name.
+    pub(crate) fn split(&self) -> (Option<PathBuf>, Vec<String>) {
+        match self.nodes.as_slice() {
+            [only] if compat::is_inventory(only) => (Some(only.into()), Vec::new()),
+            _ => (self.inventory(), self.names()),
+        }
+    }
+}
+
+/// The flags of commands that can show their plan without running it.
+#[derive(Args)]
+pub(crate) struct DryRun {
+    /// Show the steps and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// With --dry-run: exit with 7 when there is something to do
+    #[arg(long, requires = "dry_run")]
+    pub(super) exit_code: bool,
+}
+
+/// The flags of commands that make the nodes match the inventory.
+#[derive(Args)]
+pub(crate) struct Converge {
+    #[command(flatten)]
+    pub(crate) dry: DryRun,
+    /// The binary for nodes that have none yet; this one by default
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    /// Use the templates in this directory instead of the embedded ones
+    #[arg(long, value_name = "DIR")]
+    template_dir: Option<PathBuf>,
+    /// Allow this node's address or data path to change
+    #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
+    allow_move: Vec<String>,
+    /// The host of the member with this id is permanently lost
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    gone: Vec<i64>,
+}
+
+impl Converge {
+    pub(crate) fn options(&self) -> ConvergeOptions {
+        let (moves, gone) =
+            (self.allow_move.iter().cloned().collect(), self.gone.iter().copied().map(Sid).collect());
+        ConvergeOptions {
+            dry_run: self.dry.dry_run,
+            binary: self.binary.clone(),
+            template_dir: self.template_dir.clone(),
+            allowed: AllowedChanges { moves, gone, ..AllowedChanges::default() },
+        }
+    }
+}
+
+/// The server that nodes run.
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum EngineName {
+    /// zkctl's own server
+    Zkctl,
+    /// Apache ZooKeeper
+    Apache,
+}
+
+impl From<EngineName> for Engine {
+    fn from(name: EngineName) -> Engine {
+        match name {
+            EngineName::Zkctl => Engine::Zkctl,
+            EngineName::Apache => Engine::Apache,
+        }
+    }
+}
+
+/// The files for TLS connections to servers.
+#[derive(Args)]
+pub(crate) struct TlsFiles {
+    /// Use TLS, and trust the certificates in this file (.pem, .p12 or .jks)
+    #[arg(long, value_name = "FILE")]
+    ca: Option<String>,
+    /// Present the certificate in this file, which also holds its key
+    #[arg(long, value_name = "FILE", requires = "ca")]
+    cert: Option<String>,
+    /// A file with the password of both
+    #[arg(long, value_name = "FILE", requires = "ca")]
+    cert_password: Option<String>,
+}
+
+impl TlsFiles {
+    /// Reads the files. `None` if TLS is not asked for.
+    pub(crate) fn load(&self) -> Result<Option<Tls>, String> {
+        let Some(ca) = &self.ca else { return Ok(None) };
+        let store = |file: &str| Store {
+            location: file.into(),
+            password_path: self.cert_password.clone().unwrap_or_default(),
+            ..Store::default()
+        };
+        let settings = TlsSettings {
+            trust_store: store(ca),
+            key_store: self.cert.as_deref().map(store).unwrap_or_default(),
+            ..TlsSettings::default()
+        };
+        let read = |path: &str| std::fs::read(path).map_err(|e| format!("cannot read {path}: {e}"));
+        Tls::load(&settings, &read).map(Some)
+    }
+}

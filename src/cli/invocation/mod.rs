@@ -1,0 +1,231 @@
+//! What commands share: the global flags, and running an operation of `ops` with progress, questions and Ctrl-C.
+
+pub(crate) mod complete;
+pub(crate) mod flags;
+
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use clap::{ArgMatches, FromArgMatches as _};
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::compat;
+use crate::cli::output::progress::{Plans, Progress};
+use crate::cli::output::prompt::Prompt;
+use crate::cli::output::{Screen, err, error_json, out, plan, print_json, status};
+pub(crate) use flags::Globals;
+use flags::{Colour, DryRun, Format};
+use zkctl_client::{ServerList, Tls};
+use zkctl_ops::event::Question;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::plan::Action;
+use zkctl_ops::status::Status;
+use zkctl_ops::transport::OwnSsh;
+use zkctl_ops::verbs::{self, Context, NOT_BEGUN, Outcome};
+
+/// A command: its flags and help, and what it does.
+pub(crate) trait Run: clap::Parser {
+    /// Returns the exit code.
+    fn run(self, cli: Invocation) -> u8;
+}
+
+/// What a command gets besides its own flags.
+pub(crate) struct Invocation {
+    pub(crate) globals: Globals,
+    pub(crate) screen: Screen,
+    /// Builds the definition of all commands.
+    pub(crate) definition: fn() -> clap::Command,
+    /// The value of `--confirm`, for commands that have it.
+    pub(crate) confirm: Option<String>,
+    /// The command's name.
+    name: String,
+    /// The inventory that a positional argument names.
+    positional: Option<PathBuf>,
+}
+
+impl Invocation {
+    pub(crate) fn new(
+        matches: &ArgMatches,
+        definition: fn() -> clap::Command,
+    ) -> Result<Invocation, clap::Error> {
+        let globals = Globals::from_arg_matches(matches)?;
+        let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+        let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+        let terminal_err = std::io::stderr().is_terminal() && !dumb;
+        let colour = |terminal: bool| match globals.color {
+            Colour::Always => true,
+            Colour::Never => false,
+            Colour::Auto => !set("NO_COLOR") && (set("CLICOLOR_FORCE") || terminal),
+        };
+        let (colour_out, colour_err) =
+            (colour(std::io::stdout().is_terminal() && !dumb), colour(terminal_err));
+        let screen = Screen { json: globals.output == Format::Json, colour_out, colour_err, terminal_err };
+        let name = matches.subcommand_name().unwrap_or_default().to_owned();
+        Ok(Invocation { globals, screen, definition, confirm: None, name, positional: None })
+    }
+
+    /// Acts on the inventory that a positional argument names, if one does.
+    pub(crate) fn on(self, positional: Option<PathBuf>) -> Invocation {
+        Invocation { positional, ..self }
+    }
+
+    /// Runs an operation that has no plan. Returns the exit code.
+    pub(crate) fn operate(&self, work: impl AsyncFnOnce(&Context, Screen) -> Result<u8, Failure>) -> u8 {
+        self.until_interrupted(None, async |context| work(context, self.screen).await)
+    }
+
+    /// Runs an operation that changes an ensemble by a plan, and prints its outcome. Returns the exit code.
+    pub(crate) fn change(
+        &self,
+        dry: &DryRun,
+        work: impl AsyncFnOnce(&Context) -> Result<Outcome, Failure>,
+    ) -> u8 {
+        self.until_interrupted(Some(dry), async |context| Ok(self.print_outcome(&work(context).await?, dry)))
+    }
+
+    /// The client ports of the inventory's nodes and their TLS settings, unless the operator has `given` these.
+    /// `question` is asked about the cluster first. `otherwise` is the command line to suggest if there is no inventory.
+    pub(crate) fn servers(
+        &self,
+        otherwise: &str,
+        given: Option<Tls>,
+        question: impl Fn(&str) -> Option<Question>,
+    ) -> Result<(ServerList, Option<Tls>), Failure> {
+        let context = self.context(false)?;
+        let (_, inventory) =
+            context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
+        if let Some(question) = question(&inventory.ensemble.name) {
+            context.agree_to(&question)?;
+        }
+        let tls =
+            if given.is_some() { given } else { zkctl_ops::certificates::client_tls(&inventory.ensemble)? };
+        Ok((ServerList { servers: inventory.ensemble.client_ports(), chroot: String::new() }, tls))
+    }
+
+    fn context(&self, dry_run: bool) -> Result<Context, Failure> {
+        let Globals { inventory, yes, quiet, .. } = &self.globals;
+        let directory = std::env::current_dir()
+            .map_err(|e| Failure::new(exit::USAGE, format!("the current directory cannot be used: {e}")))?;
+        if let (Some(a), Some(b)) = (&self.positional, inventory)
+            && a != b
+        {
+            let what = format!("two inventories are named: {} and {}", a.display(), b.display());
+            return Err(Failure::new(exit::USAGE, what));
+        }
+        let plans = Plans::of(dry_run, *quiet, Prompt::can_ask(*yes));
+        Ok(Context {
+            directory,
+            argument: self.positional.clone().or_else(|| inventory.clone()),
+            environment: std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from),
+            transport: Arc::new(OwnSsh),
+            reporter: Arc::new(Progress::new(
+                *quiet,
+                self.screen.terminal_err,
+                self.screen.colour_err,
+                plans,
+            )),
+            approver: Arc::new(Prompt { yes: *yes, confirm: self.confirm.clone() }),
+            interrupted: Arc::default(),
+            changes: Arc::default(),
+            command: command_line(),
+        })
+    }
+
+    fn until_interrupted(
+        &self,
+        dry: Option<&DryRun>,
+        work: impl AsyncFnOnce(&Context) -> Result<u8, Failure>,
+    ) -> u8 {
+        let result = block_on(async {
+            let context = self.context(dry.is_some_and(|dry| dry.dry_run))?;
+            tokio::select! {
+                result = work(&context) => result,
+                () = interrupt(&context) => match dry {
+                    Some(_) if context.changes.load(Ordering::Relaxed) => Err(Failure::new(exit::INTERRUPTED, "interrupted")
+                        .next("`zkctl status` shows how things are; running the same command again completes it")),
+                    Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
+                    None => Ok(exit::INTERRUPTED),
+                },
+            }
+        });
+        let result = result.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())));
+        result.unwrap_or_else(|failure| self.screen.fail(&failure))
+    }
+
+    /// Prints the outcome of a change. Returns the exit code.
+    fn print_outcome(&self, outcome: &Outcome, dry: &DryRun) -> u8 {
+        let (screen, Outcome { plan, done, status, refused }) = (self.screen, outcome);
+        if screen.json {
+            let plan = compat::plan_json(plan, &self.name);
+            let mut all = json!({ "schema": 1, "plan": plan, "done": done, "status": status });
+            if let Some(failure) = refused {
+                all["error"] = error_json(failure);
+            }
+            print_json(&all);
+        } else if dry.dry_run {
+            out(&plan::plan(plan, screen.colour_out));
+        }
+        if let Some(failure) = refused {
+            return screen.print_error(failure);
+        }
+        if dry.dry_run {
+            err("dry run: nothing was changed\n");
+            return if dry.exit_code && !plan.is_empty() { exit::PENDING } else { 0 };
+        }
+        if let Some(status) = status.as_ref().filter(|_| !screen.json) {
+            status::print(status, false, screen.colour_out);
+        }
+        if let Some(failure) = verbs::left_over(plan) {
+            return screen.print_error(&failure);
+        }
+        // A completed change is a success even if the ensemble is degraded for other reasons. But it must have a quorum, unless
+        // servers were to stop.
+        let status = status.as_ref().map_or(0, Status::exit);
+        let stops = plan.steps.iter().any(|step| step.action == Action::Stop);
+        match done {
+            true if status == exit::NO_QUORUM && !stops => status,
+            false if !plan.nodes.is_empty() => status,
+            _ => 0,
+        }
+    }
+}
+
+/// Completes when Ctrl-C or SIGTERM is to end the command. Once changes have begun, the first signal only asks the operation to
+/// stop after its current step.
+async fn interrupt(context: &Context) {
+    let (Ok(mut int), Ok(mut term)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
+    else {
+        return std::future::pending().await;
+    };
+    loop {
+        tokio::select! {
+            _ = int.recv() => {}
+            _ = term.recv() => {}
+        }
+        if !context.changes.load(Ordering::Relaxed) || context.interrupted.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        err("\nfinishing the step under way; press Ctrl-C again to leave it\n");
+    }
+}
+
+/// This process's command line, quoted for a shell.
+fn command_line() -> String {
+    let is_special = |c: char| c.is_whitespace() || "'\"$;&|<>()*".contains(c);
+    let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let quoted = |word: String| {
+        if word.contains(is_special) { format!("'{}'", word.replace('\'', r"'\''")) } else { word }
+    };
+    words.map(quoted).fold("zkctl".to_owned(), |line, word| format!("{line} {word}"))
+}
+
+/// Runs a future to its end, without waiting for the blocking work that an interrupted one has left on other threads.
+pub(crate) fn block_on<F: Future>(future: F) -> std::io::Result<F::Output> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let output = runtime.block_on(future);
+    runtime.shutdown_background();
+    Ok(output)
+}

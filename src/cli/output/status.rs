@@ -1,0 +1,202 @@
+//! The status table.
+
+use comfy_table::{Cell, CellAlignment, Color, ContentArrangement, Table, presets};
+
+use super::streams::out;
+use zkctl_ops::status::{NodeState, Row, Status, duration};
+
+/// Prints the table, as wide as the terminal allows.
+pub(crate) fn print(status: &Status, wide: bool, colour: bool) {
+    out(&text(status, wide, colour, Table::new().width()));
+}
+
+/// The columns, each with whether only `--wide` shows it.
+const COLUMNS: &[(&str, bool)] = &[
+    ("NODE", false),
+    ("ID", false),
+    ("HOST", false),
+    ("CLIENT", true),
+    ("QUORUM", true),
+    ("ELECTION", true),
+    ("ROLE", false),
+    ("MODE", false),
+    ("STATE", false),
+    ("WRITES", false),
+    ("ZXID", false),
+    ("CLIENTS", false),
+    ("LATENCY", false),
+    ("VERSION", false),
+    ("UPTIME", false),
+];
+
+/// Columns that are dropped on a narrow terminal, in this order.
+const SPARED: [&str; 6] = ["VERSION", "LATENCY", "CLIENTS", "UPTIME", "HOST", "ROLE"];
+
+/// The table and the remarks. Columns are dropped until the table fits into `width`.
+fn text(status: &Status, wide: bool, colour: bool, width: Option<u16>) -> String {
+    let mut shown: Vec<usize> =
+        COLUMNS.iter().enumerate().filter(|(_, (_, only_wide))| wide || !only_wide).map(|(i, _)| i).collect();
+    let fits = |shown: &[usize]| {
+        let widest = table(status, shown, false).lines().map(|line| line.trim_end().chars().count()).max();
+        width.is_none_or(|width| widest.unwrap_or(0) <= usize::from(width))
+    };
+    let versions = || status.nodes.iter().filter_map(|row| row.version.as_ref());
+    let differ = versions().any(|version| Some(version) != versions().next());
+    // While the versions differ, their column is dropped last.
+    let spared = SPARED.iter().skip(usize::from(differ)).chain(SPARED.iter().take(usize::from(differ)));
+    for spared in spared.filter(|_| !wide) {
+        if fits(&shown) {
+            break;
+        }
+        shown.retain(|i| COLUMNS[*i].0 != *spared);
+    }
+    let mut out: String =
+        table(status, &shown, colour).lines().map(|line| format!("{}\n", line.trim_end())).collect();
+    for row in status.nodes.iter().filter(|r| r.remark.is_some()) {
+        out.push_str(&format!("{}: {}\n", row.node, row.remark.as_deref().unwrap_or("")));
+    }
+    if let Some(tls) = &status.tls {
+        out.push_str(&format!(
+            "TLS between servers: {}\nTLS for clients: {}\n",
+            tls.servers.word(),
+            tls.clients.word()
+        ));
+    }
+    out.push_str(&format!("{}\n", status.summary));
+    out
+}
+
+fn table(status: &Status, shown: &[usize], colour: bool) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    if colour {
+        table.enforce_styling();
+    } else {
+        table.force_no_tty();
+    }
+    table.set_header(shown.iter().map(|i| COLUMNS[*i].0));
+    for row in &status.nodes {
+        let cells = cells(row);
+        table.add_row(shown.iter().map(|i| {
+            let cell = Cell::new(&cells[*i]);
+            let cell = if matches!(COLUMNS[*i].0, "ID" | "CLIENTS") {
+                cell.set_alignment(CellAlignment::Right)
+            } else {
+                cell
+            };
+            match COLUMNS[*i].0 {
+                "STATE" if colour => cell.fg(tint(row.state)),
+                _ => cell,
+            }
+        }));
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table
+}
+
+fn tint(state: NodeState) -> Color {
+    match state {
+        NodeState::Serving => Color::Green,
+        NodeState::Stopped | NodeState::NotDeployed => Color::Yellow,
+        _ => Color::Red,
+    }
+}
+
+/// A row's cells, in the order of `COLUMNS`.
+fn cells(row: &Row) -> Vec<String> {
+    let dash = || "-".to_owned();
+    let writes = match (row.writes, row.write_ms) {
+        (Some(true), Some(ms)) => format!("ok {ms}ms"),
+        (Some(true), None) => "ok".into(),
+        (Some(false), _) => "no".into(),
+        (None, _) => dash(),
+    };
+    let latency = row.latency_ms.map(|[min, avg, max]| format!("{min}/{}/{max}", trimmed(avg)));
+    // The revision behind the version is for --wide and JSON.
+    let version = row.version.as_ref().map(|v| match v.split_once('-') {
+        Some((number, rest)) if rest.len() >= 40 => number.to_owned(),
+        _ => v.clone(),
+    });
+    vec![
+        row.node.clone(),
+        row.id.to_string(),
+        row.host.clone(),
+        row.client_port.to_string(),
+        row.quorum_port.to_string(),
+        row.election_port.to_string(),
+        row.role.clone(),
+        row.mode.clone().unwrap_or_else(dash),
+        row.state.word().into(),
+        writes,
+        row.zxid.clone().unwrap_or_else(dash),
+        row.clients.map(|n| n.to_string()).unwrap_or_else(dash),
+        latency.unwrap_or_else(dash),
+        version.unwrap_or_else(dash),
+        row.uptime_ms.map(duration).unwrap_or_else(dash),
+    ]
+}
+
+fn trimmed(value: f64) -> String {
+    let text = format!("{value:.2}");
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zkctl_ops::status::Health;
+
+    #[test]
+    fn a_narrow_terminal_gets_fewer_columns_and_no_broken_lines() {
+        let row = |node: &str| Row {
+            node: node.into(),
+            id: 1,
+            host: "192.168.10.126".into(),
+            role: "participant".into(),
+            mode: Some("follower".into()),
+            state: NodeState::Serving,
+            writes: Some(true),
+            write_ms: Some(1),
+            zxid: Some("0x100000006".into()),
+            clients: Some(1),
+            outstanding: Some(0),
+            received: Some(9),
+            latency_ms: Some([0.0, 1.5, 3.0]),
+            version: Some("3.9.5-zkctl.0.1.0".into()),
+            uptime_ms: Some(1000),
+            client_port: 2181,
+            quorum_port: 2182,
+            election_port: 2183,
+            remark: None,
+        };
+        let all = Status {
+            schema: 1,
+            cluster: "c".into(),
+            health: Health::Healthy,
+            summary: "healthy".into(),
+            tls: None,
+            nodes: vec![row("zk1"), row("zk2")],
+        };
+        let header = |width: Option<u16>| {
+            let text = super::text(&all, false, false, width);
+            let widest = text.lines().map(|l| l.chars().count()).max().unwrap();
+            assert!(width.is_none_or(|w| widest <= w.into()), "{text}");
+            text.lines().next().unwrap().split_whitespace().map(str::to_owned).collect::<Vec<_>>().join(" ")
+        };
+        let whole = "NODE ID HOST ROLE MODE STATE WRITES ZXID CLIENTS LATENCY VERSION UPTIME";
+        assert_eq!((header(None).as_str(), header(Some(200)).as_str()), (whole, whole));
+        assert_eq!(header(Some(110)), "NODE ID HOST ROLE MODE STATE WRITES ZXID CLIENTS LATENCY UPTIME");
+        assert_eq!(header(Some(80)), "NODE ID HOST ROLE MODE STATE WRITES ZXID");
+        assert_eq!(header(Some(60)), "NODE ID MODE STATE WRITES ZXID");
+        let mut mixed = all.clone();
+        mixed.nodes[0].version = Some("Apache 3.8.0".into());
+        let text = super::text(&mixed, false, false, Some(100));
+        assert!(
+            text.contains("Apache 3.8.0") && text.lines().all(|line| line.chars().count() <= 100),
+            "{text}"
+        );
+        assert!(super::text(&all, true, false, Some(80)).starts_with("NODE  ID  HOST            CLIENT"));
+    }
+}

@@ -1,0 +1,187 @@
+//! Asks the servers what a command wants to know. Answers are handed on as they come: a tree may be large.
+
+use super::command::Request;
+use super::quota;
+use super::reply::Reply;
+use crate::{AclItem, Client, ClientError, ErrorCode, NewZnode};
+
+/// The znode with the member list; an absolute path, also for a client with a chroot.
+const CONFIG: &str = "/zookeeper/config";
+/// The most bytes of paths in one transaction of `deleteall`, so that it stays below `jute.maxbuffer`.
+const BATCH_BYTES: usize = 512 << 10;
+
+/// Runs a request and passes each answer to `emit`, which returns false when the output is closed.
+pub(super) async fn execute(
+    client: &Client,
+    request: &Request,
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<(), ClientError> {
+    match request {
+        Request::LsAll { path, watch } => return list_all(client, path, *watch, emit).await,
+        Request::DeleteAll { path, batch } => delete_all(client, path, *batch).await?,
+        Request::SetAclAll { path, acl, version } => set_acl_all(client, path, acl, *version).await?,
+        Request::ListQuota { path } => several(quota::list(client, path).await?, emit),
+        Request::Reconfig { list, version, stat: show } => {
+            let (text, stat) = client.reconfig(&list.request(*version)).await?;
+            let text = String::from_utf8_lossy(&text).into_owned();
+            emit(Reply::Reconfigured { text, stat, show: *show });
+        }
+        Request::DelQuota { path, limit } => several(quota::delete(client, path, *limit).await?, emit),
+        Request::SetQuota { path, limit, value } => {
+            several(quota::set(client, path, *limit, *value).await?, emit);
+        }
+        _ => several(vec![ask(client, request).await?], emit),
+    }
+    Ok(())
+}
+
+fn several(replies: Vec<Reply>, emit: &mut impl FnMut(Reply) -> bool) {
+    for reply in replies {
+        emit(reply);
+    }
+}
+
+/// The requests with exactly one answer.
+async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
+    Ok(match request {
+        Request::AddAuth { scheme, auth } => {
+            client.add_auth(scheme, auth.as_bytes()).await?;
+            Reply::Done
+        }
+        Request::AddWatch { path, mode } => {
+            client.add_watch(path, *mode).await?;
+            Reply::Done
+        }
+        Request::RemoveWatches { path, kind, locally } => {
+            client.remove_watches(path, *kind, *locally).await?;
+            Reply::Done
+        }
+        Request::Config { clients, watch, stat: show } => {
+            let (client, _) = client.absolute("/")?;
+            let (data, stat) = client.get_data(CONFIG, *watch).await?;
+            let text = data.map_or("null".into(), |data| String::from_utf8_lossy(&data).into_owned());
+            Reply::Config { text, clients: *clients, stat, show: *show }
+        }
+        Request::Create { path, data, acl, mode, ttl_ms } => {
+            let data = data.as_ref().map(String::as_bytes);
+            let new = NewZnode { path, data, acl: acl.as_deref(), mode: *mode, ttl_ms: *ttl_ms };
+            Reply::Created(client.create_znode(new).await?)
+        }
+        Request::Delete { path, version } => {
+            client.delete(path, *version).await?;
+            Reply::Done
+        }
+        Request::Get { path, stat: show, watch, form } => {
+            let (data, stat) = client.get_data(path, *watch).await?;
+            Reply::Data { data, form: *form, stat, show: *show }
+        }
+        Request::GetAcl { path, stat: show } => {
+            let (acl, stat) = client.acl(path).await?;
+            Reply::Acl { acl, stat, show: *show }
+        }
+        Request::AllChildren { path } => Reply::Number(client.all_children_number(path).await?),
+        Request::Ephemerals { path } => Reply::Ephemerals(client.ephemerals(path).await?),
+        Request::Ls { path, stat: show, watch } => {
+            let (mut names, stat) = client.children_watched(path, *watch).await?;
+            names.sort_unstable();
+            Reply::Children { names, stat, show: *show }
+        }
+        Request::Set { path, data, version, stat: show } => {
+            Reply::Stat { stat: client.set(path, data, *version).await?, show: *show }
+        }
+        Request::SetAcl { path, acl, version, stat: show } => {
+            Reply::Stat { stat: client.set_acl(path, acl, *version).await?, show: *show }
+        }
+        Request::Stat { path, watch } => match client.exists_watched(path, *watch).await? {
+            Some(stat) => Reply::Stat { stat, show: true },
+            None => return Err(ClientError::Server(ErrorCode::NONODE)),
+        },
+        Request::Sync { path } => {
+            client.sync(path).await?;
+            Reply::Line("Sync is OK".into())
+        }
+        Request::WhoAmI => Reply::Identities(client.who_am_i().await?),
+        // Handled by `execute`.
+        Request::LsAll { .. }
+        | Request::DeleteAll { .. }
+        | Request::Reconfig { .. }
+        | Request::SetAclAll { .. }
+        | Request::ListQuota { .. }
+        | Request::DelQuota { .. }
+        | Request::SetQuota { .. } => Reply::Done,
+    })
+}
+
+fn child(parent: &str, name: &str) -> String {
+    format!("{}/{name}", parent.trim_end_matches('/'))
+}
+
+/// Paths of the children, sorted; none if the znode has been deleted meanwhile.
+async fn children(client: &Client, path: &str, watch: bool) -> Result<Vec<String>, ClientError> {
+    match client.children_watched(path, watch).await {
+        Ok((mut names, _)) => {
+            names.sort_unstable();
+            Ok(names.iter().map(|name| child(path, name)).collect())
+        }
+        Err(ClientError::Server(ErrorCode::NONODE)) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Lists a subtree in Apache ZooKeeper's order: all children of a znode, then the subtree of each child.
+async fn list_all(
+    client: &Client,
+    path: &str,
+    watch: bool,
+    emit: &mut impl FnMut(Reply) -> bool,
+) -> Result<(), ClientError> {
+    client.get_data(path, watch).await?;
+    let mut read = emit(Reply::Path(path.to_owned()));
+    let mut open = vec![path.to_owned()];
+    while let Some(at) = open.pop().filter(|_| read) {
+        let below = children(client, &at, watch).await?;
+        read = below.iter().all(|path| emit(Reply::Path(path.clone())));
+        open.extend(below.into_iter().rev());
+    }
+    Ok(())
+}
+
+/// Every path of a subtree, parents first.
+async fn subtree(client: &Client, path: &str) -> Result<Vec<String>, ClientError> {
+    // Fails if the znode does not exist.
+    client.children(path).await?;
+    let mut tree = vec![path.to_owned()];
+    let mut next = 0;
+    while let Some(at) = tree.get(next) {
+        let below = children(client, at, false).await?;
+        tree.extend(below);
+        next += 1;
+    }
+    Ok(tree)
+}
+
+/// Deletes a subtree, leaves first, many znodes in one transaction.
+async fn delete_all(client: &Client, path: &str, batch: usize) -> Result<(), ClientError> {
+    let mut tree = subtree(client, path).await?;
+    while !tree.is_empty() {
+        let (mut bytes, mut paths) = (0, Vec::new());
+        while let Some(path) =
+            tree.pop_if(|path| paths.is_empty() || (paths.len() < batch && bytes + path.len() <= BATCH_BYTES))
+        {
+            bytes += path.len();
+            paths.push(path);
+        }
+        client.delete_together(&paths).await?;
+    }
+    Ok(())
+}
+
+async fn set_acl_all(client: &Client, path: &str, acl: &[AclItem], version: i32) -> Result<(), ClientError> {
+    for path in subtree(client, path).await? {
+        match client.set_acl(&path, acl, version).await {
+            Ok(_) | Err(ClientError::Server(ErrorCode::NONODE)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
