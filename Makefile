@@ -1,41 +1,42 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, whose jars ZK_CLASSPATH names.
 
-.PHONY: test check deps dist bench bench-operator soak soak-clients fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist bench bench-operator soak soak-clients soak-packages soak-releases fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
 
 check:
 	cargo fmt --check
-	cargo clippy --all-targets --locked -- -D warnings
-	cargo clippy --all-targets --locked --features mutants -- -D warnings
+	cargo clippy --locked --all-targets -- -D warnings
+	cargo clippy --locked --test system -- -D warnings
+	cargo clippy --locked --features mutants --test sim -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked
 	./tests/reliability --check
+	./.ci/lint
 
-test: deps
-	cargo test --locked
-	cargo test --locked --test system
-	cargo test --locked --features mutants --test sim mutants
+# BESIDE is a command that runs while the tests do.
+test:
+	@./tests/run $(BESIDE)
 
 # A tarball and a Debian package in target/dist, for hosts with glibc 2.17 or later.
 dist:
 	./packaging/build
 
 bench:
-	cargo build --release --locked
-	./benches/versus.py $(BENCH)
+	cargo build --profile dist --locked
+	./benches/versus.py --binary target/dist/zkctl $(BENCH)
 
 # `deploy`, `restart` and `status` beside Ansible and a loop over ssh, on 3 and on 50 hosts of this machine; and migrations beside
 # rolling restarts.
 bench-operator:
 	./tests/install-deps soak
-	cargo test --release --locked --test system hosts::benchmark -- --ignored --nocapture --test-threads 1
-	cargo test --release --locked --test system migrations_beside -- --ignored --nocapture
+	cargo test --profile dist --locked --test system hosts::benchmark -- --ignored --nocapture --test-threads 1
+	cargo test --profile dist --locked --test system migrations_beside -- --ignored --nocapture
 
 # Looks for the seeds that kill the mutants; all MUTANT* settings (tests/sim/mutants.rs) can be given.
 mutants:
-	cargo test --release --locked --features mutants --test sim mutants::hunt -- --ignored --nocapture
+	cargo test --profile dist --locked --features mutants --test sim mutants::hunt -- --ignored --nocapture
 
 # Writes what tests/sim/mutants.txt holds into docs/internals/mutants.md.
 mutants-page:
@@ -62,23 +63,33 @@ soak-clients:
 	cargo test --locked --test system processes::kafka -- --ignored --nocapture
 	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 
+# What `make dist` ships, on an old Debian; and `cargo install --git`.
+soak-packages:
+	./tests/install-deps soak
+	cargo test --locked --test system packaging -- --ignored --test-threads 1
+
+# Each earlier release, built from git, and this one serve in one ensemble and replace each other.
+soak-releases: deps
+	set -e; for record in tests/releases/*/commands.txt; do \
+		binary=$$(tests/releases/build "$$(basename "$$(dirname "$$record")")"); \
+		ZKCTL_BEFORE=$$binary cargo test --locked --test system mixed::releases -- --ignored --nocapture; \
+	done
+
 # One million acknowledged writes while fifty servers are killed; then three hundred power cuts, a thousand flipped bytes
 # and failing disks; then half an hour of histories; then five million operations beside Apache; then a hundred thousand
 # inputs for each fuzz target; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
-# run is written down. With ZKCTL_BEFORE, the program of an earlier release, both serve in one ensemble and replace each
-# other.
-soak: soak-clients
+# run is written down.
+soak: soak-clients soak-packages soak-releases
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words
 	POWER_CUTS=$${POWER_CUTS:-300} CORRUPTION_FLIPS=$${CORRUPTION_FLIPS:-1000} \
 		DISK_FAULT_ROUNDS=$${DISK_FAULT_ROUNDS:-20} cargo test --locked --test system torture -- --nocapture
 	HISTORY_SECONDS=$${HISTORY_SECONDS:-1800} \
 		cargo test --locked --test system -- --ignored --nocapture histories_of_all_sizes
-	[ -z "$$ZKCTL_BEFORE" ] || cargo test --locked --test system mixed::releases -- --ignored --nocapture
 	DIFFERENTIAL_OPS=$${DIFFERENTIAL_OPS:-5000000} DIFFERENTIAL_SEED=$${DIFFERENTIAL_SEED:-$$(date +%s)} \
 		cargo test --locked --test system differential -- --nocapture
 	FUZZ_RUNS=$${FUZZ_RUNS:-100000} FUZZ_SEED=$${FUZZ_SEED:-$$(date +%s)} \
-		cargo test --locked --release --test fuzz -- --nocapture
+		cargo test --locked --profile dist --test fuzz -- --nocapture
 	SIM_SEEDS=$${SIM_SEEDS:-0..100000} \
-		cargo test --locked --release --test sim a_range -- --ignored --nocapture
+		cargo test --locked --profile dist --test sim a_range -- --ignored --nocapture

@@ -1,4 +1,4 @@
-//! What the main loop and the fronts pass to each other, with many orders in which they can take their steps.
+//! What the main loop and the I/O threads pass to each other, under many interleavings of their steps.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 

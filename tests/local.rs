@@ -16,9 +16,6 @@ mod docs;
 
 mod operate {
     mod lifecycle;
-    mod membership;
-    mod systemctl;
-    mod writer;
 }
 
 mod processes {

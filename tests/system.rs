@@ -24,8 +24,10 @@ mod operate {
     mod apache_install;
     mod apache_reconfig;
     mod backup;
+    mod membership;
     mod migrations;
     mod service_user;
+    mod systemctl;
     mod tls;
     mod writer;
 }

@@ -27,6 +27,7 @@ fn stores() -> String {
 }
 
 #[test]
+#[ignore = "needs keytool and openssl: make test"]
 fn stores_of_java_and_openssl_are_read() {
     let dir = stores();
     let bytes = |name: &str| Command::new("cat").arg(format!("{dir}/{name}")).output().unwrap().stdout;

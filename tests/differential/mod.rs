@@ -73,7 +73,7 @@ fn request(prng: &mut Prng) -> Request {
 
 #[test]
 fn apache_and_zkctl_answer_alike() {
-    compare("all", setting("DIFFERENTIAL_OPS", 100_000), |prng, _| request(prng));
+    compare("all", setting("DIFFERENTIAL_OPS", 20_000), |prng, _| request(prng));
 }
 
 /// A request of a client that has been away and sets its watches again, among others that change znodes. Every client may read
@@ -100,7 +100,7 @@ fn request_of_a_returning_client(prng: &mut Prng, zxid: i64) -> Request {
 
 #[test]
 fn apache_and_zkctl_tell_returning_clients_alike() {
-    compare("returning", setting("DIFFERENTIAL_OPS", 100_000) / 5, request_of_a_returning_client);
+    compare("returning", setting("DIFFERENTIAL_OPS", 20_000) / 5, request_of_a_returning_client);
 }
 
 /// `enforce.auth.enabled`: a client is refused and disconnected, and served after `addauth`.

@@ -1,4 +1,4 @@
-//! Logins by SASL: what both servers answer at each step, and what the users may do then.
+//! SASL authentication: what both servers answer at each step, and what the users may do then.
 
 use crate::differential::pair::{Pair, Request, attach};
 use harness::engine::Engine::{self, Apache39, Zkctl};

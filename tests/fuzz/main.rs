@@ -1,5 +1,4 @@
-//! Bytes of strangers against everything that reads them: seeded runs of the targets that `fuzz/` runs
-//! with coverage.
+//! Hostile input for every decoder: seeded runs of the targets that `fuzz/` runs with coverage.
 //!
 //! `FUZZ_RUNS` and `FUZZ_SEED` ask for more or other inputs; a failing one is printed with the command that
 //! replays it, and is kept under `regressions`.

@@ -1,4 +1,4 @@
-//! Certificates of an authority of the test's own, as OpenSSL and Java's keytool write them.
+//! Certificates from a CA of the test's own, as OpenSSL and Java's keytool write them.
 
 use crate::run_dir::fresh_dir;
 use std::fs;
@@ -12,6 +12,7 @@ pub const PASSWORD: &str = "secret";
 const SCRIPT: &str = r#"
 set -e
 cd "$1"
+keytool() { command keytool -J-XX:+UseSerialGC -J-XX:TieredStopAtLevel=1 "$@"; }
 openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 3650 -subj "/O=Example/CN=Test authority"
 one() {
   openssl req -newkey rsa:2048 -nodes -keyout $1.key -out $1.csr -subj "$2"

@@ -1,4 +1,4 @@
-//! What a server process runs: ours, or one of Apache's releases.
+//! What a server process runs: zkctl, or a release of Apache ZooKeeper.
 
 use crate::paths::{apache_jars, installed};
 use std::fs;

@@ -1,4 +1,4 @@
-//! How long a client waits for its writes while something happens to the servers.
+//! Measures how long a client waits for its writes while something happens to the servers.
 
 use crate::client::{Client, set_body};
 use crate::wait::until;

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 
@@ -20,6 +20,10 @@ const PIPELINE: u64 = 8;
 const SHARD: u64 = 1000;
 /// How often a writer that pauses looks whether it may go on.
 const REST: Duration = Duration::from_millis(2);
+/// Writers run at full speed while the test waits for writes, and for this long afterwards, when it injects its fault.
+const FULL_SPEED: Duration = Duration::from_millis(250);
+/// Otherwise they pause this long after each batch: a load that saturates the machine starves the other tests.
+const PACE: Duration = Duration::from_millis(20);
 
 /// What one writer was told is done.
 #[derive(Clone, Debug, Default)]
@@ -85,6 +89,8 @@ struct Shared {
     parked: AtomicU64,
     /// Writes that may be acknowledged before the writers wait for more to be allowed; 0 is any number.
     allowed: AtomicU64,
+    /// When the test last waited for writes.
+    awaited: Mutex<Option<Instant>>,
     written: Mutex<Vec<Written>>,
 }
 
@@ -153,6 +159,9 @@ fn write(writer: u64, servers: &[SocketAddr], shared: &Shared) {
         written.expired = client.expired;
         shared.written.lock().unwrap()[writer as usize] = written.clone();
         shared.acknowledged.fetch_add(batch.len() as u64, Ordering::SeqCst);
+        if shared.awaited.lock().unwrap().is_none_or(|at| at.elapsed() > FULL_SPEED) {
+            thread::sleep(PACE);
+        }
     }
     client.close();
 }
@@ -190,8 +199,9 @@ impl Writers {
         self
     }
 
-    /// Writes acknowledged so far.
+    /// Writes acknowledged so far. Asking counts as waiting for them.
     pub fn acknowledged(&self) -> u64 {
+        *self.shared.awaited.lock().unwrap() = Some(Instant::now());
         self.shared.acknowledged.load(Ordering::SeqCst)
     }
 

@@ -20,6 +20,9 @@ pub(crate) struct Writes {
     pub(crate) longest_gap_ms: u64,
 }
 
+/// The pause after each write: a load that saturates the machine starves the other tests.
+const PACE: Duration = Duration::from_millis(5);
+
 /// Gaps that are worth a line of the test's output, ms.
 const NOTICED_MS: u64 = 100;
 
@@ -114,6 +117,7 @@ async fn drive(stop: &str) -> Writes {
                     std::fs::write(begun_file(stop), "").unwrap();
                 }
                 names.push(number.to_string());
+                tokio::time::sleep(PACE).await;
             }
             Ok(Err(ClientError::ConnectionLoss | ClientError::Server(_))) => {
                 tokio::time::sleep(Duration::from_millis(5)).await;

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-/// What the original's zkEnv.sh does, in short. Debian's is for Debian's directories.
+/// What Apache's zkEnv.sh does, in short. Debian's is for Debian's directories.
 const ENV: &str = r#"
 ZOOKEEPER_PREFIX="${ZOOBINDIR}/.."
 [ "$1" != --config ] || { ZOOCFGDIR=$2; shift 2; }

@@ -137,7 +137,7 @@ fn a_changed_setting_rolls_and_a_new_node_joins() {
     world.zkctl("status").expect(0).says("healthy: 3 of 3 voters");
     world.zkctl("deploy --yes").expect(0).says("nothing to change");
 
-    // A member that the inventory does not name any more is stopped for good.
+    // A member that the inventory does not name any more is stopped permanently.
     world.write("inventories/prod.yaml", &shipped("prod.yaml").replace("syncLimit: 5", "syncLimit: 6"));
     world.zkctl("deploy --yes").expect(0).says("zk4: stopped for good").says("healthy: 3 of 3 voters");
     assert!(!world.listens("zk4", 2181));

@@ -5,7 +5,10 @@
 
 use crate::hosts::load::Operator;
 use harness::run_dir::fresh_dir;
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs;
+use std::io::Read as _;
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
@@ -18,6 +21,8 @@ use harness::wait::until;
 const PREFIX: &str = "zkt";
 /// Accounts of a host's own count from here.
 const FIRST_UID: u32 = 4242;
+/// The default key exchange and cipher take most of the CPU of a test.
+const CHEAP_ALGORITHMS: &str = "KexAlgorithms curve25519-sha256\nCiphers aes128-gcm@openssh.com\n";
 static COUNT: AtomicU32 = AtomicU32::new(0);
 /// The mount points that this process had to create. They are removed with the last hosts.
 static MOUNT_POINTS: Mutex<Vec<&str>> = Mutex::new(Vec::new());
@@ -28,6 +33,8 @@ pub(crate) struct SshHosts {
     hosts: Vec<Host>,
     /// What the names of its namespaces begin with.
     prefix: String,
+    /// Keeps the PID namespace of the hosts. The hosts of other tests have the same paths, and must not see these processes.
+    init: Child,
 }
 
 struct Host {
@@ -75,14 +82,30 @@ fn sweep() {
     }
 }
 
+/// Starts process 1 of a new PID namespace. It reaps orphans, and ends with the calling thread.
+fn start_init() -> Child {
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare", "-pf", "--kill-child"]);
+    command.args(["bash", "-c", "echo; sleep infinity & wait"]);
+    let mut init = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    init.stdout
+        .take()
+        .unwrap()
+        .read_exact(&mut [0])
+        .expect("a PID namespace could not be made; why is above");
+    init
+}
+
 impl SshHosts {
     /// Hosts by name and address; `data_mb` bounds /data.
     pub(crate) fn new(hosts: &[(&str, &str, u32)]) -> SshHosts {
-        require_root_and(&["ip", "ssh", "ssh-keygen", "unshare", "sshd", "sudo"]);
+        require_root_and(&["ip", "ssh", "ssh-keygen", "unshare", "setpriv", "sshd", "sudo"]);
+        // `status` gives an ssh login less than two seconds. What this thread starts goes before the other tests.
+        let _ = rustix::process::setpriority_process(None, -10);
         let dir = fresh_dir("hosts");
         fs::create_dir(dir.join("ssh")).unwrap();
         let prefix = format!("{PREFIX}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let mut world = SshHosts { dir, hosts: Vec::new(), prefix };
+        let mut world = SshHosts { dir, hosts: Vec::new(), prefix, init: start_init() };
         let mut made = MOUNT_POINTS.lock().unwrap();
         sweep();
         for point in ["/data", "/root/.ssh", "/var/lib/zkctl"] {
@@ -100,6 +123,16 @@ impl SshHosts {
             world.add_host(name, address, *data_mb);
         }
         world
+    }
+
+    /// Starts a command in the PID namespace of the hosts. A thread that has joined one can start no threads any more.
+    fn spawn(&self, command: &mut Command) -> Child {
+        let namespace = fs::File::open(format!("/proc/{}/ns/pid_for_children", self.init.id())).unwrap();
+        let there = || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::ProcessID)).unwrap();
+            command.spawn().unwrap()
+        };
+        std::thread::scope(|scope| scope.spawn(there).join().unwrap())
     }
 
     fn ip(&self, namespace: &str, arguments: &[&str]) {
@@ -170,7 +203,7 @@ impl SshHosts {
         must("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &key]);
         let config = format!(
             "HostKey {key}\nAuthorizedKeysFile {}\nPidFile none\nUsePAM no\nPermitRootLogin prohibit-password\n\
-             PasswordAuthentication no\nStrictModes no\nMaxStartups 100\n",
+             PasswordAuthentication no\nStrictModes no\nMaxStartups 100\n{CHEAP_ALGORITHMS}",
             self.path(&format!("{name}.authorized"))
         );
         fs::write(self.path(&format!("{name}.sshd")), config).unwrap();
@@ -237,14 +270,13 @@ impl SshHosts {
         } else {
             let script = format!(
                 "mount --make-rprivate / && mount -t tmpfs -o size={data_mb}m data /data && mount -t tmpfs run /run && \
-                 mount -t tmpfs own /var/lib/zkctl && \
+                 mount -t tmpfs own /var/lib/zkctl && mount -t proc proc /proc && \
                  {{ [ ! -e /root/.bashrc ] || mount --bind /dev/null /root/.bashrc; }} && \
                  mkdir -p /run/sshd && exec /usr/sbin/sshd -D -e -f \"$1\""
             );
             command.args(["unshare", "-m", "--", "sh", "-c", &script, "sh", &config]);
         }
-        let child =
-            command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        let child = self.spawn(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log));
         until(&format!("sshd of {name} listens"), || self.listens(name, 22));
         self.hosts.iter_mut().find(|h| h.name == name).unwrap().sshd = Some(child);
     }
@@ -291,7 +323,8 @@ impl SshHosts {
     /// Runs a script on a host; answers what it printed.
     #[track_caller]
     pub(crate) fn on(&self, name: &str, script: &str) -> String {
-        let output = self.enter(name, script).output().unwrap();
+        let child = self.spawn(self.enter(name, script).stdout(Stdio::piped()).stderr(Stdio::piped()));
+        let output = child.wait_with_output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success(), "{name}: {script}: {said}");
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -299,7 +332,7 @@ impl SshHosts {
 
     /// Starts something on a host that ends with the host.
     pub(crate) fn start_on(&mut self, name: &str, script: &str) {
-        let child = self.enter(name, script).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let child = self.spawn(self.enter(name, script).stdout(Stdio::null()).stderr(Stdio::null()));
         self.hosts.iter_mut().find(|h| h.name == name).unwrap().others.push(child);
     }
 
@@ -364,6 +397,8 @@ impl Drop for SshHosts {
             }
         }
         end(&self.operator());
+        let _ = self.init.kill();
+        let _ = self.init.wait();
         let _ = fs::remove_dir_all(&self.dir);
         let mut made = MOUNT_POINTS.lock().unwrap();
         // Removing a directory takes away what other runs have mounted there.

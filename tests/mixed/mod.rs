@@ -1,7 +1,7 @@
 //! Ensembles of zkctl and Apache ZooKeeper: every kind of server in every role, while clients write.
 //!
 //! Debian's Apache 3.8 and the newest 3.9 from Maven, both by tests/install-deps. A link between two running
-//! servers that ends without a reason given by the test is a failure. The helpers are those of `tests/processes`.
+//! servers that ends without a reason given by the test is a failure.
 
 mod compressed_snapshots;
 mod dual_stack;

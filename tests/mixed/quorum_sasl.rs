@@ -1,4 +1,4 @@
-//! Servers log in at each other by SASL (`quorum.auth.enableSasl`), whichever program each of them runs.
+//! Servers of both engines authenticate each other by SASL (`quorum.auth.enableSasl`).
 
 use crate::mixed::setup::start;
 use harness::engine::Engine::{Apache38, Apache39, Zkctl};

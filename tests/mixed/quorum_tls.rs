@@ -22,7 +22,7 @@ fn an_apache_ensemble_with_tls_becomes_zkctl_and_goes_back() {
     there_and_back("locked", Apache39, &format!("sslQuorum=true\n{settings}"));
 }
 
-/// The steps of the original's manual. `sslQuorum` says how a server connects, `portUnification` that it accepts both.
+/// The steps of Apache's manual. `sslQuorum` says how a server connects, `portUnification` that it accepts both.
 const LOCK: [(bool, bool); 3] = [(false, true), (true, true), (true, false)];
 const UNLOCK: [(bool, bool); 3] = [(true, true), (false, true), (false, false)];
 

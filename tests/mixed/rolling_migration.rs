@@ -1,4 +1,4 @@
-//! A live ensemble changes its program server by server, on the same directories, and back; and a server that lost its
+//! A live ensemble changes its engine server by server, on the same directories, and back; and a server that lost its
 //! disk is filled by a leader of either kind. Clients write all the time, and nothing acknowledged is lost.
 
 use crate::mixed::setup::{RECONFIGURABLE, start};

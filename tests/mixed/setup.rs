@@ -1,4 +1,4 @@
-//! Three voters, each running a program of its own, the third of which leads at first.
+//! Three voters, each with an engine of its own. The third leads at first.
 
 use harness::engine::Engine;
 use harness::ensemble::{Ensemble, three_servers};

@@ -1,5 +1,4 @@
-//! An ensemble of Apache ZooKeeper that somebody set up by hand, as zkctl finds, operates and exchanges it. Its servers are those of
-//! Debian's package.
+//! zkctl finds, operates and migrates an Apache ZooKeeper ensemble that was set up by hand from Debian's package.
 
 use std::fs;
 use std::process::Command;
@@ -7,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::writer::{block_on, write_all_the_time};
+use super::writer::write_all_the_time;
 use harness::project::Project;
+use harness::wait::block_on;
 
 const SCRIPT: &str = "/usr/share/zookeeper/bin/zkServer.sh";
 
-/// Three servers, each with its zoo.cfg and myid, started by the original's script; and an inventory that names them.
+/// Three servers, each with its zoo.cfg and myid, started by Apache's script; and an inventory that names them.
 pub(super) fn manual_ensemble(name: &str) -> Project {
     let small = "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
     manual_ensemble_with(name, small)

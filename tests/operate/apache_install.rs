@@ -1,13 +1,14 @@
-//! An ensemble of Apache ZooKeeper that zkctl installs from an archive, gives another release, and exchanges for its own.
+//! zkctl installs Apache ZooKeeper from an archive, upgrades it, and migrates the ensemble to its own server.
 
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::writer::{block_on, write_all_the_time};
+use super::writer::write_all_the_time;
 use harness::apache;
 use harness::project::Project;
+use harness::wait::block_on;
 
 const OLD: &str = "apache-zookeeper-3.8.0-bin.tar.gz";
 const NEW: &str = "apache-zookeeper-3.9.6-bin.tar.gz";
@@ -50,7 +51,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     let said = project.expect("deploy inventories/local.yaml --yes", 0);
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
     assert!(project.expect("deploy", 0).contains("nothing to change"));
-    // The original's scripts are where their users look for them, and work by hand.
+    // Apache's scripts are where their users look for them, and work by hand.
     let script = project.path.join(".zkctl/local/zk1/bin/zkServer.sh");
     let status = Command::new(script).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&status.stdout).contains("Mode: "), "{status:?}");

@@ -6,10 +6,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::writer::{block_on, write_all_the_time};
+use super::writer::write_all_the_time;
 use harness::project::Project;
+use harness::wait::block_on;
 
-/// What stands for the original's zkServer.sh.
+/// What stands for Apache's zkServer.sh.
 const SCRIPT: &str = "#!/bin/sh\n[ \"$1\" = start ] || exit 1\nnohup java -Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \
     -Dzookeeper.admin.enableServer=false -cp 'JARS/*' org.apache.zookeeper.server.quorum.QuorumPeerMain \"$2\" \
     >>\"$2.log\" 2>&1 </dev/null &\n";

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options, four_letter_word};
 
-use super::writer::block_on;
 use harness::project::Project;
+use harness::wait::block_on;
 
 /// Each of them once kept the operator waiting without a word.
 #[test]

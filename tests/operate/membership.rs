@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::writer::{block_on, write_all_the_time};
+use super::writer::write_all_the_time;
 use harness::project::Project;
+use harness::wait::block_on;
 
 /// The inventory of these nodes, by their ids.
 fn nodes_of(project: &Project, ids: impl IntoIterator<Item = u16>) -> String {

@@ -11,11 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::writer::{block_on, write_all_the_time};
+use super::writer::write_all_the_time;
 use harness::dialogue;
 use harness::kafka::Brokers;
 use harness::ledger;
 use harness::project::Project;
+use harness::wait::block_on;
 use harness::wait::setting;
 use zkctl::prng::Prng;
 

@@ -1,4 +1,4 @@
-//! An ensemble is locked by a line of its inventory, and opened again, while clients write.
+//! TLS is enabled by a line of the inventory, and disabled again, while clients write.
 
 use std::fs;
 use std::net::TcpStream;
@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 use zkctl::client::{Client, CreateMode, Options, Tls};
 use zkctl::config::{Store, TlsSettings};
 
-use super::writer::{block_on, write_with};
+use super::writer::write_with;
 use harness::project::Project;
+use harness::wait::block_on;
 
 fn settings(project: &Project, node: &str) -> Vec<String> {
     let text = fs::read_to_string(project.path.join(format!(".zkctl/local/{node}/conf/zoo.cfg"))).unwrap();
@@ -29,7 +30,7 @@ fn tls_of(project: &Project, name: &str) -> Tls {
     Tls::load(&settings, &|file| fs::read(project.path.join(file)).map_err(|e| e.to_string())).unwrap()
 }
 
-/// Runs a verb while a client writes. No write and no session is lost.
+/// Runs a command while a client writes. No write and no session is lost.
 fn under_load(project: &Project, tls: Option<Tls>, line: &str) -> String {
     let stop = Arc::new(AtomicBool::new(false));
     let (servers, stopped) = (project.servers(), Arc::clone(&stop));
@@ -55,6 +56,7 @@ fn under_load(project: &Project, tls: Option<Tls>, line: &str) -> String {
 fn zk_cli(project: &Project, certificate: &str, command: &str) -> String {
     let jars = harness::paths::apache_jars();
     let mut java = Command::new("java");
+    java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
     java.current_dir(&project.path).args(["-cp", &format!("{}/*", jars.display())]).args([
         "-Dzookeeper.client.secure=true",
         "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
@@ -128,7 +130,7 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
         block_on(Client::connect(project.servers(), options)).is_err(),
         "a client without TLS is refused"
     );
-    // Each verb works as before.
+    // Each command works as before.
     for line in ["status", "restart zk2 --yes", "words srvr", "shell ls /", "bench -n 100 --warm-up 0 --yes"]
     {
         project.expect(line, 0);

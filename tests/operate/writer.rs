@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options};
 
-pub(super) fn block_on<F: Future>(future: F) -> F::Output {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
-}
+/// The pause after each write: a load that saturates the machine starves the other tests.
+const PACE: Duration = Duration::from_millis(5);
 
 /// What a client saw that wrote all the time.
 pub(super) struct Written {
@@ -42,6 +41,7 @@ pub(super) async fn write_with(
         }
         longest = longest.max(begun.elapsed());
         count += 1;
+        tokio::time::sleep(PACE).await;
     }
     assert_eq!(client.children("/written").await.unwrap().len(), count);
     assert!(client.exists("/session").await.unwrap().is_some(), "the session is the same");

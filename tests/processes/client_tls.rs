@@ -1,4 +1,4 @@
-//! Clients with TLS: kazoo, and Apache's own client and shell. Who shows a certificate is known by its subject.
+//! Clients with TLS: kazoo, and Apache's own client and shell. A client certificate authenticates its subject.
 
 use crate::processes::kazoo;
 use crate::processes::unauthenticated_peers::peer_port;
@@ -38,6 +38,7 @@ fn zk_cli(made: &Path, port: u16, command: &[&str]) -> String {
     let property = |name: &str, value: &str| format!("-Dzookeeper.{name}={value}");
     let store = |name: &str| made.join(name).display().to_string();
     let shell = Command::new("java")
+        .args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
         .args([
             property("client.secure", "true"),
             property("clientCnxnSocket", "org.apache.zookeeper.ClientCnxnSocketNetty"),

@@ -1,4 +1,4 @@
-//! Damaged files: what was durable is refused with its position, a torn tail is cut.
+//! Corrupt files: corruption of durable data is refused with its position, and a torn tail is truncated.
 
 use harness::client::Client;
 use harness::ensemble::{Ensemble, three_servers};

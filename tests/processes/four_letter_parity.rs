@@ -21,7 +21,7 @@ const SAME_LINES: [&str; 8] = ["ruok", "isro", "dirs", "hash", "wchs", "gtmk", "
 /// Words that list things in no order that means anything.
 const SAME_KINDS_OF_LINES: [&str; 7] = ["stat", "cons", "dump", "wchc", "wchp", "crst", "srst"];
 
-/// Keys of the original's `mntr` that its followers and dashboards read, on every server.
+/// Keys of Apache's `mntr` that its followers and dashboards read, on every server.
 const METRICS: [&str; 38] = [
     "version",
     "server_state",

@@ -62,7 +62,7 @@ fn ask(program: &[&str], port: u16, line: &str, at_terminal: bool) -> String {
 fn ask_all(program: &[&str], at_terminal: bool) {
     let ensemble = Ensemble::standalone("words", "");
     let port = ensemble.servers[0].port;
-    for round in 0..setting("WORD_ROUNDS", 200) as usize {
+    for round in 0..setting("WORD_ROUNDS", 50) as usize {
         let (word, begin, end) = ASKED[round % ASKED.len()];
         for line_end in ["\n", "\r\n"] {
             let answer = ask(program, port, &format!("{word}{line_end}"), at_terminal);

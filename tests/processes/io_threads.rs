@@ -1,4 +1,4 @@
-//! Fronts: threads that serve the connections and reads of clients. Nothing may change for the clients.
+//! I/O threads (`zkctl.fronts`) serve the connections and reads of clients, who must notice no difference.
 
 use crate::processes::resource_limits::{attach, read_frame};
 use harness::client::{Client, create_body, get_body, set_body};

@@ -1,4 +1,4 @@
-//! Leadership is handed over while clients write, on an order and when the leader is stopped.
+//! Leadership transfer while clients write: by an admin command, and when the leader is stopped.
 
 use harness::client::Client;
 use harness::ensemble::{Ensemble, three_servers};

@@ -1,4 +1,4 @@
-//! Clients that ask for more than anybody can hold, and those whose end never arrives.
+//! Clients that ask for more than a server can hold, and connections whose close never arrives.
 
 use harness::client::{Client, create_body, get_body, set_body};
 use harness::ensemble::Ensemble;

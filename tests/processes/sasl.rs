@@ -1,4 +1,4 @@
-//! Logins by SASL with the clients that people use, the file with the users, and the audit log's file.
+//! SASL authentication with common clients, the JAAS file, and the audit log's file.
 
 use crate::processes::kazoo;
 use harness::client::Client;
@@ -101,7 +101,7 @@ fn the_audit_log_is_a_file_beside_the_servers_log() {
     let ends =
         ["operation=serverStart\tresult=success", "znode_type=persistent\tresult=success", "result=invoked"];
     assert!(lines.len() == 3 && lines.iter().zip(ends).all(|((_, text), end)| text.ends_with(end)), "{log}");
-    // As the original's logging writes it: 2026-12-31 18:00:00,123 INFO
+    // As Apache's logging writes it: 2026-12-31 18:00:00,123 INFO
     let (time, level) = lines[1].0.rsplit_once(' ').unwrap();
     assert!(level == "INFO" && time.len() == 23 && time.as_bytes()[19] == b',', "{log}");
     let own = fs::read_to_string(dir.join("logs/zkctl.log")).unwrap();

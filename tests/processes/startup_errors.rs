@@ -63,7 +63,7 @@ fn an_election_port_in_use() {
     assert_refused(&ended, exit_code::PEER_PORT, &["election port", &port.to_string()]);
 }
 
-/// It is bound while leading only, as by the original.
+/// It is bound while leading only, as by Apache ZooKeeper.
 #[test]
 fn a_quorum_port_in_use() {
     let mut servers = three_servers(&fresh_dir("quorum-port"), "");

@@ -1,4 +1,4 @@
-//! Packets of strangers to the peer ports: the leader stays, no epoch moves, and nothing runs out.
+//! Packets of unauthenticated peers: the leader stays, no epoch moves, and no resource runs out.
 
 use crate::processes::sasl::{MODULE, jaas_file};
 use harness::certificates;

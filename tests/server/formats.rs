@@ -1,4 +1,4 @@
-//! Files and dialogues made by the original: read, written back byte for byte, and lived through again.
+//! Files and dialogues recorded from Apache ZooKeeper: read, written back byte for byte, and replayed.
 
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -184,7 +184,7 @@ fn snapshots_are_verified_loaded_and_written_back() {
         let ours = image(&mut tree, &sessions, 100);
         assert_eq!(contents(&ours), contents(&file[snapshot::HEADER_LEN..body_end]), "{name}");
 
-        // The file as we would have written it around the original's body, seals included.
+        // The file as we would have written it around Apache's body, seals included.
         let mut written = Vec::new();
         let mut writer = snapshot::Writer::begin(&mut written);
         let from = written.len();
@@ -281,7 +281,7 @@ struct Conn {
     greeted: bool,
 }
 
-/// The original's txn as zkctl writes it: a multi holds create in place of create2.
+/// Apache's txn as zkctl writes it: a multi holds create in place of create2.
 fn without_create2(logged: &[u8]) -> Vec<u8> {
     let record = TxnRecord::decode(logged).unwrap();
     let Txn::Multi(multi) = record.txn else { return logged.to_vec() };
@@ -319,7 +319,7 @@ impl Replayed {
         }
     }
 
-    /// Prepares a request, compares with the original's txn, and applies it.
+    /// Prepares a request, compares with Apache's txn, and applies it.
     fn write(&mut self, session: SessionId, cxid: i32, op: OpCode, body: &[u8], ids: &[AuthInfo]) -> Vec<u8> {
         let logged = self.log.pop_front().expect("the original logged a txn");
         let theirs = TxnRecord::decode(&logged).unwrap();
@@ -465,8 +465,8 @@ impl Replayed {
     }
 }
 
-/// Every request of the dialogue goes through prepare, tree, watches and replies, with the original's
-/// zxids and times: each txn must be the logged one, each byte sent the original's.
+/// Every request of the dialogue goes through prepare, tree, watches and replies, with Apache's
+/// zxids and times: each txn must be the logged one, each byte sent Apache's.
 #[test]
 fn the_originals_dialogue_is_repeated_byte_for_byte() {
     let mut replayed = Replayed::new();

@@ -1,4 +1,4 @@
-//! The limits of what a front does without its core. The order of answers and events is the simulator's subject.
+//! The limits of what an I/O thread does without the core. The order of answers and events is the simulator's subject.
 
 use crate::client::{connect, create, exists, request, take};
 use harness::memory::cluster::MemoryCluster;

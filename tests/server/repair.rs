@@ -1,5 +1,4 @@
-//! Damage is set aside, whatever moment the power goes at: nothing is deleted, and nothing that was
-//! shortened is trusted.
+//! Corrupt files are set aside, whenever the power fails: nothing is deleted, and nothing that was truncated is trusted.
 
 use harness::memory::disk::{DiskFault, Fuse, SimDisk};
 use harness::memory::settings;
@@ -993,7 +992,7 @@ fn a_snapshot_of_another_zxid_is_damaged() {
     let found = recover(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.last, found.replayed.txns), (z(1, 30), 30), "the one before stands in");
     assert!(found.notes[0].contains("another snapshot's"), "{:?}", found.notes);
-    // The original's may hold more than its name says.
+    // Apache's may hold more than its name says.
     let mut disk = ordinary();
     put(&mut disk, &FileRef::data(snapshot_name(z(1, 20))), &empty_tree_at(z(1, 22)));
     assert_eq!(recover(&mut disk, &OPTIONS).unwrap().replayed.txns, 10);

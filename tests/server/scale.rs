@@ -1,5 +1,5 @@
 //! Size and speed of the replicated state, measured; run by hand with optimised code:
-//! `CARGO_PROFILE_TEST_OPT_LEVEL=3 cargo test --test server scale -- --ignored --nocapture --test-threads 1`.
+//! `cargo test --profile dist --test server scale -- --ignored --nocapture --test-threads 1`.
 
 use std::time::Instant;
 use zkctl::auth::AuthRules;

@@ -1,7 +1,7 @@
-//! The same lines through the original's shell and ours, each with a fresh server of the same kind: what a
+//! The same lines through Apache's shell and ours, each with a fresh server of the same kind: what a
 //! script reads must be the same, on both streams.
 //!
-//! The original prints events in a thread of its own, anywhere between answers. So answers and events are compared
+//! Apache ZooKeeper prints events in a thread of its own, anywhere between answers. So answers and events are compared
 //! apart, and blank lines, which both have, not at all.
 
 use harness::engine::Engine;
@@ -23,7 +23,7 @@ fn fresh(engine: Engine) -> Ensemble {
     })
 }
 
-/// The original's shell: its zkCli.sh does no more than this.
+/// Apache's shell: its zkCli.sh does no more than this.
 fn theirs() -> Command {
     let jars = harness::paths::apache_jars();
     assert!(jars.exists(), "{} is missing: run tests/install-deps", jars.display());

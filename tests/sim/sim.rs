@@ -114,7 +114,7 @@ fn report(seed: u64, error: &str, world: &World) -> String {
     format!(
         "{}\nseed {seed}: {error}\nsrc {}, {} events, {} faults; options: {:?}\n\
          replay: {cut}SIM_SEED={seed} cargo test --test sim one_seed -- --ignored --nocapture\n\
-         fewer faults: SIM_SEED={seed} cargo test --release --test sim minimise -- --ignored --nocapture",
+         fewer faults: SIM_SEED={seed} cargo test --profile dist --test sim minimise -- --ignored --nocapture",
         log.join("\n"),
         ledger::src_hash(true),
         world.events,

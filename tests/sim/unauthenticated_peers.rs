@@ -1,4 +1,4 @@
-//! Strangers: links that no server has made. They claim to be members, with any epoch, or say nothing.
+//! Unauthenticated peers: links that no server has made. They claim to be members, with any epoch, or stay silent.
 //!
 //! They do not vote or acknowledge in a member's name: peers do not authenticate themselves, and an attacker that speaks
 //! the whole protocol is not held back.

@@ -135,16 +135,7 @@ pub(crate) struct SystemdHosts {
 impl SystemdHosts {
     /// Boots hosts, all at once.
     pub(crate) fn boot(hosts: &[(&str, &str)]) -> SystemdHosts {
-        require_root_and(&[
-            "systemd-nspawn",
-            "unshare",
-            "nsenter",
-            "setpriv",
-            "ip",
-            "ssh",
-            "ssh-keygen",
-            "strip",
-        ]);
+        require_root_and(&["systemd-nspawn", "unshare", "nsenter", "setpriv", "ip", "ssh", "ssh-keygen"]);
         let name = format!("{PREFIX}{}-{}-", std::process::id(), WORLDS.fetch_add(1, Ordering::Relaxed));
         sweep(&name);
         let dir = std::env::temp_dir().join(&name);
@@ -153,8 +144,7 @@ impl SystemdHosts {
         let operator = Machine::start(OPERATOR, &[&shown]);
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/target/booted/root");
         assert!(Path::new(root).exists(), "{root} is missing: run tests/install-deps as root");
-        // Symbols for a debugger are most of a test build, and every host gets a copy.
-        must("strip", &["--strip-debug", "-o", &format!("{shown}/zkctl"), &program()]);
+        fs::copy(program(), dir.join("zkctl")).unwrap();
         let mut world = SystemdHosts { dir, name, hosts: Vec::new(), operator };
         for (name, address) in hosts {
             let machine = Machine::start(HOST, &[root, name, &shown]);

@@ -1,4 +1,4 @@
-//! Real processes, real faults: power cuts, failing and full disks, damaged files; and histories of clients under
+//! Real processes, real faults: power cuts, failing and full disks, corrupt files; and histories of clients under
 //! kills, pauses and a broken network, judged.
 //!
 //! Needs root, for loop devices and mounts, and strace; fails where these are lacking. As in

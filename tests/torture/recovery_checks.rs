@@ -14,7 +14,7 @@ pub(crate) fn check(ensemble: &Ensemble, writers: &Writers) {
     writers.go_on();
 }
 
-/// The same for good, and the run is written down.
+/// The same permanently, and the run is written down.
 pub(crate) fn finish(ensemble: &Ensemble, writers: Writers, fault: &str, count: u64) {
     // A server that was let go joins again.
     ensemble.wait_serving();

@@ -1,4 +1,4 @@
-//! Many znodes and many sessions, and how long the page takes with them.
+//! Many znodes and many sessions, and how long the web UI takes with them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! `zkctl ui` on three servers of this machine: its answers, what it refuses, and the page in Chromium as a person uses it.
+//! `zkctl ui` on three servers of this machine: its answers, what it refuses, and the web UI in Chromium.
 
 mod browser;
 mod large_tree;
@@ -336,7 +336,7 @@ fn many_znodes_and_sessions_are_shown_in_parts() {
     visit_crowd(3000, 300);
 }
 
-/// `cargo test --release --test system ui::a_million -- --ignored --nocapture`
+/// `cargo test --profile dist --test system ui::a_million -- --ignored --nocapture`
 #[test]
 #[ignore = "measures"]
 fn a_million_znodes_and_ten_thousand_sessions_are_browsed() {

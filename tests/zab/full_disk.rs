@@ -119,7 +119,7 @@ fn one_that_stays_away_takes_part_when_there_is_no_leader_without_it() {
     assert!(!z.refuses(ZK2));
 }
 
-/// Nobody has room, and the leader's host dies for good: those that are left must not wait for each other.
+/// Nobody has room, and the leader's host dies permanently: those that are left must not wait for each other.
 #[test]
 fn without_room_anywhere_another_leads_when_the_leader_dies() {
     for voters in [3, 5] {

@@ -1,4 +1,4 @@
-//! Leadership is handed over: who leads then, what has to be true before, and what happens when it fails.
+//! Leadership transfer: who leads afterwards, what must hold before, and what happens when it fails.
 
 use crate::members::Members;
 use crate::script::{INIT_MS, Script, ZK1, ZK2, ZK3, ZK4};

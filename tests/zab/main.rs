@@ -1,6 +1,6 @@
 //! Zab by readable scripts: the pure `Zab` of every server, driven by hand, one file per scenario.
 //!
-//! `script.rs` is the stage and its words, `laws.rs` what holds at every step, `text.rs` how things are
+//! `script.rs` is the stage and its words, `invariants.rs` what holds at every step, `notation.rs` how things are
 //! written: zxid `2:1` is counter 1 of epoch 2.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]

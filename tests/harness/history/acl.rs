@@ -1,4 +1,4 @@
-//! ACLs and identities, as plainly as the original's rules say them: `world`, `digest`, and `auth` in requests.
+//! ACLs and identities, as plainly as Apache's rules say them: `world`, `digest`, and `auth` in requests.
 
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList};
 

@@ -47,7 +47,7 @@ fn code(op: &Op) -> OpCode {
         Op::AddWatch { .. } => OpCode::AddWatch,
         Op::CheckWatches { .. } => OpCode::CheckWatches,
         Op::RemoveWatches { .. } => OpCode::RemoveWatches,
-        // As the original's client does.
+        // As Apache's client does.
         Op::SetWatches(w) if w.persistent.is_empty() && w.recursive.is_empty() => OpCode::SetWatches,
         Op::SetWatches(_) => OpCode::SetWatches2,
         Op::WhoAmI { .. } => OpCode::WhoAmI,

@@ -224,7 +224,7 @@ impl Registered {
         set.insert(path.clone());
     }
 
-    /// One-shot watches are over with their event, as in the original's client.
+    /// One-shot watches are over with their event, as in Apache's client.
     pub fn heard(&mut self, kind: i32, path: &str) {
         if kind != model::CHILDREN_CHANGED {
             self.data.remove(path);

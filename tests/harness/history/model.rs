@@ -1,6 +1,6 @@
 //! A sequential ZooKeeper: what every request does and answers if requests come one after the other.
 //!
-//! Written for plainness, from the original's rules: one map from path to znode. Every change is also put
+//! Written for plainness, from Apache's rules: one map from path to znode. Every change is also put
 //! into a list of triggers, which `watches` holds events against. The root's own stat is not modelled:
 //! what is below `/zookeeper` moves it.
 

@@ -2,7 +2,7 @@
 //!
 //! Requests go out in batches and their answers are read in order. A connection that is lost leaves what was
 //! under way unknown; the next one, to the next server, takes up the session and sets its watches again, as
-//! the original's client does.
+//! Apache's client does.
 
 use harness::framed::Framed;
 use harness::history::{Arrival, History, Op, Outcome, Registered, codec};
