@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a target fails by panicking")]
 
+#[allow(dead_code, reason = "only the seeded tests need samples and limits")]
 #[path = "../../tests/fuzz/targets/mod.rs"]
 mod targets;
 
