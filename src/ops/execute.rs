@@ -42,10 +42,10 @@ const CONTROL: Duration = Duration::from_secs(100);
 const LOG_LINES: usize = 12;
 
 const AGAIN: &str = "run the same command again; it goes on from here";
-const MEND: &str = "mend the cause and run the same command again; it goes on from here";
+const FIX_AND_REPEAT: &str = "mend the cause and run the same command again; it goes on from here";
 
 /// What the files of all nodes have in common.
-struct Common {
+struct StepContext {
     /// Whether a new ensemble begins.
     initialize: bool,
     /// Whether the servers forget what members the ensemble has decided on.
@@ -131,7 +131,7 @@ impl Executor {
     /// Sees whether members may be changed, before a server is stopped that a new one is to replace. This needs a program on the
     /// hosts.
     pub async fn prepare(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
-        if !leads_apache(views) {
+        if !needs_client_reconfig(views) {
             return Ok(());
         }
         if let Some(step) = plan.steps.first().filter(|step| step.action == Action::Upload) {
@@ -150,7 +150,7 @@ impl Executor {
         let nodes: Vec<NodeView> =
             views.iter().filter(|view| step.nodes.contains(&view.node.name)).cloned().collect();
         let cluster_file = self.goal.as_ref().map(|goal| goal.cluster_file(views).to_text());
-        let common = Arc::new(Common {
+        let common = Arc::new(StepContext {
             initialize: plan.initialize,
             forget_members: plan.may_lose_writes,
             cluster_file: cluster_file.unwrap_or_default(),
@@ -194,13 +194,14 @@ impl Executor {
         .await?;
         match action {
             Action::Start | Action::Restart if step.serves => {
-                self.each(&nodes, |executor, view| async move { executor.proven(&view.node).await }).await
+                self.each(&nodes, |executor, view| async move { executor.await_write(&view.node).await })
+                    .await
             }
             // Where no writes were served before, none are to be expected.
             Action::Stop | Action::Retire
                 if step.writes <= Effect::Election && facts::acknowledges_writes(views) =>
             {
-                self.others_write(&format!("{} had stopped", step.nodes.join(", "))).await
+                self.await_ensemble_write(&format!("{} had stopped", step.nodes.join(", "))).await
             }
             _ => Ok(()),
         }
@@ -219,7 +220,7 @@ impl Executor {
             return;
         }
         let order = Order::Expect(new).to_string();
-        for view in views.iter().filter(|view| view.is_running() && !view.runs_apache()) {
+        for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
             // Servers of earlier releases do not know the order, and accept strangers.
             let _ = self.order(&view.node, order.clone(), "").await;
         }
@@ -267,12 +268,12 @@ impl Executor {
         let own = own.or(Some(&self.agent).filter(|program| agent.is_none() && !installed(program)));
         // One node of a host stands for all of them.
         let host = Target::of(&self.ensemble, &view.node);
-        let gets_apache = |node: &Node| node.gets_apache() && Target::of(&self.ensemble, node) == host;
+        let needs_archive = |node: &Node| node.needs_archive() && Target::of(&self.ensemble, node) == host;
         let archive = self
             .archive
             .as_ref()
             .filter(|archive| !installed(archive))
-            .filter(|_| self.ensemble.nodes.iter().any(gets_apache));
+            .filter(|_| self.ensemble.nodes.iter().any(needs_archive));
         let mut sent: Vec<&str> = Vec::new();
         for program in agent.into_iter().chain(own).chain(archive) {
             self.tell(&view.node, format!("copying {} ({} MB)", program.release, program.bytes >> 20));
@@ -284,7 +285,7 @@ impl Executor {
         Ok(format!("has {}", sent.join(" and ")))
     }
 
-    async fn configure(&self, view: &NodeView, step: &Step, to: &Common) -> Result<String, Failure> {
+    async fn configure(&self, view: &NodeView, step: &Step, to: &StepContext) -> Result<String, Failure> {
         let node = &view.node;
         if let Some(release) = &step.release {
             return self.switch(node, release).await;
@@ -308,8 +309,7 @@ impl Executor {
         let for_apache =
             for_apache.map(|(name, text)| file(format!("{}/{name}", node.paths.conf()), text, 0o644));
         // An Apache server may write its zoo.cfg at any time.
-        let present = view.facts.as_ref().ok().and_then(|facts| facts.zoo_cfg.as_ref());
-        let is_new = !view.runs_apache() || present != Some(&files.zoo_cfg);
+        let is_new = !rewrites_zoo_cfg(view) || view.zoo_cfg() != Some(&files.zoo_cfg);
         let zoo_cfg = file(node.paths.zoo_cfg(), files.zoo_cfg, if secret { 0o640 } else { 0o644 });
         let (certificates, _) = goal.certificate_files(view);
         let certificates = certificates.into_iter().map(|(path, pem, mode)| file(path, pem.to_owned(), mode));
@@ -322,8 +322,7 @@ impl Executor {
             node: spec,
             release: goal.release_of(view).map(str::to_owned),
             programs: node.paths.programs(),
-            // Apache's servers begin an empty database without being told to.
-            initialize: to.initialize && !node.gets_apache(),
+            initialize: to.initialize && (node.engine.profile().needs_initialize_file || node.is_foreign()),
             forget_members: to.forget_members,
             unit: (view.under_systemd() && !node.is_foreign()).then_some(files.unit),
         });
@@ -421,28 +420,28 @@ impl Executor {
             known.nodes.iter().filter_map(|node| Some((node.sid, node.joined?))).collect();
         if !joined.is_empty() {
             let order = Order::Joined(joined).to_string();
-            for view in views.iter().filter(|view| view.is_running() && !view.runs_apache()) {
+            for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
                 self.order(&view.node, order.clone(), failed).await?;
             }
         }
-        let text = if leads_apache(views) {
+        let text = if needs_client_reconfig(views) {
             self.reconfigure_as_client(views, Some(members), failed).await?
         } else {
             let node = NodeSpec::of(&self.ensemble, leader);
             let request = Request::Reconfigure { node, members: members.to_dynamic_text() };
             self.ordered(leader, &request, failed).await?
         };
-        if views.iter().any(NodeView::runs_apache) {
+        if views.iter().any(rewrites_zoo_cfg) {
             self.wait_for_files(members, order::members_version(&text)).await;
         }
         self.reporter.report(&Event::Done { node: leader.name.clone(), text });
-        self.others_write("the members had changed").await
+        self.await_ensemble_write("the members had changed").await
     }
 
     /// Sees whether Apache's servers let the members be changed, before anything is begun for that.
     async fn may_reconfigure(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
         let reconfigures = plan.steps.iter().any(|step| step.action == Action::Reconfigure);
-        if !reconfigures || !leads_apache(views) {
+        if !reconfigures || !needs_client_reconfig(views) {
             return Ok(());
         }
         let failed = "Apache's servers do not let their members be changed";
@@ -480,7 +479,9 @@ impl Executor {
             let views = facts::gather(&self.fleet, &self.ensemble, false, Patience::ForAnswers(ANSWER)).await;
             let is_old = |view: &&NodeView| view.members().map(|list| list.version) < version;
             let stay = views.iter().filter(|view| members.get(view.node.sid).is_some());
-            if !stay.filter(|view| view.runs_apache()).any(|view| is_old(&view)) || begun.elapsed() > ELECT {
+            if !stay.filter(|view| rewrites_zoo_cfg(view)).any(|view| is_old(&view))
+                || begun.elapsed() > ELECT
+            {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -509,7 +510,7 @@ impl Executor {
     }
 
     /// Waits until the node serves and has acknowledged a write. Opening a session is one.
-    async fn proven(&self, node: &Node) -> Result<String, Failure> {
+    async fn await_write(&self, node: &Node) -> Result<String, Failure> {
         self.tell(node, "waiting until a write is acknowledged");
         let spec = NodeSpec::of(&self.ensemble, node);
         let request = Request::Await(AwaitRequest { node: spec, timeout_ms: SERVE.as_millis() as u64 });
@@ -535,7 +536,7 @@ impl Executor {
     }
 
     /// Waits until writes are acknowledged after something.
-    async fn others_write(&self, after: &str) -> Result<(), Failure> {
+    async fn await_ensemble_write(&self, after: &str) -> Result<(), Failure> {
         let begun = Instant::now();
         loop {
             let views = facts::gather(&self.fleet, &self.ensemble, true, Patience::ForAnswers(ANSWER)).await;
@@ -557,7 +558,7 @@ impl Executor {
         let host = Target::of(&self.ensemble, node).name().to_owned();
         failure.at = Some((node.name.clone(), host));
         failure.answer = Some(answer);
-        failure.next(MEND)
+        failure.next(FIX_AND_REPEAT)
     }
 
     /// As `failure_on`, with the end of the server's log unless the answer has it.
@@ -615,8 +616,12 @@ fn unconfirmed(agreed: &Plan, views: &[NodeView]) -> Option<Failure> {
 }
 
 /// Whether an Apache server leads. It takes no orders.
-fn leads_apache(views: &[NodeView]) -> bool {
-    views.iter().any(|view| leads(view) && view.runs_apache())
+fn needs_client_reconfig(views: &[NodeView]) -> bool {
+    views.iter().any(|view| leads(view) && view.runs(|engine| !engine.takes_admin_commands))
+}
+
+fn rewrites_zoo_cfg(view: &NodeView) -> bool {
+    view.runs(|engine| engine.rewrites_zoo_cfg)
 }
 
 fn unexpected(response: &Response) -> String {

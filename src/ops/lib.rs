@@ -35,6 +35,7 @@ pub mod backup;
 pub mod certificates;
 pub mod check;
 mod clock;
+mod engine;
 pub mod event;
 pub mod execute;
 pub mod facts;

@@ -13,7 +13,8 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 use thiserror::Error;
 
-use super::inventory::{Apache, Engine, Ensemble, Node, SETTINGS, Scope, secrets};
+use super::agent::protocol::NodeSpec;
+use super::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use super::template::environment;
 use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, names_members};
 
@@ -111,7 +112,7 @@ impl Renderer {
     pub fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
         let mut out: Vec<String> = Vec::new();
         // Apache's servers are asked by nobody whether zkctl has a setting.
-        for node in ensemble.nodes.iter().filter(|node| node.engine == Engine::Zkctl) {
+        for node in ensemble.nodes.iter().filter(|node| node.engine.profile().reads_zkctl_settings) {
             let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
             let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
             let Ok((config, warnings)) = draft.finish(MyId::Text(&files.my_id), None) else { continue };
@@ -164,11 +165,11 @@ impl Renderer {
             let found = self.environment.get_template(name).map_err(|e| template(name, &e))?;
             found.render(Value::from(Serde(&context))).map_err(|e| template(name, &e))
         };
-        let apache = Apache::FILES.into_iter().zip(APACHE).filter(|_| node.gets_apache());
+        let apache = Apache::FILES.into_iter().zip(APACHE).filter(|_| node.needs_java());
         let apache = apache.map(|(file, (template, _))| Ok((file, one(template)?)));
         let apache = apache.collect::<Result<_, RenderError>>()?;
         let rendered = Rendered { zoo_cfg: one(ZOO_CFG)?, my_id: one(MY_ID)?, unit: one(UNIT)?, apache };
-        if node.engine == Engine::Zkctl {
+        if node.engine.profile().reads_zkctl_settings {
             read_back(node, members, &rendered)?;
         }
         Ok(rendered)
@@ -209,13 +210,12 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     if let Some(bind) = &node.bind {
         of_node.insert("bind", bind.clone());
     }
-    // Apache's servers have no use for zkctl's own settings.
-    let is_known = |key: &str| !node.gets_apache() || !key.starts_with("zkctl.");
+
     // Groups and weights go with the members.
-    let own = settings(node).filter(|(key, _)| !names_members(key) && is_known(key));
+    let own = settings(node).filter(|(key, _)| !names_members(key));
     let own = own.map(|(key, value)| BTreeMap::from([("key", escape(key)), ("value", escape(value))]));
     // One voter is an ensemble all the same: others can join it while it runs.
-    let is_ours = node.engine == Engine::Zkctl;
+    let is_ours = node.engine.profile().reads_zkctl_settings;
     let lone = is_ours && list.voters().count() == 1 && !node.config.contains_key(STANDALONE);
     let lone = lone.then(|| BTreeMap::from([("key", STANDALONE.to_owned()), ("value", "false".to_owned())]));
     // Without these, a server that was replaced while its host was off could return and vote again. Apache's do not read them.
@@ -241,7 +241,7 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
         node: of_node,
         settings: own.chain(lone).chain(joined).chain(groups).collect(),
         members,
-        unit: unit(&ensemble.name, node),
+        unit: unit(ensemble, node),
         java: java(node),
     }
 }
@@ -258,16 +258,17 @@ fn java(node: &Node) -> BTreeMap<&'static str, String> {
 pub fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
     let fixed =
         SETTINGS.iter().map(|(key, value)| (*key, node.config.get(*key).map_or(*value, String::as_str)));
-    let is_for = |key: &str| node.engine == Engine::Zkctl || !key.starts_with("zkctl.");
+    let is_for = |key: &str| node.engine.profile().reads_zkctl_settings || !key.starts_with("zkctl.");
     let own = node.config.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let own = own.filter(move |(key, _)| is_for(key));
     fixed.chain(own.filter(|(key, _)| !SETTINGS.iter().any(|(fixed, _)| fixed == key)))
 }
 
-fn unit(cluster: &str, node: &Node) -> BTreeMap<&'static str, String> {
+fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
     let paths = &node.paths;
     // systemd expands variables in arguments, not in the program's path.
-    let words = serve_command(cluster, node);
+    let spec = NodeSpec::of(ensemble, node);
+    let words = node.engine.profile().driver.unit_command(&spec.layout(), &spec.unit, spec.user_unit);
     let (program, arguments) = words.split_at(1);
     let escaped = arguments.iter().map(|word| word.replace('$', "$$"));
     let command: Vec<String> = program.iter().cloned().chain(escaped).map(|word| unit_word(&word)).collect();
@@ -283,7 +284,7 @@ fn unit(cluster: &str, node: &Node) -> BTreeMap<&'static str, String> {
         ("writable", writable.join(" ")),
         ("wanted_by", wanted_by.to_owned()),
     ]);
-    if node.gets_apache() {
+    if node.needs_java() {
         out.insert("java", "yes".to_owned());
     }
     if node.service.scope == Scope::System {
@@ -294,29 +295,6 @@ fn unit(cluster: &str, node: &Node) -> BTreeMap<&'static str, String> {
         out.extend(node.service.user.clone().map(|user| ("user", user)));
     }
     out
-}
-
-/// The command by which systemd runs a node's server. zkctl's says which unit it is: a server cannot tell that
-/// from its surroundings, which whoever started it may have inherited.
-fn serve_command(cluster: &str, node: &Node) -> Vec<String> {
-    let paths = &node.paths;
-    if node.gets_apache() {
-        return vec![format!("{}/zkServer.sh", paths.bin()), "start-foreground".into(), paths.zoo_cfg()];
-    }
-    let of_user = (node.service.scope == Scope::User).then(|| "--user-unit".to_owned());
-    let words = [
-        format!("{}/zkctl", paths.bin()),
-        "serve".into(),
-        "-c".into(),
-        paths.zoo_cfg(),
-        "--log-dir".into(),
-        paths.logs.clone(),
-        "--state-file".into(),
-        paths.started(),
-        "--unit".into(),
-        node.unit(cluster),
-    ];
-    words.into_iter().chain(of_user).collect()
 }
 
 /// A word of a unit file: quoted, specifiers taken literally.

@@ -9,7 +9,6 @@ use crate::agent::protocol::{
     Request, Response, SCHEMA, Started,
 };
 use crate::agent::{Java, Mode, Srvr, allows_reconfig, client, configuration, settings_sha256, sha256};
-use crate::inventory::Engine;
 use crate::pem::certificates_in;
 use crate::plan::model::{Life, Model, Registry, bit};
 use crate::transport::{Command, Hold, Host, HostLock, LockError, Output, Program, Reply, Target, Transport};
@@ -277,9 +276,9 @@ impl State {
         }
         if node.facts.process.is_none() {
             let sid = Sid(node.sid);
-            let is_ours = spec.engine == Engine::Zkctl;
+            let engine = spec.engine.profile();
             // Apache's servers change their members with restarts, too, unless they are told otherwise.
-            let is_dynamic = !is_ours && allows_reconfig(&zoo_cfg);
+            let is_dynamic = engine.rewrites_zoo_cfg && allows_reconfig(&zoo_cfg);
             let members = match is_dynamic {
                 true => self.dynamic_members(host, spec, &zoo_cfg),
                 false => self.members_at_start(sid, &zoo_cfg),
@@ -287,7 +286,7 @@ impl State {
             let Some(members) = members else {
                 return Response::Failed { message: "zoo.cfg names other members than were decided".into() };
             };
-            let changes_live = is_dynamic || (is_ours && !self.is_earlier_release);
+            let changes_live = is_dynamic || (engine.takes_admin_commands && !self.is_earlier_release);
             let facts = &mut self.node(host, spec).facts;
             facts.has_data = true;
             facts.last_members = Some(members.clone());
@@ -383,7 +382,7 @@ impl State {
             self.replaced.extend(old.map(|old| roles_of(&old)));
             process.members.clone_from(&text);
             facts.last_members = Some(text.clone());
-            if process.engine == Engine::Apache {
+            if process.engine.profile().rewrites_zoo_cfg {
                 write_dynamic_file(facts, &text);
             }
         }

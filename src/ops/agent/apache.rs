@@ -4,25 +4,20 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use flate2::read::GzDecoder;
-use uzers::os::unix::UserExt as _;
 
-use super::apply::remove;
 use super::protocol::{NodeSpec, ProcessFacts};
 use super::state::{State, Unit, settings_sha256, sha256};
 use super::{process, units};
-use crate::inventory::{Apache, ApacheStart, Engine};
+use crate::inventory::{Apache, Engine};
 use crate::jvm_settings;
 use zkctl_proto::config::{
     ClientAddress, Draft, MemberList, MyId, Properties, ServerConfig, names_members, version_of_file_name,
     without,
 };
-use zkctl_proto::format::files::UNTRUSTED;
 
 /// The classes that the JVM runs. The path of zoo.cfg follows.
 const MAIN: [&str; 2] =
@@ -79,24 +74,6 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
         state.config_sha256 = sha256(text.as_bytes());
     }
     Some(state)
-}
-
-/// What is wrong if the server writes its txns into another directory than the next one would read, and the way out.
-pub(super) fn log_elsewhere(node: &NodeSpec, pid: i32) -> Option<(String, String)> {
-    let is_log = |path: &PathBuf| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        name.starts_with("log.") && path.parent().is_some_and(|dir| dir.ends_with("version-2"))
-    };
-    let log = process::open_files(pid).find(is_log)?;
-    let (dir, txlog) = (log.parent()?.parent()?, &node.txlog);
-    if fs::canonicalize(txlog).is_ok_and(|txlog| txlog == fs::canonicalize(dir).unwrap_or_default()) {
-        return None;
-    }
-    let dir = dir.display();
-    Some((
-        format!("its server writes txns to {dir}. Once it is restarted, it reads {txlog} and has lost them"),
-        format!("write `dataLogDir={dir}` into its zoo.cfg, and `txlog: {dir}` into the inventory"),
-    ))
 }
 
 /// Whether a server that started then has read the zoo.cfg that was written at `written`. A server that can change its members
@@ -214,39 +191,6 @@ fn is_in_unit(pid: i32, unit: &Unit) -> bool {
     groups.lines().any(|line| line.rsplit('/').next() == Some(&unit.name))
 }
 
-/// Marks that zkctl's server leaves in a database that is not whole: it is to be replaced by the leader's.
-const NOT_WHOLE: [&str; 3] = [UNTRUSTED, "zkctl.installing", "zkctl.replacing"];
-/// What zkctl's server has set aside. It stays.
-const SET_ASIDE: [&str; 2] = ["zkctl.damaged.", "zkctl.replaced."];
-
-/// Whether Apache's server may have the database. It would count acknowledgements of a server that has lost some txns.
-pub(super) fn may_have_database(node: &NodeSpec) -> Result<(), String> {
-    let is_marked = |mark: &&&str| Path::new(&node.data).join("version-2").join(mark).exists();
-    match NOT_WHOLE.iter().find(is_marked) {
-        None => Ok(()),
-        Some(mark) => Err(format!(
-            "{}/version-2/{mark} says that this database is not whole, and Apache's server would vote with it; let zkctl's server \
-             run until it serves, then try again",
-            node.data
-        )),
-    }
-}
-
-/// Removes the marks of zkctl's server: after Apache's has written there, they would be wrong.
-pub(super) fn remove_marks(node: &NodeSpec) -> Result<(), String> {
-    for dir in [&node.data, &node.txlog] {
-        for entry in fs::read_dir(format!("{dir}/version-2")).into_iter().flatten().flatten() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let is_mark =
-                name.starts_with("zkctl.") && !SET_ASIDE.iter().any(|aside| name.starts_with(aside));
-            if is_mark {
-                remove(&entry.path())?;
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Unpacks Apache's archive without its first directory. The server reads the node's own `conf` in the place of the archive's.
 pub(super) fn unpack(archive: &Path, to: &Path) -> io::Result<()> {
     let mut archive = tar::Archive::new(GzDecoder::new(fs::File::open(archive)?));
@@ -262,81 +206,6 @@ pub(super) fn unpack(archive: &Path, to: &Path) -> io::Result<()> {
         entry.unpack(path)?;
     }
     symlink("../../conf", to.join("conf"))
-}
-
-/// What starts the server where no unit does: the original's script, in a login shell, since that finds Java.
-pub(super) fn start_command(node: &NodeSpec) -> Result<Command, String> {
-    let script = match &node.apache {
-        _ if !node.is_foreign() => &format!("{}/bin/zkServer.sh", node.dir),
-        Some(ApacheStart::Script(script)) => script,
-        _ => {
-            return Err("the inventory does not say how Apache's server is started; add `service: { unit: NAME.service }` or \
-                        `service: { script: /PATH/bin/zkServer.sh }`"
-                .into());
-        }
-    };
-    if !Path::new(script).is_file() {
-        return Err(format!("there is no file {script}"));
-    }
-    let mut command = Command::new("bash");
-    command.args(["-l", "-c", r#"exec "$0" start "$1""#, script, &node.zoo_cfg()]);
-    // A login shell reads the files of the user whose home it is told, and the script names its output after the user.
-    if let Some(user) = node.user.as_ref().and_then(uzers::get_user_by_name) {
-        command.env("HOME", user.home_dir()).env("USER", user.name()).env("LOGNAME", user.name());
-    }
-    command.env("ZOO_LOG_DIR", &node.logs).process_group(0);
-    command.envs(fs::read_to_string(kept_settings(node)).map(|settings| (SETTINGS, settings)));
-    Ok(command)
-}
-
-/// The file that keeps the settings of the JVM, from its stop to the next start.
-fn kept_settings(node: &NodeSpec) -> String {
-    format!("{}/run/jvm-settings", node.dir)
-}
-
-/// Whoever typed `zkServer.sh start` may have had settings for the JVM in the environment, such as its memory or jute.maxbuffer. They
-/// are kept for the next start: the environment of the process has them as the script has completed them.
-pub(super) fn keep_settings(node: &NodeSpec, pid: i32) -> Result<(), String> {
-    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    let environment = String::from_utf8_lossy(&environment);
-    let Some(settings) =
-        environment.split('\0').find_map(|line| line.strip_prefix(SETTINGS)?.strip_prefix('='))
-    else {
-        return Ok(());
-    };
-    // The script puts its own before them at each start.
-    let words: Vec<&str> = settings.split_ascii_whitespace().collect();
-    let last = |(i, word): &(usize, &&str)| !words[i + 1..].contains(*word);
-    let words: Vec<&str> = words.iter().enumerate().filter(last).map(|(_, word)| *word).collect();
-    let path = kept_settings(node);
-    fs::create_dir_all(format!("{}/run", node.dir))
-        .and_then(|()| fs::write(&path, words.join(" ")))
-        .map_err(|error| format!("writing {path}: {error}"))
-}
-
-/// The variable from which the original's script takes settings of the JVM.
-const SETTINGS: &str = "SERVER_JVMFLAGS";
-
-/// Removes the file by which the original's script knows its server, as `zkServer.sh stop` does. The script would start no other one
-/// while a process has this id.
-pub(super) fn remove_pid_file(node: &NodeSpec, pid: i32) {
-    let file = format!("{}/zookeeper_server.pid", node.data);
-    if fs::read_to_string(&file).is_ok_and(|text| text.trim() == pid.to_string()) {
-        let _ = fs::remove_file(file);
-    }
-}
-
-/// The log that the server wrote last. Its name has the user and the host in it.
-pub(super) fn log_file(logs: &Path) -> Option<PathBuf> {
-    let files = fs::read_dir(logs).ok()?.flatten().filter_map(|entry| {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_log = name.starts_with("zookeeper") && (name.ends_with(".log") || name.ends_with(".out"));
-        // Its tools log there, too.
-        let is_log = is_log && !name.contains("-cli-");
-        let meta = entry.metadata().ok().filter(|meta| is_log && meta.is_file() && meta.len() > 0)?;
-        Some((meta.modified().ok()?, entry.path()))
-    });
-    files.max().map(|(_, path)| path)
 }
 
 #[cfg(test)]
@@ -382,6 +251,9 @@ mod tests {
         let node =
             |txlog: &str| NodeSpec { txlog: place.join(txlog).display().to_string(), ..NodeSpec::default() };
         let pid = std::process::id() as i32;
+        let log_elsewhere = |node: &NodeSpec, pid| {
+            Engine::Apache.profile().driver.problem(&node.layout(), &mut process::open_files(pid))
+        };
         assert_eq!(log_elsewhere(&node("new"), pid), None);
         let log = fs::File::create(place.join("old/version-2/log.100000001")).unwrap();
         let (what, _) = log_elsewhere(&node("new"), pid).unwrap();

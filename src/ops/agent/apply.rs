@@ -5,10 +5,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, chown, symlink};
 use std::path::Path;
 
-use super::probe::{ARCHIVE, is_whole, linked};
+use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{apache, owner, units};
-use crate::inventory::Engine;
+use crate::engine::ARCHIVE;
 use zkctl_proto::config::Properties;
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 
@@ -69,7 +69,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     for (dir, mode) in [(&node.data, 0o750), (&node.txlog, 0o750), (&node.logs, 0o755)] {
         directory(dir, mode, 0o700, owner, &mut changed)?;
     }
-    if has_data_of_an_earlier_life(wanted) {
+    if has_stale_data(wanted) {
         let path = format!("{}/version-2/{UNTRUSTED}", node.data);
         let why = "this server had its id before, and another one has had it since\n";
         file(&FileSpec { path: path.clone(), content: why.into(), mode: 0o640 }, owner)?;
@@ -78,7 +78,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     for spec in &wanted.files {
         if node.zoo_cfg.is_some() && Path::new(&spec.path).exists() && !spec.path.starts_with(&node.dir) {
             changed.extend(replace(spec)?.then(|| format!("wrote {}", spec.path)));
-            if node.engine == Engine::Zkctl && spec.mode & 0o007 == 0 {
+            if !node.is_foreign() && spec.mode & 0o007 == 0 {
                 hide(&spec.path, owner)?;
             }
             continue;
@@ -109,7 +109,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         changed.push(format!("wrote {path}"));
     }
     units::settle(node, wanted.unit.as_deref(), &mut changed)?;
-    units::enable_apache(node, node.engine == Engine::Apache, &mut changed)?;
+    units::enable_apache(node, node.engine.profile().may_be_foreign, &mut changed)?;
     let node_file = FileSpec { path: node.node_file(), content: wanted.node_file(), mode: 0o644 };
     if file(&node_file, None)? {
         changed.push(format!("wrote {}", node_file.path));
@@ -159,7 +159,7 @@ fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
 
 /// Whether a server gets an id back that another host had meanwhile. Its data misses what was acknowledged there, so a vote
 /// with it could lose that.
-fn has_data_of_an_earlier_life(wanted: &ApplyRequest) -> bool {
+fn has_stale_data(wanted: &ApplyRequest) -> bool {
     let node = &wanted.node;
     let joined = |zoo_cfg: &str, id: &str| {
         let key = format!("zkctl.joined.{id}=");
@@ -172,11 +172,12 @@ fn has_data_of_an_earlier_life(wanted: &ApplyRequest) -> bool {
     let since = joined(zoo_cfg, id);
     let present = fs::read_to_string(node.zoo_cfg()).ok();
     let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
-    let was_apache = present.is_some() && deployed.is_some_and(|deployed| deployed.engine == Engine::Apache);
+    let lacks_line =
+        present.is_some() && deployed.is_some_and(|old| !old.engine.profile().reads_zkctl_settings);
     let before = present.or_else(|| fs::read_to_string(retired(&node.zoo_cfg())).ok());
     let is_other = match since {
         // zoo.cfg of Apache's servers has no such line.
-        Some(since) if was_apache => is_older(&node.node_file(), &since),
+        Some(since) if lacks_line => is_older(&node.node_file(), &since),
         since => before.is_some_and(|before| joined(&before, id) != since),
     };
     is_other && Path::new(&node.data).join("version-2").is_dir()
@@ -439,6 +440,7 @@ fn link(node: &NodeSpec, name: &str, release: &str, changed: &mut Vec<String>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::Engine;
 
     /// After `migrate --to zkctl`, two of three voters had no vote: they had come by `zkctl add`.
     #[test]
@@ -473,7 +475,7 @@ mod tests {
                 forget_members: false,
                 unit: None,
             };
-            assert_eq!(has_data_of_an_earlier_life(&wanted), expected, "{engine:?} {found} {before} {now}");
+            assert_eq!(has_stale_data(&wanted), expected, "{engine:?} {found} {before} {now}");
         }
         fs::remove_dir_all(place).unwrap();
     }

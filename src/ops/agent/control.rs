@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use rustix::fs::{FlockOperation, flock};
@@ -16,13 +16,8 @@ use super::client_port::ClientPort;
 use super::probe::{has_systemd, takes_clients};
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, State, Unit};
-use super::{apache, owner, process, units};
-use crate::inventory::Engine;
+use super::{owner, process, units};
 
-/// How long a server may take to listen.
-const START: Duration = Duration::from_secs(10);
-/// The same for Apache's: on a busy host a JVM takes several seconds.
-const START_JAVA: Duration = Duration::from_secs(30);
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(10);
@@ -34,13 +29,13 @@ pub(super) fn under_systemd(node: &NodeSpec) -> bool {
 }
 
 /// Who starts or stops a node's server does so alone: the lock of its run directory.
-async fn alone(node: &NodeSpec) -> Result<fs::File, String> {
+async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
     let dir = format!("{}/run", node.dir);
     let opened = fs::create_dir_all(&dir).and_then(|()| fs::File::open(&dir));
     let file = opened.map_err(|e| format!("opening {dir}: {e}"))?;
     let begun = Instant::now();
     while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
-        if begun.elapsed() > STOP * 2 + START_JAVA {
+        if begun.elapsed() > STOP * 3 {
             return Err(format!("somebody else is starting or stopping the server of {}", node.dir));
         }
         tokio::time::sleep(POLL).await;
@@ -50,11 +45,11 @@ async fn alone(node: &NodeSpec) -> Result<fs::File, String> {
 
 /// Starts the server unless it runs.
 pub(super) async fn start(node: &NodeSpec) -> Result<Started, String> {
-    let _alone = alone(node).await?;
-    start_alone(node).await
+    let _lock = lock(node).await?;
+    start_locked(node).await
 }
 
-async fn start_alone(node: &NodeSpec) -> Result<Started, String> {
+async fn start_locked(node: &NodeSpec) -> Result<Started, String> {
     if let Some(state) = state::look(node)? {
         return Ok(Started { pid: state.pid, already: true });
     }
@@ -62,10 +57,9 @@ async fn start_alone(node: &NodeSpec) -> Result<Started, String> {
         let by = taken.by.map(|by| format!(" by {by}")).unwrap_or_default();
         return Err(format!("port {} is taken{by}; free it, or give the node another port", taken.port));
     }
-    if node.engine == Engine::Apache {
-        apache::may_have_database(node)?;
-        apache::remove_marks(node)?;
-    }
+    let (engine, layout) = (node.engine.profile(), node.layout());
+    engine.driver.check_database(&layout)?;
+    engine.driver.before_start(&layout)?;
     // What an earlier server wrote as root since the last deploy, this one must be able to write.
     owner::settle(node)?;
     let _ = fs::remove_file(node.state_file());
@@ -74,13 +68,13 @@ async fn start_alone(node: &NodeSpec) -> Result<Started, String> {
     loop {
         if let Some(state) = state::running(node) {
             let server = ClientPort::of(node, Some(&state), None);
-            let late = launch.begun.elapsed() > launch.limit();
+            let late = launch.begun.elapsed() > engine.start_timeout;
             if late || server.ask(Duration::from_millis(500)).await != Answer::Refused {
                 return Ok(Started { pid: state.pid, already: false });
             }
         }
         if let Some(why) = launch.has_failed() {
-            return Err(why + &launch.said());
+            return Err(why + &launch.last_lines());
         }
         tokio::time::sleep(POLL).await;
     }
@@ -93,11 +87,11 @@ struct Launch<'a> {
     since: SystemTime,
     /// Where the log files ended before.
     log_ends: HashMap<PathBuf, u64>,
-    keeper: Keeper,
+    supervisor: Supervisor,
 }
 
 /// What the server belongs to.
-enum Keeper {
+enum Supervisor {
     Systemd(Unit),
     Parent(Child),
 }
@@ -105,46 +99,40 @@ enum Keeper {
 impl Launch<'_> {
     fn begin(node: &NodeSpec) -> Result<Launch<'_>, String> {
         let (begun, since, log_ends) = (Instant::now(), SystemTime::now(), process::log_ends(node));
-        let launch = |keeper| Launch { node, begun, since, log_ends, keeper };
+        let launch = |supervisor| Launch { node, begun, since, log_ends, supervisor };
         if !under_systemd(node) {
-            return Ok(launch(Keeper::Parent(detached(node)?)));
+            return Ok(launch(Supervisor::Parent(detached(node)?)));
         }
         let unit = units::of_node(node);
         let started = units::start(&unit);
-        let launch = launch(Keeper::Systemd(unit));
-        started.map_err(|why| why + &launch.said())?;
+        let launch = launch(Supervisor::Systemd(unit));
+        started.map_err(|why| why + &launch.last_lines())?;
         Ok(launch)
-    }
-
-    /// How long it may take.
-    fn limit(&self) -> Duration {
-        if self.node.engine == Engine::Apache { START_JAVA } else { START }
     }
 
     /// Why the server will not come up, if that is known by now.
     fn has_failed(&mut self) -> Option<String> {
-        // Apache's script ends when it has started the server.
-        let may_end = self.node.engine == Engine::Apache;
-        if let Keeper::Parent(child) = &mut self.keeper
+        let engine = self.node.engine.profile();
+        if let Supervisor::Parent(child) = &mut self.supervisor
             && let Ok(Some(status)) = child.try_wait()
-            && !(may_end && status.success())
+            && !(engine.launcher_exits && status.success())
         {
             return Some(format!("the server ended at once ({status})"));
         }
-        let goes_on = match self.keeper {
-            Keeper::Systemd(_) => "; systemd goes on trying",
-            Keeper::Parent(_) => "",
+        let goes_on = match self.supervisor {
+            Supervisor::Systemd(_) => "; systemd goes on trying",
+            Supervisor::Parent(_) => "",
         };
-        let limit = self.limit();
+        let limit = engine.start_timeout;
         let late = self.begun.elapsed() > limit;
         late.then(|| format!("the server did not come up within {} s{goes_on}", limit.as_secs()))
     }
 
     /// What was logged since the start began, as the end of a message.
-    fn said(&self) -> String {
-        let mut lines = match &self.keeper {
-            Keeper::Systemd(unit) => units::journal(unit, self.since, LINES),
-            Keeper::Parent(_) => Vec::new(),
+    fn last_lines(&self) -> String {
+        let mut lines = match &self.supervisor {
+            Supervisor::Systemd(unit) => units::journal(unit, self.since, LINES),
+            Supervisor::Parent(_) => Vec::new(),
         };
         if lines.is_empty() {
             lines = process::lines_after(self.node, &self.log_ends, LINES);
@@ -160,10 +148,7 @@ fn detached(node: &NodeSpec) -> Result<Child, String> {
     let open = || fs::OpenOptions::new().create(true).append(true).open(&console);
     let failed = |e: std::io::Error| format!("opening {}: {e}", console.display());
     let (out, err) = (open().map_err(failed)?, open().map_err(failed)?);
-    let mut command = match node.engine {
-        Engine::Zkctl => serve_command(node),
-        Engine::Apache => apache::start_command(node)?,
-    };
+    let mut command = node.engine.profile().driver.detached_command(&node.layout())?;
     command.env_remove("INVOCATION_ID").current_dir(&node.dir).stdin(Stdio::null()).stdout(out).stderr(err);
     if let Some(account) = account_of(node)?
         && rustix::process::geteuid().is_root()
@@ -173,20 +158,13 @@ fn detached(node: &NodeSpec) -> Result<Child, String> {
     command.spawn().map_err(|e| format!("starting {}: {e}", command.get_program().display()))
 }
 
-fn serve_command(node: &NodeSpec) -> Command {
-    let mut command = Command::new(format!("{}/bin/zkctl", node.dir));
-    command.args(["serve", "-c", &node.zoo_cfg(), "--log-dir", &node.logs]);
-    command.args(["--state-file", &node.state_file(), "--detached"]);
-    command
-}
-
 /// Stops the server if it runs; whether it did.
 pub(super) async fn stop(node: &NodeSpec) -> Result<bool, String> {
-    let _alone = alone(node).await?;
-    stop_alone(node).await
+    let _lock = lock(node).await?;
+    stop_locked(node).await
 }
 
-async fn stop_alone(node: &NodeSpec) -> Result<bool, String> {
+async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     let Some(state) = state::look(node)? else {
         // No server runs between two attempts of systemd, but the next one would. Or one runs, and its record was deleted.
         let unit = units::of_node(node);
@@ -197,9 +175,7 @@ async fn stop_alone(node: &NodeSpec) -> Result<bool, String> {
     match state.unit_of(node) {
         Some(unit) => units::stop(&unit)?,
         None => {
-            if state.engine == Engine::Apache {
-                apache::keep_settings(node, state.pid)?;
-            }
+            state.engine.profile().driver.before_signal(&node.layout(), state.pid)?;
             signal(&state, Signal::TERM)?;
         }
     }
@@ -215,9 +191,7 @@ async fn stop_alone(node: &NodeSpec) -> Result<bool, String> {
         }
         tokio::time::sleep(POLL).await;
     }
-    if state.engine == Engine::Apache {
-        apache::remove_pid_file(node, state.pid);
-    }
+    state.engine.profile().driver.after_exit(&node.layout(), state.pid);
     // systemd may have started another one meanwhile.
     if state::running(node).is_none() {
         let _ = fs::remove_file(node.state_file());
@@ -238,12 +212,10 @@ fn signal(state: &State, signal: Signal) -> Result<(), String> {
 
 /// Stops and starts with nothing in between.
 pub(super) async fn restart(node: &NodeSpec) -> Result<Started, String> {
-    let _alone = alone(node).await?;
-    if node.engine == Engine::Apache {
-        apache::may_have_database(node)?;
-    }
-    stop_alone(node).await?;
-    start_alone(node).await
+    let _lock = lock(node).await?;
+    node.engine.profile().driver.check_database(&node.layout())?;
+    stop_locked(node).await?;
+    start_locked(node).await
 }
 
 /// Waits until the server serves and, if it takes clients, a session opens on it.

@@ -9,9 +9,7 @@ use std::process::Command;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use super::apache;
 use super::protocol::{LogPart, LogPlace, NodeSpec};
-use crate::inventory::Engine;
 
 /// More of a log than this is not sent at once.
 const BYTES_MAX: u64 = 4 << 20;
@@ -21,11 +19,7 @@ const UNIT_LINES: usize = 10_000;
 /// What the log holds after `from`; without a place its last `lines`, with what systemd says of the unit among them.
 pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Result<LogPart, String> {
     let logs = Path::new(&node.logs);
-    let own = logs.join("zkctl.log");
-    let path = match node.engine {
-        Engine::Zkctl => own,
-        Engine::Apache => apache::log_file(logs).unwrap_or(own),
-    };
+    let path = node.engine.profile().driver.log_file(logs).unwrap_or_else(|| logs.join("zkctl.log"));
     let failed = |e: std::io::Error| format!("reading {}: {e}", path.display());
     let mut file = fs::File::open(&path).map_err(failed)?;
     let meta = file.metadata().map_err(failed)?;
@@ -46,7 +40,7 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
     let cut = from.is_none() && start > 0 && found.len() < lines;
     if from.is_none() {
         found.drain(..found.len().saturating_sub(lines));
-        let said = said_by_systemd(node, lines);
+        let said = journal_lines(node, lines);
         if !said.is_empty() {
             found.extend(said);
             found = by_time(found);
@@ -84,7 +78,7 @@ fn by_time(lines: Vec<String>) -> Vec<String> {
 }
 
 /// What systemd itself logged about the node's unit, with times as the server writes them.
-fn said_by_systemd(node: &NodeSpec, lines: usize) -> Vec<String> {
+fn journal_lines(node: &NodeSpec, lines: usize) -> Vec<String> {
     if node.unit.is_empty() {
         return Vec::new();
     }

@@ -21,6 +21,7 @@ mod srvr;
 mod state;
 mod units;
 
+pub use crate::engine::ARCHIVE;
 pub(crate) use admin_commands::time_for;
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub use changes::Change;
@@ -28,7 +29,7 @@ pub use client_port::ask;
 pub use drop_in::{DropIn, client_address_of, drop_in};
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
-pub use probe::{ARCHIVE, free_at, probe, process_facts, srvr_answer};
+pub use probe::{free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};
 pub use srvr::{Mode, Srvr};

@@ -10,7 +10,7 @@ use super::protocol::NodeSpec;
 use crate::inventory::Apache;
 
 /// What servers keep in `dataDir`, `dataLogDir` and `logs`, `version-2` with all it holds; and what `restore` leaves there.
-fn is_of_a_server(name: &str) -> bool {
+fn is_server_file(name: &str) -> bool {
     let is_of_restore = name.starts_with("version-2.before-restore-") || name == "zkctl.restore";
     is_of_restore
         || matches!(
@@ -38,7 +38,7 @@ pub(super) fn remove_files(dir: &Path, has_apache: bool) -> Done<usize> {
     let mut left = 0;
     for path in entries(dir)? {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        if is_of_a_server(&name) || is_configuration(&name) || (has_apache && is_apache_log(&name)) {
+        if is_server_file(&name) || is_configuration(&name) || (has_apache && is_apache_log(&name)) {
             remove(&path)?;
         } else {
             left += 1;
@@ -56,21 +56,21 @@ pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     if !rustix::process::geteuid().is_root() {
         return Ok(0);
     }
-    let mut given = tree(Path::new(&format!("{}/run", node.dir)), account)?;
+    let mut given = give_tree(Path::new(&format!("{}/run", node.dir)), account)?;
     for dir in [&node.data, &node.txlog, &node.logs] {
-        given += place(node, Path::new(dir), account)?;
+        given += give_directory(node, Path::new(dir), account)?;
     }
     Ok(given)
 }
 
 /// One directory of a node. Outside of the node's own, one that holds other things as well is not touched:
 /// it may be `/var/log`.
-fn place(node: &NodeSpec, dir: &Path, account: Account) -> Done<usize> {
+fn give_directory(node: &NodeSpec, dir: &Path, account: Account) -> Done<usize> {
     let mut ours = Vec::new();
     let mut strange = false;
     for path in entries(dir)? {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        if is_of_a_server(&name) {
+        if is_server_file(&name) {
             ours.push(path);
         } else if name != "lost+found" {
             strange = true;
@@ -82,7 +82,7 @@ fn place(node: &NodeSpec, dir: &Path, account: Account) -> Done<usize> {
         given += usize::from(give(dir, account)?);
     }
     for path in ours {
-        given += tree(&path, account)?;
+        given += give_tree(&path, account)?;
     }
     Ok(given)
 }
@@ -97,11 +97,11 @@ fn entries(dir: &Path) -> Done<Vec<PathBuf>> {
 }
 
 /// A file, or a directory with all below it; links are given, not followed.
-fn tree(path: &Path, account: Account) -> Done<usize> {
+fn give_tree(path: &Path, account: Account) -> Done<usize> {
     let mut given = usize::from(give(path, account)?);
     if fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir()) {
         for below in entries(path)? {
-            given += tree(&below, account)?;
+            given += give_tree(&below, account)?;
         }
     }
     Ok(given)

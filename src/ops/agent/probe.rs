@@ -14,7 +14,8 @@ use super::protocol::{
 use super::state::{self, State, sha256};
 use super::{Mode, apache, java, process, units};
 use crate::clock::unix_seconds;
-use crate::inventory::{Apache, Engine};
+use crate::engine::ARCHIVE;
+use crate::inventory::Apache;
 use crate::pem::{certificates_in, seconds_left};
 use zkctl_proto::config::Tls;
 use zkctl_proto::format::files::SnapshotName;
@@ -62,7 +63,7 @@ async fn node_facts(
 ) -> Result<NodeFacts, JoinError> {
     // On a busy host this takes long. On the thread of the questions it would use up the time of their answers.
     let looked = spawn_blocking(move || {
-        let (mut facts, server) = facts_without_questions(&node);
+        let (mut facts, server) = local_facts(&node);
         facts.peer_identity = facts.zoo_cfg.as_deref().filter(|_| certificates).and_then(peer_identity);
         (facts, server)
     });
@@ -88,20 +89,16 @@ async fn node_facts(
 }
 
 /// What files, processes and systemd say of a node, and where clients connect.
-fn facts_without_questions(node: &NodeSpec) -> (NodeFacts, ClientPort) {
+fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     let (state, unknown) = match state::look(node) {
         Ok(state) => (state, None),
         Err(why) => (None, Some(why)),
     };
-    let (problem, problem_fix) = match account_of(node) {
-        Ok(_) => (None, String::new()),
-        Err(NoAccount { what, fix }) => (Some(what), fix.to_owned()),
-    };
-    let log = state.as_ref().filter(|state| state.engine == Engine::Apache);
-    let (problem, problem_fix) = match log.and_then(|state| apache::log_elsewhere(node, state.pid)) {
-        Some((what, fix)) => (Some(what), fix),
-        None => (problem, problem_fix),
-    };
+    let of_server = state.as_ref().and_then(|state| {
+        state.engine.profile().driver.problem(&node.layout(), &mut process::open_files(state.pid))
+    });
+    let of_account = || account_of(node).err().map(|NoAccount { what, fix }| (what, fix.to_owned()));
+    let (problem, problem_fix) = of_server.or_else(of_account).unzip();
     let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
     let is_foreign = node.is_foreign();
     // zkctl has not written the unit of such a server, and compares it with nothing.
@@ -132,7 +129,7 @@ fn facts_without_questions(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         node_file: fs::read_to_string(node.node_file()).ok(),
         cluster_file: fs::read_to_string(node.cluster_file()).ok(),
         problem,
-        problem_fix,
+        problem_fix: problem_fix.unwrap_or_default(),
         unknown,
         has_data: has_data(&node.data) || has_data(&node.txlog),
         free_bytes: free_bytes(node),
@@ -186,6 +183,7 @@ pub fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
 }
 
 fn facts_of(state: &State, up_ms: u64) -> ProcessFacts {
+    let on_jvm = state.engine.profile().runs_on_jvm;
     ProcessFacts {
         pid: state.pid,
         up_ms,
@@ -196,10 +194,7 @@ fn facts_of(state: &State, up_ms: u64) -> ProcessFacts {
         members: state.members.clone(),
         unit: state.unit.clone(),
         engine: state.engine,
-        jvm_settings: match state.engine {
-            Engine::Apache => apache::jvm_settings(state.pid),
-            Engine::Zkctl => Vec::new(),
-        },
+        jvm_settings: if on_jvm { apache::jvm_settings(state.pid) } else { Vec::new() },
     }
 }
 
@@ -213,9 +208,6 @@ fn programs() -> Vec<String> {
     let own = fs::read_link("/proc/self/exe").unwrap_or_default();
     own.parent().and_then(Path::parent).map(releases_in).unwrap_or_default()
 }
-
-/// What Apache's archive is called among the programs of a host.
-pub const ARCHIVE: &str = "apache.tar.gz";
 
 /// Whether a directory holds a release: zkctl's program, Apache's archive, or what was in it.
 pub(super) fn is_whole(release: &Path) -> bool {

@@ -151,8 +151,7 @@ pub(super) fn taken_ports(node: &NodeSpec, own: Option<i32>) -> Vec<TakenPort> {
 /// Whether a process holds a socket, as far as this user may see.
 fn holds(pid: i32, inode: u64) -> bool {
     let wanted = PathBuf::from(format!("socket:[{inode}]"));
-    let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    files.into_iter().any(|file| fs::read_link(file.path()).is_ok_and(|link| link == wanted))
+    open_files(pid).any(|link| link == wanted)
 }
 
 /// The process that holds a socket, as far as this user may see.

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::java::Java;
+use crate::engine::{Installation, Layout};
 use crate::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_clash, one_address};
 
 /// The version of these types. An agent does not answer requests of another version.
@@ -83,7 +84,19 @@ impl NodeSpec {
 
     /// Whether its server is an Apache ZooKeeper that somebody else installed.
     pub fn is_foreign(&self) -> bool {
-        self.engine == Engine::Apache && self.zoo_cfg.is_some()
+        self.engine.installation(self.zoo_cfg.is_some()) == Installation::Foreign
+    }
+
+    /// The node as its engine's driver sees it.
+    pub(crate) fn layout(&self) -> Layout<'_> {
+        let script = match &self.apache {
+            _ if !self.is_foreign() => Some(format!("{}/bin/zkServer.sh", self.dir)),
+            Some(ApacheStart::Script(script)) => Some(script.clone()),
+            _ => None,
+        };
+        let NodeSpec { dir, data, txlog, logs, user, .. } = self;
+        let (zoo_cfg, state_file) = (self.zoo_cfg(), self.state_file());
+        Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user: user.as_deref() }
     }
 
     /// As `of`, with what its host needs to know to find its ports taken.
@@ -403,8 +416,8 @@ pub struct ApplyRequest {
 impl ApplyRequest {
     /// The content of `zkctl-node.json`.
     pub fn node_file(&self) -> String {
-        let has_apache_unit = self.node.engine == Engine::Apache && self.node.systemd == Some(true);
-        self.node.to_node_file(self.unit.is_some() || has_apache_unit)
+        let has_foreign_unit = self.node.engine.profile().may_be_foreign && self.node.systemd == Some(true);
+        self.node.to_node_file(self.unit.is_some() || has_foreign_unit)
     }
 }
 

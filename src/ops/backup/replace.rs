@@ -14,7 +14,7 @@ use zkctl_proto::format::files::{RESTORING, SnapshotName, parse};
 use zkctl_proto::zxid::Epoch;
 
 /// How many elections the ensemble may have had of which neither the hosts nor the backup know: one a minute for six weeks.
-const UNSEEN: u32 = 1 << 16;
+const EPOCH_MARGIN: u32 = 1 << 16;
 /// The last epoch whose zxids the original can count with.
 const EPOCH_MAX: u32 = i32::MAX as u32;
 
@@ -102,7 +102,7 @@ pub fn epoch_in(answer: &str) -> Epoch {
 /// The epoch in which a restored ensemble begins: above all that its clients can have seen. `known` is the latest that the
 /// hosts and the backup know of. `None` if there is no such epoch.
 pub fn epoch_after(known: Epoch) -> Option<Epoch> {
-    known.0.checked_add(UNSEEN).filter(|epoch| *epoch < EPOCH_MAX - UNSEEN).map(Epoch)
+    known.0.checked_add(EPOCH_MARGIN).filter(|epoch| *epoch < EPOCH_MAX - EPOCH_MARGIN).map(Epoch)
 }
 
 /// Copies the new database beside the old one.

@@ -1,6 +1,5 @@
 //! `restore`: all servers begin anew with what a backup holds.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,7 +20,6 @@ use crate::plan::control::{Control, Verb, control, restore as plan_for};
 use crate::plan::converge::{FIRST_LOG_BYTES, lacks_room};
 use crate::plan::model::Effect;
 use crate::plan::{Action, Obstacle, Plan, Step, refusals};
-use crate::status::status;
 use crate::transport::Command;
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::zxid::Epoch;
@@ -30,7 +28,7 @@ use zkctl_proto::zxid::Epoch;
 pub type Write = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
 
 /// Znodes that every ensemble has, as servers count them.
-const ZNODES_OF_NONE: u64 = 5;
+const BUILT_IN_ZNODES: u64 = 5;
 /// What a snapshot has of a znode beside its path and its data.
 const BYTES_OF_ZNODE: u64 = 100;
 
@@ -41,17 +39,8 @@ pub async fn restore(
     dry_run: bool,
     write: Write,
 ) -> Result<Outcome, Failure> {
-    let (_, inventory) = context.load()?;
-    let ensemble = inventory.ensemble;
-    let wanted = Control {
-        verb: Verb::Start,
-        nodes: ensemble.nodes.iter().map(|node| node.name.clone()).collect(),
-        force: false,
-        before: None,
-        releases: BTreeMap::new(),
-        ensemble: ensemble.clone(),
-    };
-    let job = Job::new(context, ensemble);
+    let (job, nodes) = Job::open(context, &[])?;
+    let wanted = Control::new(&job.ensemble, Verb::Start, &nodes);
     let outcome = carry_out(&job, &wanted, manifest, dry_run, write).await;
     job.end(outcome).await
 }
@@ -67,9 +56,8 @@ async fn carry_out(
     let mut plan = plan_for(wanted, &views);
     plan.notes.splice(0..0, notes(manifest));
     plan.refusals.extend(refusals(lacking_room(&views, &manifest.contents), exit::PREFLIGHT));
-    let refused = Failure::refused(&plan.refusals);
-    if dry_run || refused.is_some() {
-        return Ok(Outcome { plan, done: false, status: None, refused });
+    if dry_run || !plan.refusals.is_empty() {
+        return Ok(Outcome::not_run(plan));
     }
     job.context.reporter.report(&Event::Plan(&plan));
     job.context.agree_to(&question(&job.ensemble.name, &views))?;
@@ -80,11 +68,12 @@ async fn carry_out(
     }
     let nodes: Vec<Node> =
         views.iter().filter(|v| v.in_inventory && v.facts.is_ok()).map(|v| v.node.clone()).collect();
-    let work = Work { job, wanted, nodes, steps: Arc::new(Steps::new(&plan, &job.context.reporter)) };
+    let work =
+        Restore { job, wanted, nodes, steps: Arc::new(StepCounter::new(&plan, &job.context.reporter)) };
     work.replace(&views, manifest.epoch, write).await?;
     drop(locks);
     let views = job.settled_facts().await;
-    Ok(Outcome { plan, done: true, status: Some(status(&job.ensemble, &views)), refused: None })
+    Ok(job.outcome(plan, true, &views))
 }
 
 /// The nodes that have no room for the backup beside their present database, which stays.
@@ -114,7 +103,7 @@ fn notes(manifest: &Manifest) -> [String; 2] {
 fn question(name: &str, views: &[NodeView]) -> Question {
     let is_empty = |view: &NodeView| match &view.facts {
         Ok(facts) => match &facts.answer {
-            Answer::Serving(srvr) => srvr.znodes <= ZNODES_OF_NONE,
+            Answer::Serving(srvr) => srvr.znodes <= BUILT_IN_ZNODES,
             _ => !facts.has_data && facts.process.is_none(),
         },
         Err(_) => true,
@@ -126,19 +115,19 @@ fn question(name: &str, views: &[NodeView]) -> Question {
 }
 
 /// Counts the steps of a plan that several executors carry out.
-struct Steps {
+struct StepCounter {
     reporter: Arc<dyn Reporter>,
     begun: AtomicUsize,
     of: usize,
 }
 
-impl Steps {
-    fn new(plan: &Plan, reporter: &Arc<dyn Reporter>) -> Steps {
-        Steps { reporter: Arc::clone(reporter), begun: AtomicUsize::new(0), of: plan.steps.len() }
+impl StepCounter {
+    fn new(plan: &Plan, reporter: &Arc<dyn Reporter>) -> StepCounter {
+        StepCounter { reporter: Arc::clone(reporter), begun: AtomicUsize::new(0), of: plan.steps.len() }
     }
 }
 
-impl Reporter for Steps {
+impl Reporter for StepCounter {
     fn report(&self, event: &Event<'_>) {
         match event {
             Event::Step { text, .. } => {
@@ -151,18 +140,18 @@ impl Reporter for Steps {
 }
 
 /// A restore that the operator has agreed to.
-struct Work<'a> {
+struct Restore<'a> {
     job: &'a Job<'a>,
     wanted: &'a Control,
     /// Those whose hosts can be reached.
     nodes: Vec<Node>,
-    steps: Arc<Steps>,
+    steps: Arc<StepCounter>,
 }
 
 const STOPPED: &str = "the servers are stopped, and cannot start until the restore is complete";
 const AGAIN: &str = "run the same command again";
 
-impl Work<'_> {
+impl Restore<'_> {
     async fn replace(&self, views: &[NodeView], epoch: Epoch, write: Write) -> Result<(), Failure> {
         let unchanged = |failure: Failure| failure.state("the databases are as they were").next(AGAIN);
         // Programs for hosts without one come first: they take time.

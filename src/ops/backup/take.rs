@@ -7,11 +7,10 @@ use super::fetch::{Fetched, fetch};
 use super::manifest::{Manifest, VERSION};
 use super::source::{choose, last_txn};
 use crate::event::Event;
-use crate::facts::{self, ANSWER, NodeView};
+use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
-use crate::job::{Context, Job, chosen, utc_now};
-use crate::transport::Patience;
+use crate::job::{Context, Job, utc_now};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -31,14 +30,12 @@ pub async fn backup(
     stage: &Path,
     read: Read,
 ) -> Result<Manifest, Failure> {
-    let (_, inventory) = context.load()?;
     let named: Vec<String> = node.iter().map(|name| (*name).to_owned()).collect();
-    chosen(&inventory.ensemble, &named)?;
-    let job = Job::new(context, inventory.ensemble);
+    let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
     // A write through each server: then each has all that was acknowledged before.
     job.settled_facts().await;
-    let views = facts::gather(&job.fleet, &job.ensemble, false, Patience::ForAnswers(ANSWER)).await;
+    let views = job.facts().await;
     let source = source(node, &views);
     let copied = match &source {
         Ok(view) => copy(&job, view, last_txn(&views), (stage, read)).await,

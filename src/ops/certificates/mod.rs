@@ -14,7 +14,6 @@ use tokio::time::timeout;
 
 use self::authority::{Authority, Holder, reason_to_renew};
 use crate::clock::unix_seconds;
-use crate::event::Event;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::tls::{Certificates, for_node, own_authority};
@@ -49,7 +48,7 @@ impl NewAuthority {
         let text = format!(
             "the key of the cluster's certificate authority is in {file}: keep it, keep it secret, and out of git"
         );
-        context.reporter.report(&Event::Note(text));
+        context.note(text);
         let open = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.file);
         let failed = |e| {
             let what = format!("the certificate authority could not be kept in {}: {e}", self.file.display());
@@ -95,7 +94,7 @@ pub(crate) fn issue(
             let new =
                 nodes.clone().map(|view| Ok((view.node.sid, given(ensemble, &view.node, [key, cert, ca])?)));
             let new: BTreeMap<Sid, Certificate> = new.collect::<Result<_, Failure>>()?;
-            nodes.clone().try_for_each(|view| keeps_talking(view, new.values()))?;
+            nodes.clone().try_for_each(|view| check_mutual_trust(view, new.values()))?;
             Ok((new, None))
         }
         Some(Certificates::Made { authority }) => made(ensemble, nodes.collect(), views, authority),
@@ -125,7 +124,10 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
 }
 
 /// Whether a node that uses TLS now, and others with new certificates, accept each other until all have them.
-fn keeps_talking<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificate>) -> Result<(), Failure> {
+fn check_mutual_trust<'a>(
+    view: &NodeView,
+    mut new: impl Iterator<Item = &'a Certificate>,
+) -> Result<(), Failure> {
     let Some((certificate, authority)) = in_use(view) else { return Ok(()) };
     let accept = |other: &Certificate| {
         let pem = other.new.as_ref().map_or("", |(pem, _)| pem);

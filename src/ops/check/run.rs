@@ -9,13 +9,13 @@ use tokio::task::JoinSet;
 use super::{CheckedHost, Finding, HostReport, Trouble, clock, disks, findings, lacks_quorum, read, ways};
 use crate::certificates;
 use crate::event::Event;
+use crate::facts::NodeView;
 use crate::facts::named_files;
-use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::Failure;
 use crate::inventory::{Ensemble, Node};
 use crate::job::{Context, Job, archive, chosen, goal, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal};
-use crate::transport::{Command, Fleet, Output, Patience, by_host};
+use crate::transport::{Command, Fleet, Output, by_host};
 
 /// What came of it.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let text = "asking its hosts".to_owned();
     context.reporter.report(&Event::Working { node: cluster.clone(), text });
     let hosts = ask_all(&job).await;
-    let mut views = facts::gather(&job.fleet, &job.ensemble, false, Patience::ForAnswers(ANSWER)).await;
+    let mut views = job.facts().await;
     if lacks_quorum(&views) {
         // It may have been an election.
         views = job.settled_facts().await;

@@ -14,10 +14,11 @@ use tokio::time::Instant;
 
 pub use cluster_file::{ClusterFile, Contact, new_id};
 
-use super::agent::protocol::{Answer, HostFacts, NO_ANSWER, NodeFacts};
+use super::agent::protocol::{Answer, HostFacts, NO_ANSWER, NodeFacts, ProcessFacts};
 use super::agent::{Mode, Srvr, configuration};
 use super::inventory::{Engine, Ensemble, Manager, Node};
 use super::transport::{Fleet, Found, NoFacts, Patience, Target};
+use crate::engine::Profile;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
@@ -27,11 +28,11 @@ pub const ANSWER: Duration = Duration::from_millis(1500);
 /// After this long, the operator is told who has not answered.
 const SLOW: Duration = Duration::from_secs(1);
 /// How long servers that run may take to find their leader before their silence counts.
-const DOUBT: Duration = Duration::from_secs(5);
+const ELECTION: Duration = Duration::from_secs(5);
 /// How long after its start a server may be silent: a JVM on a busy host.
 const START: Duration = Duration::from_secs(15);
 /// Whoever sets a greater `syncLimit` runs the verb again.
-const LONGEST_SILENCE: Duration = Duration::from_secs(60);
+const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
 
 /// Why nothing is known of a node.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,14 +85,30 @@ pub enum Service {
 }
 
 impl NodeView {
-    pub fn is_running(&self) -> bool {
-        self.facts.as_ref().is_ok_and(|facts| facts.process.is_some())
+    pub(crate) fn process(&self) -> Option<&ProcessFacts> {
+        self.facts.as_ref().ok()?.process.as_ref()
     }
 
-    /// Whether an Apache server runs there, whatever the node is to run.
+    pub(crate) fn zoo_cfg(&self) -> Option<&str> {
+        self.facts.as_ref().ok()?.zoo_cfg.as_deref()
+    }
+
+    pub(crate) fn cluster_file(&self) -> Option<ClusterFile> {
+        ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.process().is_some()
+    }
+
+    /// Whether a server runs whose engine has a capability. That engine may differ from the inventory's.
+    pub(crate) fn runs(&self, capability: impl Fn(&Profile) -> bool) -> bool {
+        self.process().is_some_and(|process| capability(process.engine.profile()))
+    }
+
+    /// Whether Apache ZooKeeper runs on the node, whichever engine the inventory names.
     pub fn runs_apache(&self) -> bool {
-        let process = self.facts.as_ref().ok().and_then(|facts| facts.process.as_ref());
-        process.is_some_and(|process| process.engine == Engine::Apache)
+        self.process().is_some_and(|process| process.engine == Engine::Apache)
     }
 
     /// Whether `zkctl restore` was interrupted there.
@@ -147,18 +164,17 @@ impl NodeView {
 
     /// Whether its server uses the certificate that zkctl has brought there.
     pub fn uses_certificate(&self) -> bool {
-        let zoo_cfg = self.facts.as_ref().ok().and_then(|facts| facts.zoo_cfg.as_ref());
-        zoo_cfg.is_some_and(|text| text.contains(&self.node.paths.certificate()))
+        self.zoo_cfg().is_some_and(|text| text.contains(&self.node.paths.certificate()))
     }
 
     /// Whether the node has a configuration, as far as that is known.
     pub fn is_deployed(&self) -> bool {
-        self.facts.as_ref().is_ok_and(|facts| facts.zoo_cfg.is_some())
+        self.zoo_cfg().is_some()
     }
 
     /// Says so if the node's directory belongs to another cluster than this one.
     pub fn of_other_cluster(&self, name: &str) -> Option<String> {
-        let file = self.facts.as_ref().ok()?.cluster_file.as_deref().and_then(ClusterFile::read)?;
+        let file = self.cluster_file()?;
         let dir = &self.node.paths.dir;
         (file.name != name).then(|| format!("{dir} belongs to cluster `{}`, not to `{name}`", file.name))
     }
@@ -213,8 +229,7 @@ impl NodeView {
     }
 
     fn has_just_started(&self) -> bool {
-        let process = self.facts.as_ref().ok().and_then(|facts| facts.process.as_ref());
-        process.is_some_and(|process| Duration::from_millis(process.up_ms) < START)
+        self.process().is_some_and(|process| Duration::from_millis(process.up_ms) < START)
     }
 
     /// Whether a write was acknowledged through this server just now.
@@ -270,9 +285,8 @@ pub async fn gather(
 /// may get one from an older inventory, or because it is about to leave.
 fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
     let mut out = BTreeMap::new();
-    let files = views.iter().filter_map(|view| view.facts.as_ref().ok()?.zoo_cfg.as_deref());
-    for (sid, at) in files.filter_map(|file| configuration(Some(file))).flat_map(|config| config.zkctl.joined)
-    {
+    let configs = views.iter().filter_map(|view| configuration(view.zoo_cfg()));
+    for (sid, at) in configs.flat_map(|config| config.zkctl.joined) {
         let known = out.entry(sid).or_insert(at);
         *known = at.max(*known);
     }
@@ -306,14 +320,14 @@ pub async fn gather_settled(
         let is_silent = |view: &&NodeView| !view.acknowledges_writes() && !view.takes_no_clients();
         let settled = !running().any(|view| is_silent(&view));
         let settled = settled && (acknowledges_writes(&views) || !views.iter().any(NodeView::is_running));
-        let silence = silence_of_leader(&views);
+        let silence = leader_timeout(&views);
         let starting = running().filter(|view| is_silent(view) && view.has_just_started());
         let starting: Vec<&str> = starting.map(|view| view.node.name.as_str()).collect();
-        let patience = (DOUBT + silence).max(if starting.is_empty() { DOUBT } else { START });
+        let patience = (ELECTION + silence).max(if starting.is_empty() { ELECTION } else { START });
         if settled || begun.elapsed() > patience || interrupted() || !can_settle(&views) {
             return views;
         }
-        if begun.elapsed() > DOUBT && !told {
+        if begun.elapsed() > ELECTION && !told {
             told = true;
             tell(match silence.as_secs() {
                 0 => format!("waiting for {}: started a moment ago", starting.join(", ")),
@@ -327,14 +341,14 @@ pub async fn gather_settled(
 }
 
 /// How long the servers that run may still follow a leader whose host has gone: `syncLimit`, as they have it.
-fn silence_of_leader(views: &[NodeView]) -> Duration {
+fn leader_timeout(views: &[NodeView]) -> Duration {
     if acknowledges_writes(views) || views.iter().all(|view| view.facts.is_ok()) {
         return Duration::ZERO;
     }
-    let files = views.iter().filter(|view| view.is_running()).filter_map(|view| view.facts.as_ref().ok());
-    let configs = files.filter_map(|facts| configuration(facts.zoo_cfg.as_deref()));
+    let configs =
+        views.iter().filter(|view| view.is_running()).filter_map(|view| configuration(view.zoo_cfg()));
     let silences = configs.map(|c| u64::from(c.tick_ms) * u64::from(c.sync_limit));
-    Duration::from_millis(silences.max().unwrap_or(0)).min(LONGEST_SILENCE)
+    Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
 }
 
 /// Whether enough voters run for a leader, by the list of any of them.
@@ -348,10 +362,8 @@ fn can_settle(views: &[NodeView]) -> bool {
 }
 
 /// What the hosts have noted about this cluster and its nodes.
-fn cluster_files(ensemble: &Ensemble, views: &[NodeView]) -> Vec<ClusterFile> {
-    let files =
-        views.iter().filter_map(|view| ClusterFile::read(view.facts.as_ref().ok()?.cluster_file.as_deref()?));
-    files.filter(|file| file.name == ensemble.name).collect()
+pub(crate) fn cluster_files(ensemble: &Ensemble, views: &[NodeView]) -> Vec<ClusterFile> {
+    views.iter().filter_map(NodeView::cluster_file).filter(|file| file.name == ensemble.name).collect()
 }
 
 /// A node of the inventory as the other nodes know it, if that is on another host: its server may still run there.

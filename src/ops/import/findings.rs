@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::{Imported, Server, member_lines, most_frequent};
 use crate::agent::Srvr;
 use crate::agent::protocol::Answer;
+use crate::engine::Engine;
 use zkctl_proto::config::{DEFAULTS, Problem};
 
 /// How much a finding matters; the gravest first.
@@ -31,7 +32,7 @@ pub struct Finding {
 
 use Weight::{Advice, Danger};
 
-type Found = (Weight, String, String);
+type Issue = (Weight, String, String);
 
 /// Below this many open files a server can run out of them: each client needs one.
 const FILES_MIN: u64 = 10_000;
@@ -42,12 +43,12 @@ const MAINTAINED: (u32, u32) = (3, 8);
 /// In memory, a tree takes several times the room of its snapshot.
 const HEAP_PER_SNAPSHOT: u64 = 4;
 /// Seconds in which a file that was just written may seem younger than the server that read it.
-const CLOCKS: u64 = 2;
+const CLOCK_SKEW_S: u64 = 2;
 
 /// Everything that is wrong, each thing once, the gravest first.
 pub fn findings(imported: &Imported) -> Vec<Finding> {
     let mut out: Vec<Finding> = Vec::new();
-    let mut add = |node: Option<&str>, (weight, what, fix): Found| {
+    let mut add = |node: Option<&str>, (weight, what, fix): Issue| {
         let nodes: Vec<String> = node.map(str::to_owned).into_iter().collect();
         match out.iter_mut().find(|known| (&known.what, &known.fix) == (&what, &fix)) {
             Some(known) => known.nodes.extend(nodes),
@@ -55,7 +56,7 @@ pub fn findings(imported: &Imported) -> Vec<Finding> {
         }
     };
     for (found, server) in imported.servers() {
-        let all = [of_settings(server), of_places(server), of_process(server)];
+        let all = [of_settings(server), of_directories(server), of_process(server)];
         all.into_iter().flatten().for_each(|one| add(Some(&found.name), one));
     }
     for (node, found) in unequal(imported) {
@@ -66,12 +67,12 @@ pub fn findings(imported: &Imported) -> Vec<Finding> {
     out
 }
 
-fn found(weight: Weight, what: impl Into<String>, fix: impl Into<String>) -> Found {
+fn found(weight: Weight, what: impl Into<String>, fix: impl Into<String>) -> Issue {
     (weight, what.into(), fix.into())
 }
 
 /// What zoo.cfg says.
-fn of_settings(server: &Server) -> Vec<Found> {
+fn of_settings(server: &Server) -> Vec<Issue> {
     let config = &server.config;
     let mut out = Vec::new();
     // What zkctl's server would not do is no fault of an Apache server, and forceSync is told below.
@@ -106,7 +107,7 @@ fn of_settings(server: &Server) -> Vec<Found> {
 }
 
 /// What its directories show.
-fn of_places(server: &Server) -> Vec<Found> {
+fn of_directories(server: &Server) -> Vec<Issue> {
     let mut out = Vec::new();
     let in_tmp = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
     if let Some(place) = server.files.places.iter().find(|place| in_tmp(&place.path)) {
@@ -130,12 +131,13 @@ fn of_places(server: &Server) -> Vec<Found> {
 }
 
 /// What the running process shows.
-fn of_process(server: &Server) -> Vec<Found> {
+fn of_process(server: &Server) -> Vec<Issue> {
     let (process, files) = (&server.process, &server.files);
+    let keeps_own_unit = process.engine().profile().may_be_foreign;
     let mut out = Vec::new();
     match (&process.unit, files.enabled) {
         (None, _) => {
-            let fix = match (process.is_apache(), process.systemd) {
+            let fix = match (keeps_own_unit, process.systemd) {
                 (true, true) => {
                     "write a systemd unit that starts it, and name it in the inventory: `service: { unit: NAME }`"
                 }
@@ -150,7 +152,7 @@ fn of_process(server: &Server) -> Vec<Found> {
         }
         _ => {}
     }
-    if process.changed > process.started + CLOCKS {
+    if process.changed > process.started + CLOCK_SKEW_S {
         let what = "zoo.cfg was changed after the server had started, and holds only from its next start on";
         out.push(found(Danger, what, "see that it is right, then `zkctl restart`"));
     }
@@ -162,7 +164,7 @@ fn of_process(server: &Server) -> Vec<Found> {
         out.push(found(Danger, what, "compare clientPort with what your clients use; its log may say more"));
     }
     if process.user == "root" {
-        let fix = if process.is_apache() {
+        let fix = if keeps_own_unit {
             "give its files to a user of their own, and let its unit run it as that one"
         } else {
             "add `service: { user: NAME }` to the inventory, then `zkctl deploy`"
@@ -204,10 +206,10 @@ fn release(version: &str) -> Option<(u32, u32)> {
 }
 
 /// Where servers differ that must be alike. The node is one that differs from most.
-fn unequal(imported: &Imported) -> Vec<(&str, Found)> {
+fn unequal(imported: &Imported) -> Vec<(&str, Issue)> {
     let servers: Vec<_> = imported.servers().map(|(found, server)| (found.name.as_str(), server)).collect();
     let mut out = Vec::new();
-    let mut compare = |text: &dyn Fn(&Server) -> String, tell: &dyn Fn(&str, &str) -> Found| {
+    let mut compare = |text: &dyn Fn(&Server) -> String, tell: &dyn Fn(&str, &str) -> Issue| {
         let Some(usual) = most_frequent(&servers, |(_, server)| text(server)) else { return };
         let usual = text(usual.1);
         let own = servers.iter().map(|(name, server)| (*name, text(server)));
@@ -232,15 +234,15 @@ fn unequal(imported: &Imported) -> Vec<(&str, Found)> {
 }
 
 /// What concerns the ensemble as a whole.
-fn of_all(imported: &Imported) -> Vec<Found> {
+fn of_all(imported: &Imported) -> Vec<Issue> {
     let mut out = Vec::new();
     let hosts: BTreeSet<&String> = imported.members.iter().map(|found| &found.host).collect();
     if hosts.len() == 1 && imported.members.len() > 1 {
         let fix = "`zkctl add` and `zkctl remove` move them to other hosts, one at a time";
         out.push(found(Danger, "all servers are on one host: the service stops with it", fix));
     }
-    for apache in [true, false] {
-        let alike = imported.servers().filter(|(_, server)| server.process.is_apache() == apache);
+    for engine in Engine::ALL.into_iter().rev() {
+        let alike = imported.servers().filter(|(_, server)| server.process.engine() == engine);
         let versions: BTreeSet<&str> = alike.filter_map(|(_, server)| version(server)).collect();
         if versions.len() < 2 {
             continue;

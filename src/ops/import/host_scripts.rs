@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::inventory::normal;
+use crate::inventory::{Engine, normal};
 use crate::transport::Command;
 use zkctl_proto::config::text_of;
 
@@ -308,6 +308,10 @@ impl Process {
     /// Whether it is Apache's server. What started a JVM, such as sudo, can have the same arguments.
     pub fn is_apache(&self) -> bool {
         self.main().is_some() && ["java", "jsvc"].iter().any(|name| self.program().starts_with(name))
+    }
+
+    pub(super) fn engine(&self) -> Engine {
+        if self.is_apache() { Engine::Apache } else { Engine::Zkctl }
     }
 
     fn is_zkctl(&self) -> bool {

@@ -48,7 +48,7 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
     if is_apache {
         line(&mut out, 0, "engine: apache", "Apache ZooKeeper, as it is installed there");
     }
-    if imported.servers().any(|(_, server)| asks_who_reconfigures(server)) {
+    if imported.servers().any(|(_, server)| needs_reconfig_auth(server)) {
         line(
             &mut out,
             0,
@@ -77,9 +77,11 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
 }
 
 /// Whether an Apache server changes its members by `reconfig`, and lets only some clients do that.
-fn asks_who_reconfigures(server: &Server) -> bool {
+fn needs_reconfig_auth(server: &Server) -> bool {
     let says = |key: &str, value: &str| server.settings.get(key).is_some_and(|found| found.trim() == value);
-    server.process.is_apache() && says("reconfigEnabled", "true") && !says("skipACL", "yes")
+    !server.process.engine().profile().takes_admin_commands
+        && says("reconfigEnabled", "true")
+        && !says("skipACL", "yes")
 }
 
 /// How ssh gets to the hosts: as it just did, else as `deploy` did.
@@ -324,7 +326,9 @@ fn service(server: &Server) -> Map {
         return all.into_iter().filter_map(|(key, value)| Some((key.into(), value?.into()))).collect();
     }
     match (&process.unit, &server.files.script) {
-        (Some(unit), _) if process.is_apache() => drop(out.insert("unit".into(), unit.clone())),
+        (Some(unit), _) if process.engine().profile().may_be_foreign => {
+            drop(out.insert("unit".into(), unit.clone()))
+        }
         (None, Some(script)) => drop(out.insert("script".into(), script.clone())),
         _ => {}
     }

@@ -71,7 +71,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
         bind: value("clientPortAddress").filter(|address| address != "0.0.0.0"),
         client_port: value("clientPort").and_then(|port| port.parse().ok()),
         own_dir: process.own_dir().map(str::to_owned),
-        scripts: if process.is_apache() { process.scripts() } else { Vec::new() },
+        scripts: if process.engine().profile().may_be_foreign { process.scripts() } else { Vec::new() },
         zoo_cfg: path,
     })
 }
@@ -199,7 +199,7 @@ fn client_port(server: &Server) -> u16 {
 }
 
 /// A server with the host that told of it.
-type At<'a> = (&'a Asked, &'a Server);
+type Located<'a> = (&'a Asked, &'a Server);
 
 /// The ensemble of the first server that was found, or of the one with this client port. Also returns addresses of members
 /// whose hosts have not been asked yet. `None` if there is no server.
@@ -208,7 +208,8 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
     let home = asked.iter().find(|host| host.servers().any(is_wanted))?;
     let first = home.servers().filter(|server| is_wanted(server)).min_by_key(|server| client_port(server))?;
     let all = asked.iter().flat_map(|host| host.servers().map(move |server| (host, server)));
-    let (ours, others): (Vec<At<'_>>, Vec<At<'_>>) = all.partition(|at| is_with((home, first), *at));
+    let (ours, others): (Vec<Located<'_>>, Vec<Located<'_>>) =
+        all.partition(|at| is_with((home, first), *at));
     let lists: Vec<MemberList> = ours.iter().map(|(host, server)| server.members(&host.host)).collect();
     let mut unasked = BTreeSet::new();
     let list = &most_frequent(&lists, member_lines)?.members;
@@ -234,7 +235,7 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
 
 /// Whether a server is in the ensemble of the first one: both lists have a member in common, or it is where the first one's
 /// list has it.
-fn is_with((home, first): At<'_>, (host, server): At<'_>) -> bool {
+fn is_with((home, first): Located<'_>, (host, server): Located<'_>) -> bool {
     let is_alone = |server: &Server| server.config.members.members.is_empty();
     if is_alone(first) || is_alone(server) {
         return std::ptr::eq(first, server);
@@ -258,7 +259,7 @@ fn find(
     member: &Member,
     asked: &[Asked],
     home: &Asked,
-    ours: &[At<'_>],
+    ours: &[Located<'_>],
     unasked: &mut BTreeSet<String>,
 ) -> Found {
     let address = &member.address().host;

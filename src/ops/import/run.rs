@@ -12,13 +12,12 @@ use super::{
     servers, text, wanted,
 };
 use crate::event::Event;
-use crate::facts::{self, ANSWER};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Become, Ensemble, Ssh, parse};
 use crate::job::{Context, Job, goal, program, renderer};
 use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
-use crate::transport::{Fleet, Output, Patience, Target};
+use crate::transport::{Fleet, Output, Target};
 
 /// Where to look.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +88,7 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
     let renderer = renderer(&mut ensemble, None).map_err(|failure| invalid(failure.what.clone()))?;
     let mut job = Job::new(context, ensemble);
     job.fleet = Arc::clone(fleet);
-    let views = facts::gather(&job.fleet, &job.ensemble, false, Patience::ForAnswers(ANSWER)).await;
+    let views = job.facts().await;
     Ok(converge(&goal(&job, renderer, program(None)?, AllowedChanges::default(), &views), &views))
 }
 

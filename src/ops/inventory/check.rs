@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
-use super::ensemble::{Become, Connection, Engine, Ensemble, Node, Scope, may_clash, one_address};
+use super::ensemble::{Become, Connection, Ensemble, Node, Scope, may_clash, one_address};
 use super::secrets::{is_elsewhere, is_secret};
 use super::spans::Step;
 use super::walk::At;
@@ -74,7 +74,7 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
         .filter(|line| !line.starts_with("version"))
         .fold(String::new(), |text, line| text + line + "\n");
     let nodes = top.get("nodes").map(|nodes| nodes.items()).unwrap_or_default();
-    let is_ours = |(node, _): &(&Node, At<'_>)| node.engine == Engine::Zkctl;
+    let is_ours = |(node, _): &(&Node, At<'_>)| node.engine.profile().reads_zkctl_settings;
     for (node, at) in ensemble.nodes.iter().zip(nodes).filter(is_ours) {
         let line = |(key, value): (&String, &String)| match key.as_str() {
             // Another setting is refused without it.
@@ -206,7 +206,8 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     let writes_zoo_cfg = |node: &Node| {
         node.config.get("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"))
     };
-    for (i, node) in ensemble.nodes.iter().enumerate().filter(|(_, node)| node.gets_apache()) {
+    let installed = || ensemble.nodes.iter().enumerate().filter(|(_, node)| node.needs_archive());
+    for (i, node) in installed() {
         // zkctl believes what is in that directory, also as root.
         if let Some(user) = node.service.user.as_ref().filter(|user| node.ssh.user.as_ref() != Some(user))
             && writes_zoo_cfg(node)
@@ -217,8 +218,7 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
             );
         }
     }
-    let apache = ensemble.nodes.iter().enumerate().filter(|(_, node)| node.engine == Engine::Apache);
-    for (i, node) in apache.filter(|(_, node)| node.gets_apache() && node.apache.archive.is_none()) {
+    for (i, node) in installed().filter(|(_, node)| node.apache.archive.is_none()) {
         place(i, "engine").problem(
             format!("{} runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named", node.name),
             Some(

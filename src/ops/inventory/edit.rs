@@ -8,10 +8,11 @@ use std::path::Path;
 
 use thiserror::Error;
 
-use super::ensemble::{Engine, Ensemble, Node};
+use super::ensemble::{Ensemble, Node};
 use super::parse::{PORTS, parse};
 use super::problem::InventoryProblem;
 use super::spans::{self, Kind, Step, Tree};
+use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
@@ -73,7 +74,7 @@ pub fn set_role(file: &str, text: &str, base: &Path, name: &str, role: Role) -> 
     let mut wanted = before.clone();
     let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
     wanted.nodes[index].role = role;
-    let edited = place_role(text, index, role).ok_or_else(refuse)?;
+    let edited = place(text, index, "role", role.word()).ok_or_else(refuse)?;
     let after = reread(file, &edited, base)?;
     (after == wanted).then_some(edited).ok_or_else(refuse)
 }
@@ -254,10 +255,6 @@ fn quoted(host: &str) -> String {
     if host.contains(':') { format!("\"{host}\"") } else { host.to_owned() }
 }
 
-fn place_role(text: &str, index: usize, role: Role) -> Option<String> {
-    place(text, index, "role", role.word())
-}
-
 /// Gives a key of a node this value, behind its other keys if it has none yet.
 fn place(text: &str, index: usize, key: &str, value: &str) -> Option<String> {
     place_in(text, &path(&["nodes"], Some(index)), &["address", "host", "id", "name"], key, value)
@@ -292,8 +289,9 @@ fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, value: &str) -
 /// Adds a node at the end of the list.
 pub fn add_node(file: &str, text: &str, base: &Path, new: &NewNode) -> Result<String, EditError> {
     let mut fields = fields(new);
-    let is_apache = spans::parse(text).is_some_and(|tree| says(text, &tree, "engine", "apache"));
-    if is_apache != (new.engine == Engine::Apache) {
+    let is_default =
+        |engine: &Engine| spans::parse(text).is_some_and(|tree| says(text, &tree, "engine", engine.word()));
+    if Engine::ALL.into_iter().find(is_default).unwrap_or_default() != new.engine {
         fields.push(("engine", new.engine.word().to_owned()));
     }
     let flow: Vec<String> = fields.iter().map(|(k, v)| format!("{k}: {v}")).collect();

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::tls::Tls;
+use crate::engine::{Engine, Installation};
 use zkctl_proto::config::{Groups, HostPort, Member, MemberList, PeerAddress, Role};
 use zkctl_proto::ids::Sid;
 
@@ -38,35 +39,6 @@ pub enum Connection {
     Local,
     /// The user's own ssh.
     Ssh,
-}
-
-/// Which server program a node runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Engine {
-    /// `zkctl serve`.
-    #[default]
-    Zkctl,
-    /// Apache ZooKeeper.
-    Apache,
-}
-
-/// What names of releases of Apache ZooKeeper begin with.
-pub const APACHE_RELEASE: &str = "apache-";
-
-impl Engine {
-    /// As inventories write it.
-    pub fn word(self) -> &'static str {
-        match self {
-            Engine::Zkctl => "zkctl",
-            Engine::Apache => "apache",
-        }
-    }
-
-    /// The server that a release holds, by its name.
-    pub fn of_release(release: &str) -> Engine {
-        if release.starts_with(APACHE_RELEASE) { Engine::Apache } else { Engine::Zkctl }
-    }
 }
 
 /// One server of an ensemble.
@@ -395,14 +367,29 @@ impl Node {
         self.config.get("quorumListenOnAllIPs").is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// Whether its server is an Apache ZooKeeper that somebody else installed.
-    pub fn is_foreign(&self) -> bool {
-        self.engine == Engine::Apache && self.paths.zoo_cfg.is_some()
+    /// Where the node's server software comes from.
+    pub(crate) fn installation(&self) -> Installation {
+        self.engine.installation(self.paths.zoo_cfg.is_some())
     }
 
-    /// Whether zkctl installs Apache ZooKeeper there.
+    /// Whether the server is an Apache ZooKeeper that zkctl did not install.
+    pub fn is_foreign(&self) -> bool {
+        self.installation() == Installation::Foreign
+    }
+
+    /// Whether zkctl installs Apache ZooKeeper on this node, from the inventory's archive.
     pub fn gets_apache(&self) -> bool {
-        self.engine == Engine::Apache && !self.is_foreign()
+        self.needs_archive()
+    }
+
+    /// Whether zkctl installs the server from the inventory's archive.
+    pub(crate) fn needs_archive(&self) -> bool {
+        self.installation() == Installation::Archive
+    }
+
+    /// Whether zkctl must find and configure a JVM for the server.
+    pub(crate) fn needs_java(&self) -> bool {
+        self.engine.profile().runs_on_jvm && !self.is_foreign()
     }
 
     /// Whether Apache's server could run there: installed by somebody else, or by zkctl.

@@ -22,6 +22,7 @@ mod tests;
 use std::fs;
 use std::path::Path;
 
+pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
 pub(crate) use draft::quoted;
@@ -30,8 +31,8 @@ pub use edit::{
     EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
 };
 pub use ensemble::{
-    APACHE_RELEASE, Apache, ApacheStart, Become, Connection, Engine, Ensemble, HostKeys, Manager, Node,
-    Paths, Scope, Service, Ssh, may_clash, one_address,
+    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
+    may_clash, one_address,
 };
 pub use locate::{NotLocated, Why, current_file, locate, remember, state_dir};
 pub(crate) use parse::normal;

@@ -8,13 +8,13 @@ use serde_yaml::Value;
 
 use super::check;
 use super::ensemble::{
-    Apache, ApacheStart, Become, Connection, Engine, Ensemble, HostKeys, Manager, Node, Paths, Scope,
-    Service, Ssh,
+    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
 };
 use super::problem::InventoryProblem;
 use super::spans::{self, line_and_column};
 use super::tls;
 use super::walk::{At, Document};
+use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
@@ -306,7 +306,7 @@ fn separate_logs(nodes: &mut [Node]) {
 }
 
 fn read_engine(at: &At<'_>) -> Option<Engine> {
-    at.word(&[("zkctl", Engine::Zkctl), ("apache", Engine::Apache)])
+    at.word(&Engine::ALL.map(|engine| (engine.word(), engine)))
 }
 
 fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::ensemble::{Engine, Ensemble, Node, Paths};
+use super::ensemble::{Ensemble, Node, Paths};
 use super::parse::local;
 use super::secrets::is_elsewhere;
 use super::spans::Step;
@@ -141,13 +141,7 @@ fn add_lines(tls: &Tls, node: &mut Node) {
         add("client.portUnification", "true".into());
         add("ssl.clientAuth", "want".into());
     }
-    if node.engine == Engine::Apache {
-        // Its other way to take connections knows no TLS.
-        add("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory".into());
-        // zkctl's servers always read certificates again.
-        add("client.certReload", "true".into());
-        add("sslQuorumReloadCertFiles", "true".into());
-    }
+    node.engine.profile().tls_settings.iter().for_each(|(key, value)| add(key, (*value).into()));
     lines.append(&mut node.config);
     node.config = lines;
 }

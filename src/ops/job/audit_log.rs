@@ -11,7 +11,7 @@ use crate::plan::Plan;
 use crate::transport::by_host;
 
 /// The entry of the verb that runs, and the nodes on whose hosts it is.
-pub(super) struct Noted {
+pub(super) struct OpenEntry {
     entry: Entry,
     nodes: Vec<Node>,
 }
@@ -20,26 +20,26 @@ impl Job<'_> {
     /// Notes that a verb begins to change these nodes.
     pub(crate) async fn note_begin(&self, nodes: Vec<Node>, plan: &Plan) {
         let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, plan);
-        let noted = Noted { entry: Entry { begun: utc_now(), ..entry }, nodes };
+        let noted = OpenEntry { entry: Entry { begun: utc_now(), ..entry }, nodes };
         self.write(&noted, true).await;
         *self.noted.lock().await = Some(noted);
     }
 
     /// Notes what came of it, if it changed anything, and ends all connections.
     pub(crate) async fn end<T>(&self, outcome: Result<T, Failure>) -> Result<T, Failure> {
-        if let Some(Noted { entry, nodes }) = self.noted.lock().await.take() {
+        if let Some(OpenEntry { entry, nodes }) = self.noted.lock().await.take() {
             let place = |(node, _): &(String, String)| format!("{node}: ");
             let failure = outcome.as_ref().err().map(|failure| {
                 format!("{}{}", failure.at.as_ref().map(place).unwrap_or_default(), failure.what)
             });
             let entry = Entry { ended: Some(utc_now()), failure, ..entry };
-            self.write(&Noted { entry, nodes }, false).await;
+            self.write(&OpenEntry { entry, nodes }, false).await;
         }
         self.fleet.close().await;
         outcome
     }
 
-    async fn write(&self, noted: &Noted, warns: bool) {
+    async fn write(&self, noted: &OpenEntry, warns: bool) {
         let line = noted.entry.to_line();
         let mut tasks = JoinSet::new();
         for (target, here) in by_host(&self.ensemble, &noted.nodes) {

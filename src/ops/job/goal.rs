@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Context, Job, apache_archive};
-use crate::event::Event;
-use crate::facts::{self, ClusterFile, NodeView};
+use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, secrets};
 use crate::plan::converge::{AllowedChanges, Goal};
@@ -28,10 +27,10 @@ pub(crate) fn renderer(
 
 /// The cluster's id, as its nodes have it.
 fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
-    let files = views.iter().filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
-    let own = files.filter_map(ClusterFile::read).filter(|file| file.name == ensemble.name);
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    own.for_each(|file| *counts.entry(file.id).or_default() += 1);
+    facts::cluster_files(ensemble, views)
+        .into_iter()
+        .for_each(|file| *counts.entry(file.id).or_default() += 1);
     counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
 }
 
@@ -57,8 +56,8 @@ pub(crate) fn goal(
 
 /// The archive of Apache ZooKeeper, if nodes of this ensemble get it.
 pub(crate) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<Arc<Program>>, Failure> {
-    let Some(node) = ensemble.nodes.iter().find(|node| node.gets_apache()) else { return Ok(None) };
-    let downloading = |url: &str| context.reporter.report(&Event::Note(format!("downloading {url}")));
+    let Some(node) = ensemble.nodes.iter().find(|node| node.needs_archive()) else { return Ok(None) };
+    let downloading = |url: &str| context.note(format!("downloading {url}"));
     let program = apache_archive::read(&node.apache, downloading).map_err(|refused| {
         Failure::new(exit::INVALID, refused.what).next(refused.fix).state("nothing was changed")
     })?;

@@ -17,8 +17,8 @@ use super::failure::{Failure, exit};
 use super::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
 use super::plan::Plan;
 use super::plan::converge::Goal;
-use super::status::Status;
-use super::transport::{Fleet, HostLock, LockError, Program, Transport};
+use super::status::{Status, status};
+use super::transport::{Fleet, HostLock, LockError, Patience, Program, Transport};
 use zkctl_proto::config::nearest;
 use zkctl_proto::time::rfc3339;
 
@@ -55,6 +55,13 @@ pub struct Outcome {
     pub status: Option<Status>,
     /// Why it was not carried out.
     pub refused: Option<Failure>,
+}
+
+impl Outcome {
+    /// The outcome of a plan that was refused, or only shown.
+    pub(crate) fn not_run(plan: Plan) -> Outcome {
+        Outcome { refused: Failure::refused(&plan.refusals), plan, done: false, status: None }
+    }
 }
 
 /// What came from one node, or from the host of several.
@@ -107,6 +114,14 @@ impl Context {
         self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
     }
 
+    pub(crate) fn note(&self, text: impl Into<String>) {
+        self.reporter.report(&Event::Note(text.into()));
+    }
+
+    pub(crate) fn warning(&self, text: String) {
+        self.reporter.report(&Event::Warning(text));
+    }
+
     pub(crate) fn report_all(
         &self,
         texts: impl IntoIterator<Item = String>,
@@ -116,7 +131,7 @@ impl Context {
     }
 
     /// Asks a yes-or-no question, and turns anything but yes into a failure.
-    pub(crate) fn agree(&self, text: &str) -> Result<(), Failure> {
+    pub fn agree(&self, text: &str) -> Result<(), Failure> {
         self.agree_to(&Question::plain(text))
     }
 
@@ -144,13 +159,30 @@ pub(crate) struct Job<'a> {
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
     /// What the audit log has of this verb so far.
-    noted: tokio::sync::Mutex<Option<audit_log::Noted>>,
+    noted: tokio::sync::Mutex<Option<audit_log::OpenEntry>>,
 }
 
 impl Job<'_> {
     pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
         let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
         Job { context, ensemble: Arc::new(ensemble), fleet, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// A job for the context's inventory, and the nodes with these names (all if none is named).
+    pub(crate) fn open<'a>(context: &'a Context, names: &[String]) -> Result<(Job<'a>, Vec<Node>), Failure> {
+        let ensemble = context.load()?.1.ensemble;
+        let nodes = chosen(&ensemble, names)?;
+        Ok((Job::new(context, ensemble), nodes))
+    }
+
+    /// The current facts, without a test write.
+    pub(crate) async fn facts(&self) -> Vec<NodeView> {
+        facts::gather(&self.fleet, &self.ensemble, false, Patience::ForAnswers(facts::ANSWER)).await
+    }
+
+    /// The outcome of a plan that was executed or had no steps, with the status that `views` show.
+    pub(crate) fn outcome(&self, plan: Plan, done: bool, views: &[NodeView]) -> Outcome {
+        Outcome { plan, done, status: Some(status(&self.ensemble, views)), refused: None }
     }
 
     /// The facts, once the servers that run have found their leader or have had some seconds for it.

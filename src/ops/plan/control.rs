@@ -6,13 +6,13 @@ use serde::Serialize;
 
 use super::identity::refuse_other_clusters;
 use super::model::{Effect, Set, bit, each};
-use super::{Action, Obstacle, Plan, Refusal, Seen, Step, first_on_each_host};
+use super::{Action, ObservedEnsemble, Obstacle, Plan, Refusal, Step, first_on_each_host};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
+use crate::engine::Installation;
 use crate::facts::{NodeView, Service};
 use crate::failure::exit;
-use crate::inventory::{Engine, Ensemble};
-use zkctl_proto::config::MemberList;
+use crate::inventory::{Ensemble, Node};
 
 /// What is done to the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -55,11 +55,21 @@ pub struct Control {
 }
 
 impl Control {
+    pub(crate) fn new(ensemble: &Ensemble, verb: Verb, nodes: &[Node]) -> Control {
+        let nodes = nodes.iter().map(|node| node.name.clone()).collect();
+        Control {
+            ensemble: ensemble.clone(),
+            verb,
+            nodes,
+            force: false,
+            before: None,
+            releases: BTreeMap::new(),
+        }
+    }
+
     /// The processes that run now.
     pub fn processes(views: &[NodeView]) -> BTreeMap<String, i32> {
-        let pid =
-            |view: &NodeView| Some((view.node.name.clone(), view.facts.as_ref().ok()?.process.as_ref()?.pid));
-        views.iter().filter_map(pid).collect()
+        views.iter().filter_map(|view| Some((view.node.name.clone(), view.process()?.pid))).collect()
     }
 
     /// Whether a host has no agent, or lacks the program of the release that its node gets.
@@ -71,7 +81,7 @@ impl Control {
 
     /// Whether a node's turn is yet to come.
     fn is_due(&self, view: &NodeView) -> bool {
-        let process = view.facts.as_ref().ok().and_then(|facts| facts.process.as_ref());
+        let process = view.process();
         let wanted = self.nodes.contains(&view.node.name) && view.facts.is_ok();
         wanted
             && match (self.verb, &self.before) {
@@ -111,7 +121,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         });
         plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
     }
-    let seen = Seen::new(views, &MemberList::default(), &BTreeSet::new());
+    let seen = ObservedEnsemble::of(views);
     plan.leaderless = seen.change.model.leader().is_none();
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
     if due == 0 || !plan.refusals.is_empty() {
@@ -160,9 +170,9 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
             "`zkctl deploy` lets it join again, if this inventory is the ensemble's present one",
         );
     }
-    let is_there = match view.node.engine {
-        Engine::Zkctl => facts.release.is_some(),
-        Engine::Apache => facts.zoo_cfg.is_some(),
+    let is_there = match view.node.installation() {
+        Installation::Binary => facts.release.is_some(),
+        Installation::Archive | Installation::Foreign => facts.zoo_cfg.is_some(),
     };
     if !is_there && facts.process.is_none() {
         return refuse("not deployed yet", "run `zkctl deploy`, which starts servers too");
@@ -180,7 +190,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     )
 }
 
-fn start(seen: &Seen, views: &[NodeView], due: Set) -> Step {
+fn start(seen: &ObservedEnsemble, views: &[NodeView], due: Set) -> Step {
     let mut after = seen.change.model.clone();
     let own = |i: usize| seen.change.model.list(i).map_or_else(|| seen.change.goal.clone(), Clone::clone);
     after.restart_together(due, own);
@@ -189,7 +199,7 @@ fn start(seen: &Seen, views: &[NodeView], due: Set) -> Step {
 }
 
 /// Observers, then followers, then the leader. Some nodes are stopped only if the others keep their majority.
-fn stop(wanted: &Control, seen: &Seen, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn stop(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
     let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
     // A node whose host cannot be reached may well run.
@@ -228,7 +238,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
 }
 
 /// One at a time, the leader last, where writes are served; all at once where they are not.
-fn restart(seen: &Seen, views: &[NodeView], mut due: Set, plan: &mut Plan) {
+fn restart(seen: &ObservedEnsemble, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
         plan.notes.push("no writes are served now, so these nodes are restarted at once".into());
@@ -255,7 +265,7 @@ pub fn leads(view: &NodeView) -> bool {
     view.service() == Service::As(Mode::Leader)
 }
 
-fn lead(seen: &Seen, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn lead(seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     let mode = |view: &&NodeView| (names.contains(&view.node.name)).then(|| view.service());
     let problem = match views.iter().find_map(|view| mode(&view)) {
@@ -272,7 +282,7 @@ fn lead(seen: &Seen, views: &[NodeView], due: Set, plan: &mut Plan) {
 }
 
 /// One after the other, as with a restart. Nodes that are down are started too.
-fn upgrade(wanted: &Control, seen: &Seen, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn upgrade(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
     restart(seen, views, due, plan);
     for step in &mut plan.steps {
         step.release = step.nodes.first().and_then(|node| wanted.releases.get(node)).cloned();
@@ -378,7 +388,7 @@ pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     let Some(view) = views.iter().find(|view| view.node.name == name && view.is_deployed()) else {
         return plan;
     };
-    let seen = Seen::new(views, &MemberList::default(), &BTreeSet::new());
+    let seen = ObservedEnsemble::of(views);
     let server = seen.set_of([view]);
     let mut model = seen.change.model.clone();
     if let Some((up, needed)) = model.missing_without(server).filter(|_| model.leader().is_some()) {

@@ -10,11 +10,12 @@ use super::membership::Change;
 use super::model::{Effect, Registry, each, set_of};
 use super::zoo_cfg_edit::edited;
 use super::{
-    Action, Obstacle, Plan, Refusal, Seen, Step, apache, arithmetic, first_on_each_host, identity,
-    several_leaders, split,
+    Action, ObservedEnsemble, Obstacle, Plan, Refusal, Step, arithmetic, first_on_each_host, identity,
+    reconfig_obstacles, several_leaders, split,
 };
 use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::agent::{Java, sha256};
+use crate::engine::Installation;
 use crate::facts::{ClusterFile, NodeView, Service, Unreachable, live_members};
 use crate::failure::exit;
 use crate::inventory::{Engine, Ensemble, Node, Scope, secrets};
@@ -100,16 +101,18 @@ impl Goal {
         if let Some(java) = &view.host.java {
             node.apache.java = Some(java.home.clone());
         }
-        let found = view.facts.as_ref().ok().and_then(|facts| facts.zoo_cfg.as_deref());
+        let found = view.zoo_cfg();
         if let Some(adopted) = self.adopted.get(&node.sid) {
             connections::set(&mut node, *adopted, found);
         }
         let files = self.renderer.render(&self.ensemble, &node, members)?;
         // Apache's servers write zoo.cfg themselves if they may change their members.
-        let is_dynamic = |found: &&str| node.gets_apache() && names_dynamic_file(found);
+        let is_dynamic = |found: &&str| {
+            node.engine.profile().rewrites_zoo_cfg && reconfig_obstacles::has_dynamic_file(found)
+        };
         Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
             // An Apache server that joins goes by the others' list, which lacks it. It could not start with that again.
-            Some(found) if apache::has_to_join_anew(view, found) => {
+            Some(found) if reconfig_obstacles::must_rejoin(view, found) => {
                 Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
             }
             Some(found) => Rendered { zoo_cfg: edited(found, &files.zoo_cfg), ..files },
@@ -142,8 +145,11 @@ impl Goal {
 
     /// The release that a node gets if it has none yet.
     fn newest_for(&self, node: &Node) -> Option<&str> {
-        let program = if node.gets_apache() { self.archive.as_ref() } else { Some(&self.program) };
-        program.filter(|_| !node.is_foreign()).map(|program| program.release.as_str())
+        match node.installation() {
+            Installation::Binary => Some(&self.program.release),
+            Installation::Archive => Some(&self.archive.as_ref()?.release),
+            Installation::Foreign => None,
+        }
     }
 
     /// A file's text without the secrets in it, as the node's host and the inventory know them.
@@ -165,7 +171,7 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let members = goal.ensemble.members();
     let AllowedChanges { gone, forget, .. } = &goal.allowed;
     // A forgotten member leaves like one that is gone, but until then it may lead.
-    let mut seen = Seen::new(views, &members, &(gone - forget));
+    let mut seen = ObservedEnsemble::new(views, &members, &(gone - forget));
     let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
     seen.change.gone |= forgotten;
     let leaderless = seen.change.model.leader().is_none();
@@ -207,13 +213,13 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
         let stay = stay.map(|view| view.node.name.clone()).collect();
         plan.steps.push(Step { members: common.cloned(), ..Step::new(Action::Configure, stay) });
     }
-    end = protect(goal, views, &mut seen, end, &mut plan);
+    end = add_security_restarts(goal, views, &mut seen, end, &mut plan);
     let touched = |view: &&NodeView| plan.touched().contains(view.node.name.as_str());
     let uploads = |view: &NodeView| {
         plan.steps.iter().any(|step| step.action == Action::Upload && step.nodes.contains(&view.node.name))
     };
     let unfit = views.iter().filter(known).filter(touched).flat_map(|view| unfit(goal, view, uploads(view)));
-    let unfit = unfit.chain(apache::obstacles(goal, views, may_lose_writes));
+    let unfit = unfit.chain(reconfig_obstacles::obstacles(goal, views, may_lose_writes));
     let unfit = unfit.chain(connections::obstacles(goal, views));
     let unfit = super::refusals(unfit, exit::PREFLIGHT);
     plan.refusals.extend(unfit);
@@ -253,7 +259,13 @@ fn begins(goal: &Goal, views: &[NodeView]) -> (bool, Vec<Refusal>) {
 }
 
 /// Adds the restarts by which TLS and logins between servers go on to begin, or to end, after the others.
-fn protect(goal: &Goal, views: &[NodeView], seen: &mut Seen, mut end: Change, plan: &mut Plan) -> Change {
+fn add_security_restarts(
+    goal: &Goal,
+    views: &[NodeView],
+    seen: &mut ObservedEnsemble,
+    mut end: Change,
+    plan: &mut Plan,
+) -> Change {
     let mut progress = Progress::new(goal, views);
     let sid = |name: &String| views.iter().find(|view| view.node.name == *name).map(|view| view.node.sid);
     let restarts = |step: &&Step| matches!(step.action, Action::Start | Action::Restart);
@@ -305,7 +317,7 @@ fn refuse_move(goal: &Goal, live: bool) -> Option<Refusal> {
 pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let named = views.iter().filter(|view| view.in_inventory);
     let unfit = named.flat_map(|view| unfit(goal, view, needs_program(goal, view)));
-    let of_apache = apache::obstacles(goal, views, false);
+    let of_apache = reconfig_obstacles::obstacles(goal, views, false);
     let of_connections = connections::obstacles(goal, views);
     identity::obstacles(goal, views).into_iter().chain(unfit).chain(of_apache).chain(of_connections).collect()
 }
@@ -400,7 +412,8 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
         );
         refuse(what, &fix);
     }
-    let apache = apache_server(facts).filter(|_| view.node.engine == Engine::Zkctl);
+    let engine = view.node.engine.profile();
+    let apache = apache_server(facts).filter(|_| !engine.may_be_foreign);
     if let Some(version) = apache {
         let what = format!(
             "Apache's server {version} runs on {host} in the node's place. It may not follow a change of members, and would count \
@@ -411,7 +424,7 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
             "stop it and keep it from starting again; zkctl goes on with the data in its directories",
         );
     }
-    if view.node.engine == Engine::Zkctl
+    if !engine.runs_on_jvm
         && let Some(process) = &facts.process
     {
         let zoo_cfg = facts.zoo_cfg.as_deref().unwrap_or_default();
@@ -449,10 +462,6 @@ pub fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
     format!("only {} MB are free on {host} for {dirs}, {} MB are needed", free >> 20, (needed >> 20) + 1)
 }
 
-fn names_dynamic_file(zoo_cfg: &str) -> bool {
-    Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
-}
-
 /// The version of the server that answers in the place of a node's own, if it is Apache's.
 fn apache_server(facts: &NodeFacts) -> Option<&str> {
     match &facts.answer {
@@ -469,11 +478,12 @@ pub fn bytes_for_deploy(goal: &Goal, view: &NodeView) -> u64 {
 }
 
 fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
-    // Apache's server goes on where zkctl's would leave the ensemble, since its disk is full.
-    let goes_on = view.node.engine == Engine::Apache || !view.runs_apache();
+    // A server that leaves the ensemble when its disk is full needs room for a txn log before it replaces one that does not.
+    let goes_on =
+        view.node.engine.profile().runs_on_full_disk || !view.runs(|engine| engine.runs_on_full_disk);
     let has_data = view.facts.as_ref().is_ok_and(|facts| facts.has_data && goes_on);
     let archive =
-        goal.archive.as_ref().filter(|_| view.node.gets_apache()).map_or(0, |archive| archive.bytes);
+        goal.archive.as_ref().filter(|_| view.node.needs_archive()).map_or(0, |archive| archive.bytes);
     // An archive is unpacked, too.
     let program = if uploads { goal.program.bytes + archive * 3 } else { 0 };
     program + if has_data { 0 } else { FIRST_LOG_BYTES }
@@ -507,7 +517,7 @@ fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, &'static str
 /// Why Apache's server could not start on a host where zkctl installs it, and the way out.
 fn lacks_java(view: &NodeView) -> Option<(String, &'static str)> {
     let host = &view.node.host;
-    if !view.node.gets_apache() {
+    if !view.node.needs_java() {
         return None;
     }
     let what = match (&view.host.java, &view.node.apache.java) {
@@ -572,8 +582,7 @@ fn later(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
 fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Option<String> {
     let is_ours = |view: &&NodeView| view.node.paths.zoo_cfg.is_none();
     let has_dynamic_file = |view: &NodeView| {
-        let zoo_cfg = view.facts.as_ref().ok().and_then(|facts| facts.zoo_cfg.as_deref());
-        zoo_cfg.is_some_and(|text| text.lines().any(|line| line.starts_with("dynamicConfigFile=")))
+        view.zoo_cfg().is_some_and(|text| text.lines().any(|line| line.starts_with("dynamicConfigFile=")))
     };
     let role = |member: &Member| if member.votes() { "" } else { ", role: observer" };
     let kept = |member: &Member| match goal.ensemble.node_of(member.sid) {
@@ -659,7 +668,7 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
     };
     let running = || views.iter().filter(|view| view.in_inventory && view.is_running());
     let use_tls = running().find_map(|view| {
-        let zoo_cfg = Properties::parse("", view.facts.as_ref().ok()?.zoo_cfg.as_deref()?).ok()?;
+        let zoo_cfg = Properties::parse("", view.zoo_cfg()?).ok()?;
         let now = |key: &str| zoo_cfg.get(key).map(|entry| entry.value.clone());
         let node = &view.node;
         match (node.takes_only_tls(), takes_tls(&|key| node.config.get(key).cloned())) {
@@ -723,7 +732,7 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
     }
     let old = views.iter().filter(|view| view.in_inventory).find_map(|view| {
         let (release, newest) = (goal.release_of(view)?, goal.newest_for(&view.node)?);
-        let newest_is = if view.node.gets_apache() { "the inventory's archive" } else { "this zkctl" };
+        let newest_is = if view.node.needs_archive() { "the inventory's archive" } else { "this zkctl" };
         (release != newest).then_some((release, newest_is, newest))
     });
     if let Some((release, newest_is, newest)) = old {

@@ -9,7 +9,7 @@ use super::converge::Goal;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::agent::{settings_sha256, sha256};
 use crate::facts::NodeView;
-use crate::inventory::{Engine, Manager, Node, Scope};
+use crate::inventory::{Manager, Node, Scope};
 use crate::render::{Rendered, settings};
 use zkctl_proto::config::MemberList;
 
@@ -142,10 +142,8 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
         why.push("its client port changes".into());
     }
     if process.engine != view.node.engine {
-        why.push(match view.node.engine {
-            Engine::Zkctl => "zkctl takes the place of Apache ZooKeeper".into(),
-            Engine::Apache => "Apache ZooKeeper takes the place of zkctl".into(),
-        });
+        let (new, old) = (view.node.engine.profile().title, process.engine.profile().title);
+        why.push(format!("{new} takes the place of {old}"));
     } else if let Some(release) = goal.release_of(view)
         && process.release.as_deref() != Some(release)
     {

@@ -14,7 +14,6 @@
 //!
 //! A plan can be made anew after each of its steps. What comes out is the rest of it, as long as nothing else has changed.
 
-mod apache;
 pub mod connections;
 pub mod control;
 pub mod converge;
@@ -22,6 +21,7 @@ mod differences;
 mod identity;
 pub mod membership;
 pub mod model;
+mod reconfig_obstacles;
 mod zoo_cfg_edit;
 
 #[cfg(test)]
@@ -281,16 +281,21 @@ impl Plan {
 }
 
 /// An ensemble as its facts show it, in the terms of `model`.
-struct Seen {
+struct ObservedEnsemble {
     registry: Registry,
     change: Change,
     /// The list that the servers go by, where they change it while they run.
     live: Option<MemberList>,
 }
 
-impl Seen {
+impl ObservedEnsemble {
+    /// For plans that leave the member list as it is.
+    fn of(views: &[NodeView]) -> ObservedEnsemble {
+        ObservedEnsemble::new(views, &MemberList::default(), &BTreeSet::new())
+    }
+
     /// `goal` is the list that all are to have in the end.
-    fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> Seen {
+    fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> ObservedEnsemble {
         let mut lists: Vec<(Sid, MemberList)> =
             views.iter().filter_map(|view| Some((view.node.sid, view.members()?))).collect();
         let live = live_list(views, &lists);
@@ -322,10 +327,10 @@ impl Seen {
         // A host that answers and has nothing of its node was set up anew: what its server had is as lost.
         let gone = set_of(gone.iter().filter_map(|sid| registry.index(*sid))) & !model.configured();
         let alone = views.iter().any(|view| view.service() == Service::As(Mode::Standalone));
-        let apache = views.iter().any(NodeView::runs_apache);
+        let apache = views.iter().any(|view| view.runs(|engine| !engine.counts_joining_observers));
         let (outdated, kept, is_live) = (0, 0, live.is_some());
         let change = Change { model, unreachable, gone, outdated, goal, live: is_live, kept, alone, apache };
-        Seen { registry, change: change.infer_leader(), live }
+        ObservedEnsemble { registry, change: change.infer_leader(), live }
     }
 
     fn set_of<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeView>) -> Set {
@@ -414,8 +419,7 @@ impl Seen {
 /// The member list of servers that can change it while they run: the newest that a reconfig has made, else the one that all
 /// started with.
 fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberList> {
-    let processes = || views.iter().filter_map(|view| view.facts.as_ref().ok()?.process.as_ref());
-    if processes().any(|process| process.settings_sha256.is_none()) {
+    if views.iter().filter_map(NodeView::process).any(|process| process.settings_sha256.is_none()) {
         return None;
     }
     let decided = lists.iter().map(|(_, list)| list).filter(|list| list.is_from_reconfig());
@@ -432,7 +436,7 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
 
 /// Whether these servers change their members while they run.
 fn change_live(views: &[NodeView]) -> bool {
-    Seen::new(views, &MemberList::default(), &BTreeSet::new()).change.live
+    ObservedEnsemble::of(views).change.live
 }
 
 /// If servers run that do not say what they do, and no other leads, one of them may lead.
@@ -503,7 +507,7 @@ pub fn several_leaders(views: &[NodeView]) -> Option<String> {
 
 /// Two servers that could each have a majority by their own lists.
 pub fn split(views: &[NodeView]) -> Option<(String, String)> {
-    let seen = Seen::new(views, &MemberList::default(), &BTreeSet::new());
+    let seen = ObservedEnsemble::of(views);
     let (a, b) = seen.change.model.split()?;
     let name = |i: usize| seen.names(views, bit(i)).remove(0);
     Some((name(a), name(b)))

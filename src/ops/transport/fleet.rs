@@ -129,7 +129,7 @@ impl Fleet {
             let base = here[0].paths.base();
             let specs: Vec<NodeSpec> =
                 here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect();
-            let with_java = here.iter().find(|node| node.gets_apache());
+            let with_java = here.iter().find(|node| node.needs_java());
             let java = with_java.map(|node| node.apache.java.clone().unwrap_or_default());
             let certificates = ensemble.tls.is_some();
             let fleet = Arc::clone(self);

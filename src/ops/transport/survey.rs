@@ -17,7 +17,7 @@ use crate::agent::protocol::{
 use crate::agent::{
     FIND_JAVA, Java, State, apache_process_facts, members_in, process_facts, socket_address, srvr_answer,
 };
-use crate::inventory::Engine;
+use crate::engine::Installation;
 use crate::jvm_settings;
 
 /// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to look up, `$5` whether to open sessions, `$6` where
@@ -157,7 +157,9 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     let mut host = read(&text, &request.nodes)?;
     // Servers of zkctl bring their agent along with each upgrade. Apache's do not, so the operator's own is copied there. It is
     // also needed where an older one may not know what is asked.
-    if request.certificates || request.nodes.iter().any(|node| node.engine == Engine::Apache) {
+    if request.certificates
+        || request.nodes.iter().any(|node| node.engine.profile().installation != Installation::Binary)
+    {
         host.agent = host.agent.filter(|_| host.programs.contains(&own.release));
     }
     Ok(host)
@@ -180,7 +182,7 @@ fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
 fn read_plain(text: &str, nodes: &[NodeSpec]) -> HostFacts {
     let mut host = HostFacts { schema: SCHEMA, ..HostFacts::default() };
     let mut listening: Vec<(u16, Option<IpAddr>)> = Vec::new();
-    let mut files = Files::default();
+    let mut files = NodeReader::default();
     for line in text.lines() {
         let (key, value) = line.split_once(' ').unwrap_or((line, ""));
         match key {
@@ -193,7 +195,7 @@ fn read_plain(text: &str, nodes: &[NodeSpec]) -> HostFacts {
             "listen" => listening.extend(socket_address(value)),
             "node" => {
                 host.nodes.push(NodeFacts { name: value.into(), ..NodeFacts::default() });
-                files = Files::default();
+                files = NodeReader::default();
             }
             _ => host.nodes.last_mut().into_iter().for_each(|node| files.read(node, key, value)),
         }
@@ -208,14 +210,14 @@ fn decode(value: &str) -> Option<String> {
 
 /// What a node's later lines are read with.
 #[derive(Default)]
-struct Files {
+struct NodeReader {
     /// What its server wrote about itself.
     state: Option<State>,
     /// The path and the text of its dynamic file.
     dynamic: Option<(String, String)>,
 }
 
-impl Files {
+impl NodeReader {
     /// Reads one line about a node.
     fn read(&mut self, node: &mut NodeFacts, key: &str, value: &str) {
         match key {

@@ -16,7 +16,6 @@ use thiserror::Error;
 
 use super::command::{Command, Input};
 use super::ssh::Remote;
-use crate::agent::ARCHIVE;
 use crate::inventory::Engine;
 
 /// A program to be deployed.
@@ -125,7 +124,7 @@ impl Program {
 
     /// Copies it to a host; nothing is left behind when that fails.
     pub(super) async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
-        let file = if Engine::of_release(&self.release) == Engine::Apache { ARCHIVE } else { "zkctl" };
+        let file = Engine::of_release(&self.release).profile().package_file;
         let command = Command::script(SCRIPT, [base, &self.release, &self.sha256, file])
             .input(Input::File(self.file.clone()))
             .timeout(Duration::from_secs(600));

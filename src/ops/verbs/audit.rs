@@ -4,15 +4,13 @@ use tokio::task::JoinSet;
 
 use crate::audit::{Entry, merged, read_here};
 use crate::failure::Failure;
-use crate::job::{Context, Job, Said, chosen};
+use crate::job::{Context, Job, Said};
 use crate::transport::by_host;
 
 /// The audit log of the cluster, oldest first: what the hosts of these nodes have, or else all hosts and this project. Then the
 /// hosts that did not tell theirs.
 pub async fn audit(context: &Context, names: &[String]) -> Result<(Vec<Entry>, Vec<Said<()>>), Failure> {
-    let (_, inventory) = context.load()?;
-    let nodes = chosen(&inventory.ensemble, names)?;
-    let job = Job::new(context, inventory.ensemble);
+    let (job, nodes) = Job::open(context, names)?;
     let mut tasks = JoinSet::new();
     for (target, here) in by_host(&job.ensemble, &nodes) {
         let names: Vec<&str> = here.iter().map(|node| node.name.as_str()).collect();

@@ -1,17 +1,15 @@
 //! `start`, `stop` and `restart`: of all nodes, or of some.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::event::{Event, Question};
 use crate::execute::Planner;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
-use crate::job::{Context, Job, Outcome, chosen};
+use crate::job::{Context, Job, Outcome};
 use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::plan::model::Effect;
-use crate::status::status;
 
 /// How.
 #[derive(Clone, Debug, Default)]
@@ -26,18 +24,8 @@ pub struct ControlOptions {
 
 /// Does it; answers how things are then.
 pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) -> Result<Outcome, Failure> {
-    let (_, inventory) = context.load()?;
-    let ensemble = inventory.ensemble;
-    let nodes = chosen(&ensemble, &options.nodes)?.into_iter().map(|node| node.name).collect();
-    let wanted = Control {
-        ensemble: ensemble.clone(),
-        verb,
-        nodes,
-        force: options.force,
-        before: None,
-        releases: BTreeMap::new(),
-    };
-    let job = Job::new(context, ensemble);
+    let (job, nodes) = Job::open(context, &options.nodes)?;
+    let wanted = Control { force: options.force, ..Control::new(&job.ensemble, verb, &nodes) };
     let outcome = carry_out(&job, wanted, options.dry_run).await;
     job.end(outcome).await
 }
@@ -45,9 +33,8 @@ pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) ->
 async fn carry_out(job: &Job<'_>, mut wanted: Control, dry_run: bool) -> Result<Outcome, Failure> {
     let views = job.settled_facts().await;
     let plan = plan_for(&wanted, &views);
-    let refused = Failure::refused(&plan.refusals);
-    if refused.is_some() || dry_run {
-        return Ok(Outcome { plan, done: false, status: None, refused });
+    if dry_run || !plan.refusals.is_empty() {
+        return Ok(Outcome::not_run(plan));
     }
     if plan.is_empty() {
         let word = match wanted.verb {
@@ -56,10 +43,9 @@ async fn carry_out(job: &Job<'_>, mut wanted: Control, dry_run: bool) -> Result<
             _ => "all these nodes run",
         };
         if plan.later.is_empty() {
-            job.context.reporter.report(&Event::Note(format!("nothing to do: {word}")));
+            job.context.note(format!("nothing to do: {word}"));
         }
-        let status = Some(status(&job.ensemble, &views));
-        return Ok(Outcome { plan, done: false, status, refused: None });
+        return Ok(job.outcome(plan, false, &views));
     }
     match question(&wanted, &plan, &views) {
         Some(question) => {
@@ -82,7 +68,7 @@ async fn carry_out(job: &Job<'_>, mut wanted: Control, dry_run: bool) -> Result<
     }
     drop(locks);
     let views = job.settled_facts().await;
-    Ok(Outcome { plan, done: true, status: Some(status(&job.ensemble, &views)), refused: None })
+    Ok(job.outcome(plan, true, &views))
 }
 
 /// The same restart again would begin from the start. Names the nodes that are left.
@@ -121,10 +107,6 @@ fn question(wanted: &Control, plan: &Plan, views: &[NodeView]) -> Option<Questio
 
 /// The exit code of hosts that could not be reached, if any was in the way of its node.
 pub fn left_over(plan: &Plan) -> Option<Failure> {
-    let first = plan.later.first()?;
-    let mut failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
-    if plan.later.len() == 1 {
-        failure.what = first.clone();
-    }
-    Some(failure.next("run the same command again when that has changed"))
+    let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
+    (!plan.later.is_empty()).then(|| failure.next("run the same command again when that has changed"))
 }

@@ -17,7 +17,6 @@ use crate::failure::{Failure, exit};
 use crate::inventory::{Inventory, refuse_second, remember, remember_nodes};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal};
-use crate::status::status;
 
 /// How to converge.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +31,7 @@ pub struct ConvergeOptions {
 }
 
 /// What is to be made true.
-pub(super) struct Wish<'a> {
+pub(super) struct Deployment<'a> {
     pub(super) verb: &'static str,
     pub(super) path: PathBuf,
     pub(super) inventory: Inventory,
@@ -52,19 +51,19 @@ pub(super) struct Wish<'a> {
 pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
     let (path, inventory) = context.load()?;
     context.warn(&inventory.warnings);
-    converge(context, options, Wish::new("deploy", path, inventory)).await
+    converge(context, options, Deployment::new("deploy", path, inventory)).await
 }
 
 pub(super) async fn converge(
     context: &Context,
     options: &ConvergeOptions,
-    wish: Wish<'_>,
+    deployment: Deployment<'_>,
 ) -> Result<Outcome, Failure> {
-    let mut ensemble = wish.inventory.ensemble.clone();
+    let mut ensemble = deployment.inventory.ensemble.clone();
     if let Some(name) = options.allowed.moves.iter().find(|name| ensemble.node(name).is_none()) {
         return Err(Failure::new(exit::USAGE, format!("--allow-move {name}: there is no such node")));
     }
-    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?.hide(wish.secrets.clone());
+    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?.hide(deployment.secrets.clone());
     context.report_all(renderer.warnings(&ensemble), Event::Warning);
     let program = program(options.binary.as_deref())?;
     let archive = archive(context, &ensemble)?;
@@ -79,13 +78,14 @@ pub(super) async fn converge(
     let goal = goal(&job, renderer, program, allowed, &views);
     let (certificates, authority) = certificates::issue(&job.ensemble, &views)?;
     let goal = Arc::new(Goal { archive, certificates, ..goal });
-    let outcome = carry_out(&job, options, &Wish { authority, ..wish }, goal, views).await;
+    let outcome = carry_out(&job, options, &Deployment { authority, ..deployment }, goal, views).await;
     job.end(outcome).await
 }
 
 /// What the operator is asked. To agree to a loss, the cluster's name is typed.
-fn question(cluster: &str, wish: &Wish<'_>, plan: &Plan) -> Question {
-    let question = wish.question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
+fn question(cluster: &str, deployment: &Deployment<'_>, plan: &Plan) -> Question {
+    let question =
+        deployment.question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
     if plan.may_lose_writes {
         Question::typed(format!("Cluster {cluster} may lose acknowledged writes."), cluster)
     } else if plan.stranded_clients > 0 {
@@ -99,7 +99,7 @@ fn question(cluster: &str, wish: &Wish<'_>, plan: &Plan) -> Question {
 async fn carry_out(
     job: &Job<'_>,
     options: &ConvergeOptions,
-    wish: &Wish<'_>,
+    deployment: &Deployment<'_>,
     goal: Arc<Goal>,
     views: Vec<NodeView>,
 ) -> Result<Outcome, Failure> {
@@ -108,7 +108,7 @@ async fn carry_out(
     for view in views.iter().filter(is_gone) {
         refuse_if_alive(job, &views, &view.node).await?;
     }
-    if let Some(view) = views.iter().find(|view| Some(&view.node.name) == wish.new_node.as_ref())
+    if let Some(view) = views.iter().find(|view| Some(&view.node.name) == deployment.new_node.as_ref())
         && let Err(gone) = &view.facts
     {
         let what = format!("{}: {gone}", view.node.name);
@@ -119,25 +119,21 @@ async fn carry_out(
         plan.refusals.push(Refusal { exit: exit::FAILED, message });
     }
     context.reporter.report(&Event::Plan(&plan));
-    if let Some(failure) = Failure::refused(&plan.refusals) {
-        return Ok(Outcome { plan, done: false, status: None, refused: Some(failure) });
-    }
-    if options.dry_run {
-        return Ok(Outcome { plan, done: false, status: None, refused: None });
+    if options.dry_run || !plan.refusals.is_empty() {
+        return Ok(Outcome::not_run(plan));
     }
     if plan.is_empty() {
-        wish.save_text()?;
-        wish.remember(context);
-        let status = Some(status(&job.ensemble, &views));
-        return Ok(Outcome { plan, done: false, status, refused: None });
+        deployment.save_text()?;
+        deployment.remember(context);
+        return Ok(job.outcome(plan, false, &views));
     }
-    context.agree_to(&question(&job.ensemble.name, wish, &plan))?;
-    let locks = job.lock(&views, wish.verb, &plan).await?;
+    context.agree_to(&question(&job.ensemble.name, deployment, &plan))?;
+    let locks = job.lock(&views, deployment.verb, &plan).await?;
     let views = job.settled_facts().await;
     if !plan.covers(&plan_for(&goal, &views)) {
         return Err(changed_since());
     }
-    if let Some(authority) = &wish.authority {
+    if let Some(authority) = &deployment.authority {
         authority.save(context)?;
     }
     let planner: Planner = {
@@ -147,35 +143,35 @@ async fn carry_out(
     let (program, archive) = (Arc::clone(&goal.program), goal.archive.clone());
     let executor = job.executor(planner, Some(Arc::clone(&goal)), Some(program))?;
     let executor = Executor { archive, ..executor };
-    let views = begin(job, wish, &executor, &plan, views).await?;
+    let views = begin(job, deployment, &executor, &plan, views).await?;
     executor.run(&plan, views).await?;
     drop(locks);
-    wish.remember(context);
+    deployment.remember(context);
     let views = job.settled_facts().await;
     // A host may have stopped answering before its turn.
     plan.later = plan_for(&goal, &views).later;
-    Ok(Outcome { plan, done: true, status: Some(status(&job.ensemble, &views)), refused: None })
+    Ok(job.outcome(plan, true, &views))
 }
 
 /// Writes the inventory, and stops a server that a new one takes the place of. Returns the facts after that.
 async fn begin(
     job: &Job<'_>,
-    wish: &Wish<'_>,
+    deployment: &Deployment<'_>,
     executor: &Executor,
     plan: &Plan,
     views: Vec<NodeView>,
 ) -> Result<Vec<NodeView>, Failure> {
-    let Some(leaving) = &wish.leaving else { return wish.save_text().map(|()| views) };
+    let Some(leaving) = &deployment.leaving else { return deployment.save_text().map(|()| views) };
     executor.prepare(plan, &views).await?;
-    wish.save_text()?;
+    deployment.save_text()?;
     leaving.stop().await?;
     Ok(job.settled_facts().await)
 }
 
-impl Wish<'_> {
+impl Deployment<'_> {
     pub(super) fn new(verb: &'static str, path: PathBuf, inventory: Inventory) -> Self {
         let secrets = BTreeSet::new();
-        Wish {
+        Deployment {
             verb,
             path,
             inventory,
@@ -202,7 +198,7 @@ impl Wish<'_> {
             let text = format!(
                 ".zkctl/current could not be written ({error}); name the inventory with -i next time"
             );
-            context.reporter.report(&Event::Warning(text));
+            context.warning(text);
         }
     }
 }

@@ -12,8 +12,7 @@ use crate::plan::control::destroy as plan_for;
 
 /// Removes programs, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
 pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Outcome, Failure> {
-    let (_, inventory) = context.load()?;
-    let job = Job::new(context, inventory.ensemble);
+    let (job, _) = Job::open(context, &[])?;
     let outcome = carry_out(&job, data, dry_run).await;
     job.end(outcome).await
 }
@@ -22,12 +21,11 @@ async fn carry_out(job: &Job<'_>, data: bool, dry_run: bool) -> Result<Outcome, 
     let views = job.settled_facts().await;
     let plan = plan_for(&job.ensemble.name, data, &views);
     if dry_run || plan.is_empty() {
-        let refused = Failure::refused(&plan.refusals);
         // An earlier run may have ended before it was certain that all is gone.
-        if !dry_run && refused.is_none() && plan.later.is_empty() {
+        if !dry_run && plan.refusals.is_empty() && plan.later.is_empty() {
             forget_nodes(&job.context.directory, &job.ensemble.name);
         }
-        return Ok(Outcome { plan, done: false, status: None, refused });
+        return Ok(Outcome::not_run(plan));
     }
     job.context.reporter.report(&Event::Plan(&plan));
     let name = &job.ensemble.name;

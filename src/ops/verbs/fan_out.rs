@@ -7,11 +7,10 @@ use tokio::task::JoinSet;
 
 use crate::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::agent::{time_for, time_of};
-use crate::event::Event;
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, Said, chosen};
+use crate::job::{Context, Job, Said};
 use crate::plan::Plan;
 use crate::render::settings;
 use crate::transport::{Command, Fleet, Output, Patience, Program, by_host};
@@ -34,9 +33,7 @@ pub async fn exec(
     words: &[String],
     mut told: impl FnMut(Said<Output>),
 ) -> Result<(), Failure> {
-    let (_, inventory) = context.load()?;
-    let nodes = chosen(&inventory.ensemble, names)?;
-    let job = Job::new(context, inventory.ensemble);
+    let (job, nodes) = Job::open(context, names)?;
     job.note_begin(nodes.clone(), &Plan::default()).await;
     let mut tasks = JoinSet::new();
     for (_, here) in by_host(&job.ensemble, &nodes) {
@@ -67,10 +64,8 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
         return Err(Failure::new(exit::USAGE, format!("no server answers `{word}`"))
             .next(format!("{near}words that servers know: {}", all.join(", "))));
     };
-    let (_, inventory) = context.load()?;
-    let nodes = chosen(&inventory.ensemble, names)?;
-    let job = Job::new(context, inventory.ensemble);
-    know_agents(&job).await;
+    let (job, nodes) = Job::open(context, names)?;
+    bring_agents(context, &job.fleet, &job.ensemble).await;
     let request = |node| Request::Word { node, word: word.to_owned() };
     let out = in_order(ask_all(&job.fleet, &job.ensemble, &nodes, &request, text_of, ASK)).await;
     job.fleet.close().await;
@@ -85,9 +80,8 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
 
 /// The client connections that each server has.
 pub async fn connections(context: &Context) -> Result<Vec<Said<Vec<Connection>>>, Failure> {
-    let (_, inventory) = context.load()?;
-    let job = Job::new(context, inventory.ensemble);
-    know_agents(&job).await;
+    let (job, _) = Job::open(context, &[])?;
+    bring_agents(context, &job.fleet, &job.ensemble).await;
     let order = Order::List(Word::Cons).to_string();
     let request = |node| Request::Order { node, order: order.clone() };
     let asked = ask_all(&job.fleet, &job.ensemble, &job.ensemble.nodes, &request, text_of, ASK);
@@ -120,10 +114,8 @@ pub async fn order(
     order: &Order,
     mut told: impl FnMut(Said<String>),
 ) -> Result<(), Failure> {
-    let (_, inventory) = context.load()?;
-    let nodes = chosen(&inventory.ensemble, names)?;
-    let job = Job::new(context, inventory.ensemble);
-    know_agents(&job).await;
+    let (job, nodes) = Job::open(context, names)?;
+    bring_agents(context, &job.fleet, &job.ensemble).await;
     job.note_begin(nodes.clone(), &Plan::default()).await;
     let request = |node| Request::Order { node, order: order.to_string() };
     // The agent knows better whether the time is over.
@@ -144,15 +136,11 @@ pub async fn order(
             },
             () = &mut slow, if !slow.is_elapsed() => {
                 let text = format!("waiting for an answer from {}", awaited.join(", "));
-                context.reporter.report(&Event::Note(text));
+                context.note(text);
             }
         }
     }
     job.end(Ok(())).await
-}
-
-async fn know_agents(job: &Job<'_>) {
-    bring_agents(job.context, &job.fleet, &job.ensemble).await;
 }
 
 /// Fleet learns from the facts where the agents are.
@@ -167,14 +155,12 @@ pub async fn bring_agents(context: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<
     for (_, here) in by_host(ensemble, &nodes) {
         let (fleet, ensemble, program) = (Arc::clone(fleet), Arc::clone(ensemble), Arc::clone(&program));
         let node = here[0].clone();
-        context.reporter.report(&Event::Note(format!("copying zkctl to {}, where it is asked", node.host)));
+        context.note(format!("copying zkctl to {}, where it is asked", node.host));
         uploads.spawn(async move { (node.host.clone(), fleet.upload(&ensemble, &node, &program).await) });
     }
     for (host, result) in uploads.join_all().await {
         if let Err(why) = result {
-            context
-                .reporter
-                .report(&Event::Warning(format!("{host}: zkctl could not be copied there: {why}")));
+            context.warning(format!("{host}: zkctl could not be copied there: {why}"));
         }
     }
 }
@@ -233,10 +219,8 @@ pub async fn logs(
     (lines, since, follow): (usize, Option<&str>, bool),
     mut show: impl FnMut(&LogLine),
 ) -> Result<Vec<Said<()>>, Failure> {
-    let (_, inventory) = context.load()?;
-    let nodes = chosen(&inventory.ensemble, names)?;
-    let job = Job::new(context, inventory.ensemble);
-    know_agents(&job).await;
+    let (job, nodes) = Job::open(context, names)?;
+    bring_agents(context, &job.fleet, &job.ensemble).await;
     let mut places: Vec<Option<LogPlace>> = vec![None; nodes.len()];
     let failed = loop {
         let parts = {
@@ -259,7 +243,7 @@ pub async fn logs(
                     places[i] = Some(part.place);
                     if part.cut {
                         let text = format!("{}: only the newest 4 MB of its log are shown", said.node);
-                        context.reporter.report(&Event::Warning(text));
+                        context.warning(text);
                     }
                 }
                 Err(why) => failed.push(Said { node: said.node, result: Err(why) }),

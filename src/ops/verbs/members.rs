@@ -4,9 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::deploy::{ConvergeOptions, Wish, converge};
+use super::deploy::{ConvergeOptions, Deployment, converge};
 use super::liveness::refuse_if_alive;
-use crate::event::Event;
 use crate::execute::Planner;
 use crate::facts::{NodeView, acknowledges_writes, known_elsewhere};
 use crate::failure::{Failure, exit};
@@ -76,7 +75,7 @@ pub async fn change_members(
     if let MemberChange::Remove { name, gone } = change
         && inventory.ensemble.node(name).is_none()
     {
-        return go_on_removing(context, options, (path, inventory), name, *gone).await;
+        return resume_removal(context, options, (path, inventory), name, *gone).await;
     }
     let mut edited = edit(context, &inventory, change, &file, &base)?;
     let old = inventory.ensemble.clone();
@@ -95,57 +94,58 @@ pub async fn change_members(
         }
     };
     let mut options = options.clone();
-    let mut wish =
-        Wish { before, question: Some(edited.question), ..Wish::new(edited.verb, path, inventory) };
+    let mut deployment = Deployment {
+        before,
+        question: Some(edited.question),
+        ..Deployment::new(edited.verb, path, inventory)
+    };
     match change {
         MemberChange::Remove { name, gone: true } => {
             refuse_without_majority(context, &old, name).await?;
             options.allowed.gone.extend(old.node(name).map(|node| node.sid));
         }
         MemberChange::Remove { name, gone: false } => {
-            wish.inventory.ensemble.removed.extend(old.node(name).cloned());
+            deployment.inventory.ensemble.removed.extend(old.node(name).cloned());
         }
-        MemberChange::Add { new, .. } => wish.new_node = Some(new.name.clone()),
+        MemberChange::Add { new, .. } => deployment.new_node = Some(new.name.clone()),
         MemberChange::Replace { name, .. } => {
             options.allowed.moves.insert(name.clone());
-            wish.new_node = Some(name.clone());
+            deployment.new_node = Some(name.clone());
             if let Some(from) = from {
-                wish.leaving = leaving(context, &from, name).await?;
+                deployment.leaving = leaving(context, &from, name).await?;
             }
         }
         MemberChange::Convert { role: Role::Observer, .. } => {
-            offer_new_node(context, &wish.inventory.ensemble)
+            offer_new_node(context, &deployment.inventory.ensemble)
         }
         _ => {}
     }
-    let outcome = converge(context, &options, wish).await?;
+    let outcome = converge(context, &options, deployment).await?;
     verify(&outcome, change)?;
     Ok(outcome)
 }
 
 /// An earlier run has taken the node out of the inventory, and ended before its server had left.
-async fn go_on_removing(
+async fn resume_removal(
     context: &Context,
     options: &ConvergeOptions,
     (path, inventory): (PathBuf, Inventory),
     name: &str,
     gone: bool,
 ) -> Result<Outcome, Failure> {
-    let job = Job::new(context, inventory.ensemble.clone());
-    let views = job.settled_facts().await;
-    job.fleet.close().await;
+    let views = facts_of(context, &inventory.ensemble).await;
     let left = views.iter().find(|view| !view.in_inventory && view.node.name == name);
     let Some(left) = left else { return Err(no_such_node(&inventory.ensemble, name)) };
     let text = format!("{name} is not in the inventory any more, and its server has not left yet");
-    context.reporter.report(&Event::Note(text));
+    context.note(text);
     let mut options = options.clone();
     options.allowed.gone.extend(gone.then_some(left.node.sid));
     let question = Some(format!("Go on removing {name} from cluster {}?", inventory.ensemble.name));
-    converge(context, &options, Wish { question, ..Wish::new("remove", path, inventory) }).await
+    converge(context, &options, Deployment { question, ..Deployment::new("remove", path, inventory) }).await
 }
 
 /// The inventory's new text, if it changes, and what the operator is asked.
-struct Edited {
+struct InventoryEdit {
     verb: &'static str,
     text: Option<String>,
     question: String,
@@ -157,12 +157,12 @@ fn edit(
     change: &MemberChange,
     file: &str,
     base: &Path,
-) -> Result<Edited, Failure> {
+) -> Result<InventoryEdit, Failure> {
     let ensemble = &inventory.ensemble;
     let cluster = &ensemble.name;
     let unplaced = |e: EditError| Failure::new(exit::INVALID, e.to_string());
     let known = |name: &str| ensemble.node(name).ok_or_else(|| no_such_node(ensemble, name));
-    let already = |text: String| context.reporter.report(&Event::Note(text));
+
     match change {
         MemberChange::Add { new, role } => {
             let verb = if *role == Role::Observer { "add-observer" } else { "add" };
@@ -178,12 +178,12 @@ fn edit(
                     let convert = MemberChange::Convert { name: node.name.clone(), role: *role };
                     return edit(context, inventory, &convert, file, base);
                 }
-                already(format!("{} is in the inventory already", node.name));
-                return Ok(Edited { verb, text: None, question });
+                context.note(format!("{} is in the inventory already", node.name));
+                return Ok(InventoryEdit { verb, text: None, question });
             }
             let new = new_node(ensemble, new, *role)?;
             let text = add_node(file, &inventory.text, base, &new).map_err(unplaced)?;
-            Ok(Edited { verb, text: Some(text), question })
+            Ok(InventoryEdit { verb, text: Some(text), question })
         }
         MemberChange::Convert { name, role } => {
             let verb = if *role == Role::Observer { "add-observer" } else { "promote" };
@@ -192,30 +192,30 @@ fn edit(
             let node = known(name)
                 .map_err(|failure| failure.also(&format!("; to add it: zkctl {new} {name} --host HOST")))?;
             if node.role == *role {
-                already(format!("{name} is {} in the inventory already", of_role(*role)));
-                return Ok(Edited { verb, text: None, question });
+                context.note(format!("{name} is {} in the inventory already", of_role(*role)));
+                return Ok(InventoryEdit { verb, text: None, question });
             }
             let text = set_role(file, &inventory.text, base, name, *role).map_err(unplaced)?;
-            Ok(Edited { verb, text: Some(text), question })
+            Ok(InventoryEdit { verb, text: Some(text), question })
         }
         MemberChange::Remove { name, .. } => {
             known(name)?;
             let text = remove_node(file, &inventory.text, base, name).map_err(unplaced)?;
             let question = format!("Remove {name} from cluster {cluster}, and keep its data on its host?");
-            Ok(Edited { verb: "remove", text: Some(text), question })
+            Ok(InventoryEdit { verb: "remove", text: Some(text), question })
         }
         MemberChange::Replace { name, host, address, ports } => {
             let node = known(name)?;
             refuse_local(ensemble, name)?;
             if node.host == *host {
-                already(format!("{name} is on {host} in the inventory already"));
+                context.note(format!("{name} is on {host} in the inventory already"));
                 let question = format!("Go on with the new server of {name} on {host}?");
-                return Ok(Edited { verb: "replace", text: None, question });
+                return Ok(InventoryEdit { verb: "replace", text: None, question });
             }
             let question = format!("Replace the server of {name} on {} by a new one on {host}?", node.host);
             let to = (host.as_str(), address.as_deref(), ports_on(ensemble, host, name, *ports));
             let text = set_host(file, &inventory.text, base, name, to, now(ensemble)).map_err(unplaced)?;
-            Ok(Edited { verb: "replace", text: Some(text), question })
+            Ok(InventoryEdit { verb: "replace", text: Some(text), question })
         }
     }
 }
@@ -254,8 +254,8 @@ fn new_node(ensemble: &Ensemble, wanted: &NewMember, role: Role) -> Result<NewNo
     let NewMember { name, host, address, engine, ports, .. } = wanted.clone();
     let ports = ports_on(ensemble, &host, &name, ports);
     // Where somebody else installed Apache's servers, a new one is zkctl's.
-    let installs_apache = ensemble.nodes.iter().any(Node::gets_apache);
-    let engine = engine.unwrap_or(if installs_apache { Engine::Apache } else { Engine::Zkctl });
+    let from_archive = ensemble.nodes.iter().find(|node| node.needs_archive());
+    let engine = engine.or(from_archive.map(|node| node.engine)).unwrap_or_default();
     Ok(NewNode { name, sid: Sid(id), host, address, engine, role, ports, joined: now(ensemble) })
 }
 
@@ -282,9 +282,7 @@ fn now(ensemble: &Ensemble) -> i64 {
 /// The ensemble with a node on the host where the others know it. An earlier run, or somebody with an editor, may have written its next
 /// host into the inventory, while its server still runs. `None` if the others know no other host.
 async fn before_edit(context: &Context, ensemble: &Ensemble, name: &str) -> Option<Ensemble> {
-    let job = Job::new(context, ensemble.clone());
-    let views = job.settled_facts().await;
-    job.fleet.close().await;
+    let views = facts_of(context, ensemble).await;
     let known = known_elsewhere(ensemble, &views, name)?;
     let mut ensemble = ensemble.clone();
     *ensemble.nodes.iter_mut().find(|node| node.name == name)? = known;
@@ -330,22 +328,20 @@ async fn leaving<'a>(
         }
         refuse_if_alive(&job, &views, &node).await?;
         let text = format!("{name} on {host} cannot be reached: it is taken to be gone for good");
-        context.reporter.report(&Event::Warning(text));
+        context.warning(text);
     }
     if plan.is_empty() {
         job.fleet.close().await;
         return Ok(None);
     }
     let text = format!("first, the server of {name} on {host} is stopped for good; its data stay there");
-    context.reporter.report(&Event::Note(text));
+    context.note(text);
     Ok(Some(Leaving { job, node, plan }))
 }
 
 /// Refuses to remove one server where others are missing too, and the rest is no majority.
 async fn refuse_without_majority(context: &Context, ensemble: &Ensemble, gone: &str) -> Result<(), Failure> {
-    let job = Job::new(context, ensemble.clone());
-    let views = job.settled_facts().await;
-    job.fleet.close().await;
+    let views = facts_of(context, ensemble).await;
     let others_are_missing = views.iter().any(|view| view.facts.is_err() && view.node.name != gone);
     if others_are_missing && !acknowledges_writes(&views) {
         return Err(no_majority(&views, "no single server can be removed"));
@@ -401,7 +397,7 @@ fn offer_new_node(context: &Context, ensemble: &Ensemble) {
     }
     let next = ensemble.nodes.iter().map(|n| n.sid.0).max().unwrap_or(0) + 1;
     let text = format!("to serve more clients and keep all votes: zkctl add-observer zk{next} --host HOST");
-    context.reporter.report(&Event::Note(text));
+    context.note(text);
 }
 
 /// What was asked for must be so: by the server's own word for what it is, and with writes acknowledged.
@@ -430,4 +426,11 @@ fn verify(outcome: &Outcome, change: &MemberChange) -> Result<(), Failure> {
     let mut failure = Failure::new(exit::FAILED, what);
     failure.state = Some(status.summary.clone());
     Err(failure.next("run the same command again; it goes on from here"))
+}
+
+async fn facts_of(context: &Context, ensemble: &Ensemble) -> Vec<NodeView> {
+    let job = Job::new(context, ensemble.clone());
+    let views = job.settled_facts().await;
+    job.fleet.close().await;
+    views
 }

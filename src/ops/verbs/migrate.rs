@@ -3,14 +3,11 @@
 
 use std::path::Path;
 
-use super::deploy::{ConvergeOptions, Wish, converge};
-use super::session_key::{self, Steps, edited};
-use crate::event::Event;
-use crate::facts::{self, ANSWER};
+use super::deploy::{ConvergeOptions, Deployment, converge};
+use super::session_key::{self, KeyRollout, edited};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Engine, Inventory, Node, forget_apache, set_engine};
 use crate::job::{Context, Job, Outcome, chosen};
-use crate::transport::Patience;
 
 /// The data directory of Debian's package.
 const DEBIAN: &str = "/var/lib/zookeeper";
@@ -27,8 +24,8 @@ pub async fn migrate(
     let nodes = chosen(&inventory.ensemble, names)?;
     refuse(&nodes, engine)?;
     if engine == Engine::Apache && nodes.iter().any(session_key::has_key) {
-        let steps = Steps { context, options, path: &path };
-        if let Some(outcome) = session_key::are_the_originals(&steps, &inventory).await? {
+        let steps = KeyRollout { context, options, path: &path };
+        if let Some(outcome) = session_key::disable_key(&steps, &inventory).await? {
             return Ok(outcome);
         }
     }
@@ -36,13 +33,13 @@ pub async fn migrate(
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let before = inventory.text.clone();
     let inventory = match others_stay {
-        true => as_they_run(context, &path, inventory, &names).await?,
+        true => with_running_engines(context, &path, inventory, &names).await?,
         false => inventory,
     };
     let inventory = if nodes.iter().all(|node| node.engine == engine) {
         let verb = if names.len() == 1 { "is" } else { "are" };
-        let text = format!("{} {verb} to run {} already", names.join(", "), title(engine));
-        context.reporter.report(&Event::Note(text));
+        let text = format!("{} {verb} to run {} already", names.join(", "), engine.profile().title);
+        context.note(text);
         inventory
     } else {
         edited(&path, &inventory, |file, text, base| set_engine(file, text, base, &names, engine))?
@@ -50,31 +47,35 @@ pub async fn migrate(
     let is_new = inventory.text != before;
     if engine == Engine::Zkctl && nodes.iter().any(|node| node.engine == Engine::Apache) {
         let text = "JMX ends with Apache's servers. The admin server goes on if zoo.cfg has `admin.*` lines, the metrics for Prometheus if it names their provider";
-        context.reporter.report(&Event::Note(text.into()));
+        context.note(text);
     }
-    let question =
-        format!("Let {} of cluster {} run {}?", names.join(", "), inventory.ensemble.name, title(engine));
-    let wish = Wish {
+    let question = format!(
+        "Let {} of cluster {} run {}?",
+        names.join(", "),
+        inventory.ensemble.name,
+        engine.profile().title
+    );
+    let deployment = Deployment {
         before: is_new.then_some(before),
         question: Some(question),
-        ..Wish::new("migrate", path, inventory)
+        ..Deployment::new("migrate", path, inventory)
     };
-    converge(context, options, wish).await
+    converge(context, options, deployment).await
 }
 
 /// The inventory in which every other node has the engine that it runs. An interrupted migration of all nodes has written the new one
 /// for each.
-async fn as_they_run(
+async fn with_running_engines(
     context: &Context,
     path: &Path,
     mut inventory: Inventory,
     names: &[&str],
 ) -> Result<Inventory, Failure> {
     let job = Job::new(context, inventory.ensemble.clone());
-    let views = facts::gather(&job.fleet, &job.ensemble, false, Patience::ForAnswers(ANSWER)).await;
+    let views = job.facts().await;
     job.fleet.close().await;
     for view in views.iter().filter(|view| view.in_inventory && !names.contains(&view.node.name.as_str())) {
-        let runs = view.facts.as_ref().ok().and_then(|facts| Some(facts.process.as_ref()?.engine));
+        let runs = view.process().map(|process| process.engine);
         if let Some(engine) = runs.filter(|engine| *engine != view.node.engine) {
             let name = [view.node.name.as_str()];
             inventory =
@@ -82,13 +83,6 @@ async fn as_they_run(
         }
     }
     Ok(inventory)
-}
-
-fn title(engine: Engine) -> &'static str {
-    match engine {
-        Engine::Zkctl => "zkctl",
-        Engine::Apache => "Apache ZooKeeper",
-    }
 }
 
 /// What the other engine cannot do that these nodes need.
@@ -136,15 +130,15 @@ pub async fn finish_migration(
         false => String::new(),
     };
     let forgotten = edited(&path, &inventory, forget_apache)?;
-    let steps = Steps { context, options, path: &path };
-    steps.note(
+    let steps = KeyRollout { context, options, path: &path };
+    context.note(
         "the inventory forgets how Apache's servers are started, and new sessions get passwords that need a key. Every server \
          restarts twice for that",
     );
-    let outcome = session_key::need_the_key(&steps, &inventory.text, forgotten).await?;
-    if outcome.is_everywhere(options) {
+    let outcome = session_key::enable_key(&steps, &inventory.text, forgotten).await?;
+    if outcome.is_complete(options) {
         let text = format!("Apache ZooKeeper can be removed from the hosts{purge}");
-        context.reporter.report(&Event::Note(text));
+        context.note(text);
     }
     Ok(outcome)
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::deploy::{ConvergeOptions, Wish, converge};
+use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node, secrets};
 use crate::job::{Context, Outcome, read, stem};
@@ -37,8 +37,9 @@ pub async fn move_ensemble(
     }
     question.push('?');
     inventory.ensemble.leaving = leaving;
-    let wish = Wish { question: Some(question), secrets, ..Wish::new("move", path, inventory) };
-    converge(context, options, wish).await
+    let deployment =
+        Deployment { question: Some(question), secrets, ..Deployment::new("move", path, inventory) };
+    converge(context, options, deployment).await
 }
 
 /// The old nodes that are not among the new ones. Fails with what is wrong with the new ones, and the way out.

@@ -9,8 +9,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::deploy::{ConvergeOptions, Wish, converge};
-use crate::event::{Approval, Approver, Event, Question};
+use super::deploy::{ConvergeOptions, Deployment, converge};
+use crate::event::{Approval, Approver, Question};
 use crate::failure::{Failure, exit};
 use crate::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
 use crate::job::{Context, Outcome, utc_now};
@@ -23,53 +23,53 @@ const KEY_FROM: &str = "zkctl.session.keyFrom";
 const KEY_OPTIONAL: &str = "zkctl.session.keyOptional";
 
 /// What every step works with.
-pub(super) struct Steps<'a> {
+pub(super) struct KeyRollout<'a> {
     pub(super) context: &'a Context,
     pub(super) options: &'a ConvergeOptions,
     /// The inventory.
     pub(super) path: &'a Path,
 }
 
-impl Steps<'_> {
+impl KeyRollout<'_> {
     /// Makes all servers what a new inventory says. `before` is its present text.
     async fn take(&self, context: &Context, before: &str, new: Inventory) -> Result<Outcome, Failure> {
         let before = (before != new.text).then(|| before.to_owned());
-        converge(context, self.options, Wish { before, ..Wish::new("migrate", self.path.to_owned(), new) })
-            .await
+        converge(
+            context,
+            self.options,
+            Deployment { before, ..Deployment::new("migrate", self.path.to_owned(), new) },
+        )
+        .await
     }
 
     /// The next step, to which the operator has agreed with the first one.
     async fn next(&self, settings: &[(&str, &str)]) -> Result<Outcome, Failure> {
-        let approver = Arc::new(Agreed(Arc::clone(&self.context.approver)));
+        let approver = Arc::new(AlreadyApproved(Arc::clone(&self.context.approver)));
         let context = Context { approver, ..self.context.clone() };
         let inventory = crate::job::read(self.path)?;
         let new = edited(self.path, &inventory, |file, text, base| set_config(file, text, base, settings))?;
         self.take(&context, &inventory.text, new).await
     }
 
-    pub(super) fn note(&self, text: impl Into<String>) {
-        self.context.reporter.report(&Event::Note(text.into()));
-    }
-
     /// Says why a step that not all servers have taken is the last one for now.
     fn wait(&self, outcome: &Outcome) {
         if outcome.refused.is_none() && !self.options.dry_run {
-            self.note("not every server has taken this step, and the next one waits for them. Run the command again then");
+            self.context.note("not every server has taken this step, and the next one waits for them. Run the command again then");
         }
     }
 }
 
 impl Outcome {
     /// Whether all servers are now what the inventory says.
-    pub(super) fn is_everywhere(&self, options: &ConvergeOptions) -> bool {
+    pub(super) fn is_complete(&self, options: &ConvergeOptions) -> bool {
         self.refused.is_none() && !options.dry_run && self.plan.later.is_empty()
     }
 }
 
 /// An operator who has agreed to the first of several steps.
-struct Agreed(Arc<dyn Approver>);
+struct AlreadyApproved(Arc<dyn Approver>);
 
-impl Approver for Agreed {
+impl Approver for AlreadyApproved {
     fn approve(&self, question: &Question) -> Approval {
         if question.typed.is_some() { self.0.approve(question) } else { Approval::Yes }
     }
@@ -86,8 +86,8 @@ fn says(inventory: &Inventory, key: &str, value: &str) -> bool {
 }
 
 /// Lets new sessions have passwords that need the key. `new` is the inventory that the servers get with it.
-pub(super) async fn need_the_key(
-    steps: &Steps<'_>,
+pub(super) async fn enable_key(
+    steps: &KeyRollout<'_>,
     before: &str,
     new: Inventory,
 ) -> Result<Outcome, Failure> {
@@ -114,12 +114,12 @@ pub(super) async fn need_the_key(
         let _ = fs::remove_file(&file);
     }
     let outcome = outcome?;
-    if !outcome.is_everywhere(steps.options) {
+    if !outcome.is_complete(steps.options) {
         steps.wait(&outcome);
         return Ok(outcome);
     }
     if made {
-        steps.note(format!(
+        steps.context.note(format!(
             "{} holds the cluster's key: keep it with the inventory, and secret",
             file.display()
         ));
@@ -128,28 +128,28 @@ pub(super) async fn need_the_key(
         return Ok(outcome);
     }
     let outcome = steps.next(&[(KEY_FROM, &utc_now()), (KEY_OPTIONAL, "false")]).await?;
-    if !outcome.is_everywhere(steps.options) {
+    if !outcome.is_complete(steps.options) {
         steps.wait(&outcome);
     }
     Ok(outcome)
 }
 
 /// Lets new sessions have the original's passwords again. `None` if they have had them already.
-pub(super) async fn are_the_originals(
-    steps: &Steps<'_>,
+pub(super) async fn disable_key(
+    steps: &KeyRollout<'_>,
     inventory: &Inventory,
 ) -> Result<Option<Outcome>, Failure> {
     let is_last = says(inventory, KEY_FROM, "never");
     if !is_last {
-        steps.note("sessions have passwords that Apache's servers refuse. First new sessions get others: every server restarts twice");
+        steps.context.note("sessions have passwords that Apache's servers refuse. First new sessions get others: every server restarts twice");
     }
     let settings: &[(&str, &str)] = if is_last { &[] } else { &[(KEY_OPTIONAL, "true")] };
     let new = edited(steps.path, inventory, |file, text, base| set_config(file, text, base, settings))?;
     let mut outcome = steps.take(steps.context, &inventory.text, new).await?;
-    if !is_last && outcome.is_everywhere(steps.options) {
+    if !is_last && outcome.is_complete(steps.options) {
         outcome = steps.next(&[(KEY_FROM, "never")]).await?;
     }
-    if !outcome.is_everywhere(steps.options) {
+    if !outcome.is_complete(steps.options) {
         // What a dry run shows is the first step.
         steps.wait(&outcome);
         let goes_on =

@@ -26,11 +26,11 @@ use zkctl_proto::ids::Sid;
 
 /// Agrees to everything, and keeps what the operator is told and asked.
 #[derive(Default)]
-struct Told {
+struct Transcript {
     texts: Mutex<Vec<String>>,
 }
 
-impl Reporter for Told {
+impl Reporter for Transcript {
     fn report(&self, event: &Event<'_>) {
         let mut told = self.texts.lock().unwrap();
         match event {
@@ -41,7 +41,7 @@ impl Reporter for Told {
     }
 }
 
-impl Approver for Told {
+impl Approver for Transcript {
     fn approve(&self, question: &Question) -> Approval {
         self.texts.lock().unwrap().push(question.text.clone());
         Approval::Yes
@@ -52,7 +52,7 @@ impl Approver for Told {
 pub(crate) struct World {
     pub(crate) place: PathBuf,
     pub(crate) hosts: Hosts,
-    told: Arc<Told>,
+    told: Arc<Transcript>,
 }
 
 impl Drop for World {
@@ -113,7 +113,7 @@ impl World {
         std::mem::take(&mut *self.told.texts.lock().unwrap()).join("\n")
     }
 
-    fn run(&self, verb: &Doing) -> Result<Outcome, Failure> {
+    fn run(&self, verb: &Invocation) -> Result<Outcome, Failure> {
         let outcome = self.block_on(verb.run(&self.context()))?;
         match (&outcome.refused, left_over(&outcome.plan)) {
             (Some(refused), _) => Err(refused.clone()),
@@ -148,7 +148,7 @@ impl World {
 }
 
 /// A verb with its arguments.
-enum Doing {
+enum Invocation {
     Deploy,
     /// With `--gone`.
     DeployWithout(&'static [i64]),
@@ -164,27 +164,27 @@ enum Doing {
     FinishMigration,
 }
 
-impl Doing {
+impl Invocation {
     async fn run(&self, context: &Context) -> Result<Outcome, Failure> {
         let options = ConvergeOptions::default();
         match self {
-            Doing::Deploy => deploy(context, &options).await,
-            Doing::DeployWithout(gone) => {
+            Invocation::Deploy => deploy(context, &options).await,
+            Invocation::DeployWithout(gone) => {
                 let gone = gone.iter().map(|id| Sid(*id)).collect();
                 let allowed = AllowedChanges { gone, ..AllowedChanges::default() };
                 deploy(context, &ConvergeOptions { allowed, ..options }).await
             }
-            Doing::Destroy => destroy(context, false, false).await,
-            Doing::Members(change) => change_members(context, &options, change).await,
-            Doing::Control(verb, nodes) => {
+            Invocation::Destroy => destroy(context, false, false).await,
+            Invocation::Members(change) => change_members(context, &options, change).await,
+            Invocation::Control(verb, nodes) => {
                 let nodes = nodes.iter().map(|name| (*name).to_owned()).collect();
                 control(context, *verb, &ControlOptions { nodes, ..ControlOptions::default() }).await
             }
-            Doing::Upgrade(file) => upgrade(context, file.as_deref(), &[], false).await,
-            Doing::Rollback => rollback(context, &[], false).await,
-            Doing::Migrate(engine) => migrate(context, &options, *engine, &[]).await,
-            Doing::FinishMigration => finish_migration(context, &options, &[]).await,
-            Doing::Move(keep_old) => {
+            Invocation::Upgrade(file) => upgrade(context, file.as_deref(), &[], false).await,
+            Invocation::Rollback => rollback(context, &[], false).await,
+            Invocation::Migrate(engine) => migrate(context, &options, *engine, &[]).await,
+            Invocation::FinishMigration => finish_migration(context, &options, &[]).await,
+            Invocation::Move(keep_old) => {
                 let allowed = AllowedChanges { keep_old: *keep_old, ..AllowedChanges::default() };
                 let options = ConvergeOptions { allowed, ..options };
                 move_ensemble(context, &options, Path::new("old.yaml")).await
@@ -193,14 +193,14 @@ impl Doing {
     }
 }
 
-fn add(name: &str, id: i64, role: Role) -> Doing {
+fn add(name: &str, id: i64, role: Role) -> Invocation {
     let new = NewMember { name: name.into(), host: format!("10.0.0.{id}"), ..NewMember::default() };
-    Doing::Members(MemberChange::Add { new, role })
+    Invocation::Members(MemberChange::Add { new, role })
 }
 
 /// Runs a verb with a fault at each of its calls, each time in a new world, and then again until it is done. Both with servers
 /// that change their members while they run and with those of earlier releases.
-fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Doing, expected: &str) {
+fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Invocation, expected: &str) {
     let mut faults = 0;
     let with_both = |fault| [(fault, false), (fault, true)];
     let all = [Fault::Before, Fault::After, Fault::Cut].into_iter().flat_map(with_both);
@@ -227,7 +227,7 @@ fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Doing, expected
             let again = again
                 .unwrap_or_else(|failure| panic!("{name}, again after {fault:?} at call {call}: {failure}"));
             assert!(
-                !said_done || matches!(verb, Doing::Control(Verb::Restart, _)) || again.plan.is_empty(),
+                !said_done || matches!(verb, Invocation::Control(Verb::Restart, _)) || again.plan.is_empty(),
                 "{name}, {fault:?} at call {call}: not done, and nothing said so: {:?}",
                 again.plan
             );
@@ -238,18 +238,18 @@ fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Doing, expected
     assert!(faults > 5, "{name}: {faults} faults");
 }
 
-fn replace(name: &str, host: &str) -> Doing {
+fn replace(name: &str, host: &str) -> Invocation {
     let (name, host) = (name.into(), host.into());
-    Doing::Members(MemberChange::Replace { name, host, address: None, ports: [None; 3] })
+    Invocation::Members(MemberChange::Replace { name, host, address: None, ports: [None; 3] })
 }
 
 pub(crate) fn deployed(world: &World) {
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
 }
 
 #[test]
 fn a_first_deploy_is_completed_after_any_fault() {
-    with_every_fault("first", |_| {}, &Doing::Deploy, "zk1/3 zk2/3 zk3/3");
+    with_every_fault("first", |_| {}, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_changed_setting_is_completed_after_any_fault() {
         deployed(world);
         world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
     };
-    with_every_fault("setting", prepare, &Doing::Deploy, "zk1/3 zk2/3 zk3/3");
+    with_every_fault("setting", prepare, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
 }
 
 #[test]
@@ -267,14 +267,14 @@ fn three_voters_become_five_after_any_fault() {
         deployed(world);
         world.write(&inventory("zk1 zk2 zk3 zk4 zk5", ""));
     };
-    with_every_fault("five", prepare, &Doing::Deploy, "zk1/5 zk2/5 zk3/5 zk4/5 zk5/5");
+    with_every_fault("five", prepare, &Invocation::Deploy, "zk1/5 zk2/5 zk3/5 zk4/5 zk5/5");
 }
 
 #[test]
 fn a_node_joins_and_leaves_after_any_fault() {
     with_every_fault("add", deployed, &add("zk4", 4, Role::Participant), "zk1/4 zk2/4 zk3/4 zk4/4");
     with_every_fault("observer", deployed, &add("zk4", 4, Role::Observer), "zk1/3 zk2/3 zk3/3 zk4o/3");
-    let convert = Doing::Members(MemberChange::Convert { name: "zk3".into(), role: Role::Observer });
+    let convert = Invocation::Members(MemberChange::Convert { name: "zk3".into(), role: Role::Observer });
     with_every_fault("convert", deployed, &convert, "zk1/2 zk2/2 zk3o/2");
     // The inventory does not have the node any more after the first run; `deploy` completes it.
     let prepare = |world: &World| {
@@ -282,18 +282,18 @@ fn a_node_joins_and_leaves_after_any_fault() {
         world.run(&add("zk4", 4, Role::Participant)).unwrap();
         world.write(&inventory("zk1 zk2 zk4", ""));
     };
-    with_every_fault("remove", prepare, &Doing::Deploy, "zk1/3 zk2/3 zk4/3");
+    with_every_fault("remove", prepare, &Invocation::Deploy, "zk1/3 zk2/3 zk4/3");
 }
 
 #[test]
 fn servers_are_restarted_after_any_fault() {
-    with_every_fault("restart", deployed, &Doing::Control(Verb::Restart, &[]), "zk1/3 zk2/3 zk3/3");
-    with_every_fault("stop", deployed, &Doing::Control(Verb::Stop, &[]), "");
+    with_every_fault("restart", deployed, &Invocation::Control(Verb::Restart, &[]), "zk1/3 zk2/3 zk3/3");
+    with_every_fault("stop", deployed, &Invocation::Control(Verb::Stop, &[]), "");
     let stopped = |world: &World| {
         deployed(world);
-        world.run(&Doing::Control(Verb::Stop, &[])).unwrap();
+        world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     };
-    with_every_fault("start", stopped, &Doing::Control(Verb::Start, &[]), "zk1/3 zk2/3 zk3/3");
+    with_every_fault("start", stopped, &Invocation::Control(Verb::Start, &[]), "zk1/3 zk2/3 zk3/3");
 }
 
 /// An Apache ZooKeeper that somebody else installed.
@@ -306,13 +306,13 @@ fn engines_are_exchanged_after_any_fault() {
         deployed(world);
     };
     let apache = "zk1/3 of Apache zk2/3 of Apache zk3/3 of Apache";
-    with_every_fault("to-apache", both, &Doing::Migrate(Engine::Apache), apache);
+    with_every_fault("to-apache", both, &Invocation::Migrate(Engine::Apache), apache);
     let there = |world: &World| {
         both(world);
-        world.run(&Doing::Migrate(Engine::Apache)).unwrap();
+        world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     };
-    with_every_fault("to-zkctl", there, &Doing::Migrate(Engine::Zkctl), "zk1/3 zk2/3 zk3/3");
-    with_every_fault("apache-restarts", there, &Doing::Control(Verb::Restart, &[]), apache);
+    with_every_fault("to-zkctl", there, &Invocation::Migrate(Engine::Zkctl), "zk1/3 zk2/3 zk3/3");
+    with_every_fault("apache-restarts", there, &Invocation::Control(Verb::Restart, &[]), apache);
 }
 
 /// A file that counts as another program.
@@ -326,7 +326,7 @@ fn other_program(place: &Path) -> PathBuf {
 fn servers_get_another_program_after_any_fault() {
     let place = std::env::temp_dir().join(format!("zkctl-program-{}", std::process::id()));
     std::fs::create_dir_all(&place).unwrap();
-    let upgrade = Doing::Upgrade(Some(other_program(&place)));
+    let upgrade = Invocation::Upgrade(Some(other_program(&place)));
     with_every_fault("upgrade", deployed, &upgrade, "zk1/3 zk2/3 zk3/3");
     let world = World::new("rollback", "zk1 zk2 zk3");
     deployed(&world);
@@ -336,8 +336,8 @@ fn servers_get_another_program_after_any_fault() {
     let new = release("zk1");
     assert!(["zk1", "zk2", "zk3"].iter().all(|name| release(name) == new && new != old));
     // `deploy` leaves the program alone.
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
-    world.run(&Doing::Rollback).unwrap();
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
+    world.run(&Invocation::Rollback).unwrap();
     assert!(["zk1", "zk2", "zk3"].iter().all(|name| release(name) == old));
     std::fs::remove_dir_all(place).unwrap();
 }
@@ -349,7 +349,7 @@ fn a_program_that_does_not_run_is_taken_back() {
     let file = other_program(&world.place);
     let new = Program::of(Some(&file)).unwrap().release;
     world.hosts.break_program(&new);
-    let failure = world.run(&Doing::Upgrade(Some(file))).unwrap_err();
+    let failure = world.run(&Invocation::Upgrade(Some(file))).unwrap_err();
     assert!(failure.state.as_ref().unwrap().contains("again and serves"), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     let releases = ["zk1", "zk2", "zk3"].map(|name| world.hosts.node(name).unwrap().release.unwrap());
@@ -366,7 +366,7 @@ fn one_server_grows_to_three_and_keeps_its_data() {
         }
         deployed(&world);
         world.write(&inventory("zk1 zk2 zk3", ""));
-        let outcome = world.run(&Doing::Deploy).unwrap();
+        let outcome = world.run(&Invocation::Deploy).unwrap();
         assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
         assert!(!outcome.plan.initialize);
         assert_eq!(outcome.plan.worst(), worst);
@@ -387,17 +387,17 @@ fn members_change_and_no_server_is_restarted() {
         world.write(&inventory(nodes, ""));
         // Whoever operates next has another zkctl.
         world.hosts.lose_agents();
-        world.run(&Doing::Deploy).unwrap();
+        world.run(&Invocation::Deploy).unwrap();
         assert_eq!(world.shown(), shown);
         assert_eq!(["zk1", "zk2"].map(process), before);
-        assert!(!world.run(&Doing::Deploy).unwrap().done, "nothing is left to do");
+        assert!(!world.run(&Invocation::Deploy).unwrap().done, "nothing is left to do");
     }
     let replace = replace("zk4", "10.0.0.9");
     world.run(&replace).unwrap();
     assert_eq!(["zk1", "zk2"].map(process), before);
     // Stopped and started, all go by what was decided.
-    world.run(&Doing::Control(Verb::Restart, &[])).unwrap();
-    assert_eq!(world.run(&Doing::Deploy).unwrap().plan.steps, Vec::new());
+    world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
+    assert_eq!(world.run(&Invocation::Deploy).unwrap().plan.steps, Vec::new());
 }
 
 #[test]
@@ -407,7 +407,7 @@ fn a_dead_host_is_left_out_and_the_rest_is_done() {
     world.hosts.cut("10.0.0.3");
     world.hosts.change("zk3", |facts| facts.process = None);
     world.write(&inventory("zk1 zk2 zk3 zk4o", "config: { syncLimit: 7 }\n"));
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert_eq!(failure.exit, exit::PARTIAL);
     assert!(failure.what.contains("zk3: its host cannot be reached"), "{failure}");
     for name in ["zk1", "zk2", "zk4"] {
@@ -428,12 +428,12 @@ fn the_node_leads_that_is_told_to() {
         _ => false,
     };
     for nodes in [&["zk1"], &["zk2"], &["zk3"]] {
-        world.run(&Doing::Control(Verb::Lead, nodes)).unwrap();
+        world.run(&Invocation::Control(Verb::Lead, nodes)).unwrap();
         let leaders: Vec<&str> =
             ["zk1", "zk2", "zk3", "zk4"].into_iter().filter(|name| leads(name)).collect();
         assert_eq!(leaders, nodes);
     }
-    let refused = world.run(&Doing::Control(Verb::Lead, &["zk4"])).unwrap_err();
+    let refused = world.run(&Invocation::Control(Verb::Lead, &["zk4"])).unwrap_err();
     assert!(refused.what.contains("zk4 cannot lead: it is an observer"), "{refused}");
 }
 
@@ -443,15 +443,15 @@ fn a_directory_of_another_cluster_is_refused() {
     deployed(&world);
     let before = world.hosts.node("zk1");
     world.write(&inventory("zk1 zk2 zk3", "defaults: { client_port: 3181 }\n").replace("prod", "test"));
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
     assert_eq!(world.hosts.node("zk1"), before);
     // Verbs that take servers as they are took them for their own.
     for verb in [Verb::Stop, Verb::Start, Verb::Restart] {
-        let failure = world.run(&Doing::Control(verb, &[])).unwrap_err();
+        let failure = world.run(&Invocation::Control(verb, &[])).unwrap_err();
         assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
     }
-    let failure = world.run(&Doing::Destroy).unwrap_err();
+    let failure = world.run(&Invocation::Destroy).unwrap_err();
     assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
     assert_eq!(world.hosts.node("zk1"), before);
 }
@@ -465,7 +465,7 @@ fn a_unit_that_runs_a_server_in_another_directory_is_refused() {
         facts.unit = Some("[Service]\nWorkingDirectory=/elsewhere/zk2\n".into());
     });
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     let what = "zkctl-prod-zk2.service on 10.0.0.2 runs a server in /elsewhere/zk2";
     assert!(failure.what.contains(what), "{failure}");
 }
@@ -476,7 +476,7 @@ fn a_removal_that_was_interrupted_goes_on_with_the_same_command() {
     let world = World::new("remove-again", "zk1 zk2 zk3 zk4");
     deployed(&world);
     world.write(&inventory("zk1 zk2 zk3", ""));
-    let remove = |name: &str| Doing::Members(MemberChange::Remove { name: name.into(), gone: false });
+    let remove = |name: &str| Invocation::Members(MemberChange::Remove { name: name.into(), gone: false });
     let failure = world.run(&remove("zk9")).unwrap_err();
     assert_eq!(failure.exit, exit::USAGE);
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
@@ -497,7 +497,7 @@ fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
     };
     let time = joined("zk4").unwrap();
     assert_eq!(joined("zk1").as_ref(), Some(&time));
-    let file = Doing::Members(MemberChange::Convert { name: "zk4".into(), role: Role::Observer });
+    let file = Invocation::Members(MemberChange::Convert { name: "zk4".into(), role: Role::Observer });
     world.write(&std::fs::read_to_string(world.file()).unwrap().replace(", joined: ", " } # "));
     world.run(&file).unwrap();
     assert_eq!(
@@ -506,7 +506,7 @@ fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
         "also with an inventory that lacks it"
     );
     world.write(&before);
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
@@ -517,16 +517,16 @@ fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
     deployed(&world);
     let release = |name: &str| world.hosts.node(name).unwrap().process.unwrap().release.unwrap();
     let old = release("zk1");
-    world.run(&Doing::Upgrade(Some(other_program(&world.place)))).unwrap();
+    world.run(&Invocation::Upgrade(Some(other_program(&world.place)))).unwrap();
     world.hosts.change("zk1", |facts| {
         facts.release = Some(old.clone());
         facts.previous = None;
         facts.process.as_mut().unwrap().release = Some(old.clone());
     });
-    world.run(&Doing::Rollback).unwrap();
+    world.run(&Invocation::Rollback).unwrap();
     assert_eq!(["zk1", "zk2", "zk3"].map(release), [old.clone(), old.clone(), old.clone()]);
     // There is nothing before the release that was gone back to.
-    assert!(world.run(&Doing::Rollback).is_err());
+    assert!(world.run(&Invocation::Rollback).is_err());
 }
 
 /// What two of three servers had acknowledged may be lost with them, so the operator has to say that they are gone.
@@ -539,8 +539,8 @@ fn the_last_server_goes_on_alone_when_the_others_are_gone_for_good() {
         world.hosts.change(name, |facts| facts.process = None);
     }
     world.write(&inventory("zk1", ""));
-    assert!(world.run(&Doing::Deploy).is_err());
-    world.run(&Doing::DeployWithout(&[2, 3])).unwrap();
+    assert!(world.run(&Invocation::Deploy).is_err());
+    world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
     assert_eq!(world.shown(), "zk1/1");
 }
 
@@ -561,11 +561,11 @@ fn observers_go_on_when_all_voters_are_gone_for_good() {
     deployed(&world);
     world.lose(1..=3);
     world.write(&inventory("zk4 zk5", ""));
-    assert!(world.run(&Doing::Deploy).is_err());
-    world.run(&Doing::DeployWithout(&[1, 2, 3])).unwrap();
+    assert!(world.run(&Invocation::Deploy).is_err());
+    world.run(&Invocation::DeployWithout(&[1, 2, 3])).unwrap();
     assert_eq!(world.shown(), "zk4/2 zk5/2");
     assert!(world.told().contains("Cluster prod may lose acknowledged writes."));
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
 
 /// The new machines fail before the old ones are given up, which go on serving without a vote.
@@ -576,15 +576,15 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     let old = inventory("zk1 zk2 zk3", "");
     std::fs::write(world.place.join("old.yaml"), &old).unwrap();
     world.write(&inventory("zk4 zk5 zk6", ""));
-    world.run(&Doing::Move(true)).unwrap();
+    world.run(&Invocation::Move(true)).unwrap();
     world.write(&old);
     // They are alive, so they only have to hand back.
-    let failure = world.run(&Doing::DeployWithout(&[4, 5, 6])).unwrap_err();
+    let failure = world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap_err();
     assert!(failure.what.contains("zk4 is not gone: 10.0.0.4 answers, and its server runs"), "{failure}");
     world.lose(4..=6);
-    world.run(&Doing::DeployWithout(&[4, 5, 6])).unwrap();
+    world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
 
 /// Two machines are installed anew while their third server waits. Together, the empty ones would be a majority.
@@ -595,11 +595,11 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     for name in ["zk2", "zk3"] {
         world.hosts.change(name, |facts| *facts = crate::agent::protocol::NodeFacts::default());
     }
-    let outcome = world.run(&Doing::DeployWithout(&[2, 3])).unwrap();
+    let outcome = world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
     let voters = |step: &crate::plan::Step| step.members.as_ref().map(|list| list.voters().count());
     assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
 
 #[test]
@@ -611,7 +611,7 @@ fn stopped_servers_start_without_one_that_is_gone() {
         world.hosts.change(name, |facts| facts.process = None);
     }
     world.write(&inventory("zk1 zk2", ""));
-    world.run(&Doing::DeployWithout(&[3])).unwrap();
+    world.run(&Invocation::DeployWithout(&[3])).unwrap();
     assert_eq!(world.shown(), "zk1/2 zk2/2");
 }
 
@@ -621,14 +621,14 @@ fn a_member_that_cannot_be_stopped_is_not_left_out() {
     deployed(&world);
     world.hosts.cut("10.0.0.4");
     world.write(&inventory("zk1 zk2 zk3", ""));
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert!(
         failure.what.contains("server 4 (10.0.0.4) is a member") && failure.what.contains("--gone 4"),
         "{failure}"
     );
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
     world.hosts.heal();
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     let _ = AllowedChanges::default();
 }
@@ -642,7 +642,7 @@ fn servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once() {
     }
     world.hosts.silence();
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
-    let plan = world.run(&Doing::Deploy).map(|outcome| outcome.plan);
+    let plan = world.run(&Invocation::Deploy).map(|outcome| outcome.plan);
     let steps = match &plan {
         Ok(plan) => plan.steps.iter().map(|step| step.nodes.len()).max(),
         Err(_) => Some(1),
@@ -702,7 +702,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
     std::fs::write(world.place.join("old.yaml"), old).unwrap();
     world.write(&inventory("zk4 zk5 zk6", "config: { maxClientCnxns: 60, tickTime: 2000 }\n"));
     world.told();
-    world.run(&Doing::Move(true)).unwrap();
+    world.run(&Invocation::Move(true)).unwrap();
     let told = world.told();
     let question =
         "Move cluster prod to zk4, zk5, zk6, and let zk1, zk2, zk3 go on serving clients without a vote?";
@@ -716,7 +716,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
     ];
     assert_eq!(lines, expected);
     // The same command goes on from there, and has nothing new to say.
-    world.run(&Doing::Move(false)).unwrap();
+    world.run(&Invocation::Move(false)).unwrap();
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
     let told = world.told();
     assert!(!told.contains(" on the new ones"));
@@ -730,11 +730,11 @@ fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
     deployed(&world);
     std::fs::write(world.place.join("old.yaml"), inventory("zk1 zk2 zk3", "")).unwrap();
     world.write(&inventory("zk4 zk5 zk6", ""));
-    world.run(&Doing::Move(true)).unwrap();
+    world.run(&Invocation::Move(true)).unwrap();
     world.hosts.connect_clients("zk1", 3);
     world.hosts.connect_clients("zk4", 9);
     world.told();
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     let told = world.told();
     assert!(told.contains("clients are still connected to servers that stop: zk1 has 3. "), "{told}");
     assert!(told.contains("Client connections that this ends: 3."), "{told}");
@@ -748,28 +748,28 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     let world = World::new("weights", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3", config));
     deployed(&world);
-    let failure = world.run(&Doing::Control(Verb::Stop, &["zk1"])).unwrap_err();
+    let failure = world.run(&Invocation::Control(Verb::Stop, &["zk1"])).unwrap_err();
     let what = "writes stop without zk1: 2 voters are left, which are no quorum by the groups and weights";
     assert!(failure.what.starts_with(what), "{failure}");
-    world.run(&Doing::Control(Verb::Stop, &["zk2", "zk3"])).unwrap();
-    world.run(&Doing::Control(Verb::Start, &[])).unwrap();
+    world.run(&Invocation::Control(Verb::Stop, &["zk2", "zk3"])).unwrap();
+    world.run(&Invocation::Control(Verb::Start, &[])).unwrap();
     world.run(&add("zk4", 4, Role::Participant)).unwrap();
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
     let members = |name: &str| world.hosts.node(name).unwrap().process.unwrap().members;
     assert!(members("zk2").contains("group.1=1:2:3:4\nweight.1=5\n"), "{}", members("zk2"));
     let zoo_cfg = world.hosts.node("zk4").unwrap().zoo_cfg.unwrap();
     assert!(zoo_cfg.contains("group.1=1:2:3:4\n") && zoo_cfg.contains("weight.4=1\n"), "{zoo_cfg}");
-    world.run(&Doing::Members(MemberChange::Remove { name: "zk3".into(), gone: false })).unwrap();
+    world.run(&Invocation::Members(MemberChange::Remove { name: "zk3".into(), gone: false })).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk4/3");
     // Other weights are such a change, too.
     let text = std::fs::read_to_string(world.file()).unwrap();
     world.write(&text.replace("weight.1: 5", "weight.1: 1"));
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     assert!(members("zk2").contains("weight.1=1\n") && world.told().contains("most of the weight"));
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
     let failure = world.run(&add("zk5", 5, Role::Participant)).unwrap_err();
     assert!(failure.what.contains("server 5 is in no group"), "{failure}");
-    world.run(&Doing::Control(Verb::Stop, &[])).unwrap();
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
 }
 
 /// ssh had logged in, and the advice was to make ssh work.
@@ -806,7 +806,7 @@ fn a_host_that_answers_nothing_is_not_called_unreachable() {
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let of_zk2: Vec<_> = found.iter().filter(|finding| finding.nodes == ["zk2"]).collect();
     assert!(of_zk2.len() == 1 && of_zk2[0].what.contains("too slowly to be checked"), "{found:#?}");
-    let failure = world.run(&Doing::Control(Verb::Restart, &["zk2"])).unwrap_err();
+    let failure = world.run(&Invocation::Control(Verb::Restart, &["zk2"])).unwrap_err();
     assert_eq!(failure.what, "zk2: its host does not say how it is: nothing came back");
 }
 
@@ -821,7 +821,7 @@ fn a_second_node_of_a_host_gets_ports_of_its_own() {
     };
     let add = |name: &str, ports| {
         let new = NewMember { name: name.into(), host: "10.0.0.1".into(), ports, ..NewMember::default() };
-        Doing::Members(MemberChange::Add { new, role: Role::Observer })
+        Invocation::Members(MemberChange::Add { new, role: Role::Observer })
     };
     world.run(&add("zk4", [None; 3])).unwrap();
     assert_eq!(ports("zk4"), [2281, 2282, 2283]);
@@ -836,7 +836,7 @@ fn a_second_node_of_a_host_gets_ports_of_its_own() {
 /// The inventory lost the node, and the advice was the command that had just failed.
 #[test]
 fn a_gone_server_is_removed_only_where_that_is_enough() {
-    let remove = |name: &str| Doing::Members(MemberChange::Remove { name: name.into(), gone: true });
+    let remove = |name: &str| Invocation::Members(MemberChange::Remove { name: name.into(), gone: true });
     let world_without = |nodes: &str, gone: &[&str]| {
         let world = World::new(&format!("gone-{}", gone.len()), nodes);
         deployed(&world);
@@ -868,7 +868,7 @@ fn a_change_of_members_tells_its_arithmetic_once() {
     deployed(&world);
     world.told();
     let convert = MemberChange::Convert { name: "zk3".into(), role: Role::Observer };
-    world.run(&Doing::Members(convert)).unwrap();
+    world.run(&Invocation::Members(convert)).unwrap();
     let told = world.told();
     assert_eq!(told.matches("no failure").count(), 1, "{told}");
     assert!(told.contains("zkctl add-observer zk4 --host HOST"), "{told}");
@@ -880,7 +880,7 @@ fn a_move_to_a_name_that_is_taken_names_a_free_one() {
     let world = World::new("move-taken", "zk4 zk5 zk6");
     std::fs::write(world.place.join("old.yaml"), inventory("zk4 zk5 zk6", "")).unwrap();
     world.write(&inventory("zk4 zk7 zk8", "").replace("10.0.0.4", "10.0.0.9"));
-    let failure = world.run(&Doing::Move(false)).unwrap_err();
+    let failure = world.run(&Invocation::Move(false)).unwrap_err();
     assert!(failure.next.as_ref().unwrap().ends_with("such as zk9 with id 9"), "{failure}");
 }
 
@@ -929,11 +929,11 @@ fn a_node_that_has_left_is_not_started() {
     let world = World::new("left", "zk1 zk2 zk3 zk4");
     deployed(&world);
     let before = std::fs::read_to_string(world.file()).unwrap();
-    world.run(&Doing::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
+    world.run(&Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
     world.write(&before);
-    let failure = world.run(&Doing::Control(Verb::Start, &["zk4"])).unwrap_err();
+    let failure = world.run(&Invocation::Control(Verb::Start, &["zk4"])).unwrap_err();
     assert!(failure.what.contains("zk4: it was moved, replaced or removed"), "{failure}");
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
 
@@ -956,7 +956,7 @@ fn servers_without_a_quorum_are_stopped_one_after_the_other() {
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |facts| facts.process = None);
     }
-    world.run(&Doing::Control(Verb::Stop, &[])).unwrap();
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     assert_eq!(world.shown(), "");
 }
 
@@ -976,6 +976,6 @@ fn a_server_that_starts_while_the_operator_is_asked_hinders_nothing() {
     world.hosts.change("zk3", |facts| facts.process = None);
     let approver = Arc::new(Starting(world.hosts.clone(), process));
     let context = Context { approver, ..world.context() };
-    let outcome = world.block_on(Doing::Deploy.run(&context)).unwrap();
+    let outcome = world.block_on(Invocation::Deploy.run(&context)).unwrap();
     assert_eq!((outcome.plan.steps.len(), world.shown().as_str()), (1, "zk1/3 zk2/3 zk3/3"));
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::agent::protocol::NodeFacts;
+use crate::engine::Installation;
 use crate::event::Event;
 use crate::execute::{Executor, Planner};
 use crate::facts::NodeView;
@@ -14,7 +15,6 @@ use crate::inventory::{Engine, Ensemble, Node};
 use crate::job::{Context, Job, Outcome, archive, chosen, program};
 use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
-use crate::status::status;
 use crate::transport::Program;
 
 /// Gives nodes this program, and those of Apache ZooKeeper the inventory's archive; all nodes when none is named. With `file`, only nodes
@@ -27,17 +27,17 @@ pub async fn upgrade(
 ) -> Result<Outcome, Failure> {
     let program = program(file)?;
     let (_, inventory) = context.load()?;
-    if file.is_some() && chosen(&inventory.ensemble, nodes)?.iter().all(Node::gets_apache) {
+    if file.is_some() && chosen(&inventory.ensemble, nodes)?.iter().all(Node::needs_archive) {
         let what = "--binary names a zkctl, and these nodes run Apache ZooKeeper";
         let fix = "name the archive as `apache: { archive: ... }` in the inventory, and leave --binary out";
         return Err(Failure::new(exit::USAGE, what).next(fix));
     }
     let archive = if file.is_none() { archive(context, &inventory.ensemble)? } else { None };
-    let of_apache = archive.as_ref().map(|archive| archive.release.clone());
+    let of_archive = archive.as_ref().map(|archive| archive.release.clone());
     let release = program.release.clone();
-    let to = move |_: &[NodeView], view: &NodeView| match view.node.engine {
-        Engine::Zkctl => Some(release.clone()),
-        Engine::Apache => of_apache.clone(),
+    let to = move |_: &[NodeView], view: &NodeView| match view.node.installation() {
+        Installation::Binary => Some(release.clone()),
+        Installation::Archive | Installation::Foreign => of_archive.clone(),
     };
     change(context, inventory.ensemble, nodes, dry_run, Programs { program: Some(program), archive }, &to)
         .await
@@ -105,13 +105,15 @@ async fn carry_out(
 ) -> Result<Outcome, Failure> {
     let context = job.context;
     let plan = plan_for(&wanted, &views);
-    let refused = Failure::refused(&plan.refusals);
+
     if !dry_run {
         context.reporter.report(&Event::Plan(&plan));
     }
-    if refused.is_some() || dry_run || plan.is_empty() {
-        let status = (refused.is_none() && !dry_run).then(|| status(&job.ensemble, &views));
-        return Ok(Outcome { plan, done: false, status, refused });
+    if dry_run || !plan.refusals.is_empty() {
+        return Ok(Outcome::not_run(plan));
+    }
+    if plan.is_empty() {
+        return Ok(job.outcome(plan, false, &views));
     }
     context.agree(&format!("Change the program of cluster {} like this?", job.ensemble.name))?;
     let _locks = job.lock(&views, "upgrade", &plan).await?;
@@ -119,10 +121,10 @@ async fn carry_out(
     let interrupted = Arc::clone(&context.interrupted);
     let result = run(job, &wanted, (programs.clone(), interrupted), &plan, old.clone()).await;
     if let Err(failure) = result {
-        return Err(back(job, &wanted, programs, &old, failure).await);
+        return Err(revert_node(job, &wanted, programs, &old, failure).await);
     }
     let views = job.settled_facts().await;
-    Ok(Outcome { plan, done: true, status: Some(status(&job.ensemble, &views)), refused: None })
+    Ok(job.outcome(plan, true, &views))
 }
 
 async fn run(
@@ -140,7 +142,7 @@ async fn run(
 
 /// A server that did not come back gets the program that it had, also if the operator has interrupted the upgrade meanwhile. The other
 /// nodes stay as they are.
-async fn back(
+async fn revert_node(
     job: &Job<'_>,
     wanted: &Control,
     programs: Programs,
@@ -163,7 +165,7 @@ async fn back(
         return failure;
     }
     let text = format!("{node} did not come back with the new program: it gets release {release} again");
-    job.context.reporter.report(&Event::Warning(text));
+    job.context.warning(text);
     let state = match run(job, &wanted, (programs, Arc::default()), &plan, views).await {
         Ok(()) => format!("{node} has release {release} again and serves; nothing else was changed after it"),
         Err(again) => format!("{node} does not come back with release {release} either: {}", again.what),

@@ -14,14 +14,14 @@ fn with(world: &World, version: &str) {
 
 #[test]
 fn apache_is_installed_and_upgraded_after_any_fault() {
-    with_every_fault("apache", |world| with(world, "3.8.0"), &Doing::Deploy, APACHE);
+    with_every_fault("apache", |world| with(world, "3.8.0"), &Invocation::Deploy, APACHE);
     let newer = |world: &World| {
         with(world, "3.8.0");
         deployed(world);
         with(world, "3.9.6");
     };
-    with_every_fault("apache-upgrade", newer, &Doing::Upgrade(None), APACHE);
-    with_every_fault("apache-zkctl", newer, &Doing::Migrate(Engine::Zkctl), "zk1/3 zk2/3 zk3/3");
+    with_every_fault("apache-upgrade", newer, &Invocation::Upgrade(None), APACHE);
+    with_every_fault("apache-zkctl", newer, &Invocation::Migrate(Engine::Zkctl), "zk1/3 zk2/3 zk3/3");
 
     let world = World::new("apache-releases", "zk1 zk2 zk3");
     newer(&world);
@@ -33,17 +33,17 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
         );
     };
     // `deploy` leaves the release alone.
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
     assert!(world.told().contains("the inventory's archive is apache-3.9.6-"));
     runs("apache-3.8.0-");
-    world.run(&Doing::Upgrade(None)).unwrap();
+    world.run(&Invocation::Upgrade(None)).unwrap();
     runs("apache-3.9.6-");
-    world.run(&Doing::Rollback).unwrap();
+    world.run(&Invocation::Rollback).unwrap();
     runs("apache-3.8.0-");
     // The release from before is none for the other engine.
-    world.run(&Doing::Migrate(Engine::Zkctl)).unwrap();
-    assert!(world.run(&Doing::Rollback).unwrap_err().what.contains("no node has a release from before"));
-    world.run(&Doing::Migrate(Engine::Apache)).unwrap();
+    world.run(&Invocation::Migrate(Engine::Zkctl)).unwrap();
+    assert!(world.run(&Invocation::Rollback).unwrap_err().what.contains("no node has a release from before"));
+    world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     runs("apache-3.9.6-");
 }
 
@@ -54,7 +54,7 @@ fn the_end_of_a_migration_waits_for_every_server() {
         world.write(&inventory("zk1 zk2 zk3", INSTALLED));
         deployed(world);
     };
-    with_every_fault("finish", migrated, &Doing::FinishMigration, "zk1/3 zk2/3 zk3/3");
+    with_every_fault("finish", migrated, &Invocation::FinishMigration, "zk1/3 zk2/3 zk3/3");
 
     let world = World::new("finish-waits", "zk1 zk2 zk3");
     migrated(&world);
@@ -63,13 +63,13 @@ fn the_end_of_a_migration_waits_for_every_server() {
         text.split_once("keyFrom: ").unwrap().1.split([',', ' ']).next().unwrap().to_owned()
     };
     world.hosts.cut("10.0.0.2");
-    assert!(world.run(&Doing::FinishMigration).is_err());
+    assert!(world.run(&Invocation::FinishMigration).is_err());
     assert_eq!(key_from(), "\"never\"");
     assert!(world.told().contains("not every server has taken this step"));
     world.hosts.heal();
-    world.run(&Doing::FinishMigration).unwrap();
+    world.run(&Invocation::FinishMigration).unwrap();
     assert!(key_from().starts_with("\"20"), "{}", key_from());
-    assert!(!world.run(&Doing::FinishMigration).unwrap().done);
+    assert!(!world.run(&Invocation::FinishMigration).unwrap().done);
 }
 
 /// A migration of all nodes was interrupted after it had written the new engine for each of them.
@@ -78,7 +78,7 @@ fn a_migration_of_one_node_leaves_the_others_as_they_run() {
     let world = World::new("one-migrates", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3", INSTALLED));
     deployed(&world);
-    world.run(&Doing::Migrate(Engine::Apache)).unwrap();
+    world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     world.write(&inventory("zk1 zk2 zk3", INSTALLED));
     let only = |name: &str, engine| {
         let (context, options, names) = (world.context(), ConvergeOptions::default(), [name.to_owned()]);
@@ -87,5 +87,5 @@ fn a_migration_of_one_node_leaves_the_others_as_they_run() {
     };
     assert_eq!(only("zk2", Engine::Zkctl), "zk1/3 of Apache zk2/3 zk3/3 of Apache");
     assert_eq!(only("zk2", Engine::Apache), APACHE);
-    assert!(!world.run(&Doing::Deploy).unwrap().done);
+    assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }

@@ -8,11 +8,11 @@ fn a_change_is_noted_here_and_on_every_host() {
     deployed(&world);
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
     world.hosts.fail_at(4, Fault::Before);
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     world.hosts.heal();
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     // It has nothing to do.
-    world.run(&Doing::Deploy).unwrap();
+    world.run(&Invocation::Deploy).unwrap();
     let noted = |nodes: &[&str]| {
         let nodes: Vec<String> = nodes.iter().map(|name| (*name).to_owned()).collect();
         world.block_on(audit(&world.context(), &nodes)).unwrap()

@@ -24,13 +24,13 @@ fn begins_and_ends(name: &str, lines: &str) {
         deployed(world);
         world.write(&with);
     };
-    with_every_fault(name, begin, &Doing::Deploy, "zk1/3 zk2/3 zk3/3");
+    with_every_fault(name, begin, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
     let end = |world: &World| {
         world.write(&with);
         deployed(world);
         world.write(&inventory("zk1 zk2 zk3", ""));
     };
-    with_every_fault(&format!("no-{name}"), end, &Doing::Deploy, "zk1/3 zk2/3 zk3/3");
+    with_every_fault(&format!("no-{name}"), end, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn tls_begins_and_ends_after_any_fault() {
         deployed(world);
         world.write(&inventory("zk1 zk2 zk3", "tls: { clients: required }\n"));
     };
-    with_every_fault("tls-required", required, &Doing::Deploy, "zk1/3 zk2/3 zk3/3");
+    with_every_fault("tls-required", required, &Invocation::Deploy, "zk1/3 zk2/3 zk3/3");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
             world.hosts.change(name, |facts| facts.cluster_file = None);
         }
         world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.3", "10.0.0.9"));
-        let failure = world.run(&Doing::Deploy).unwrap_err();
+        let failure = world.run(&Invocation::Deploy).unwrap_err();
         assert!(failure.what.contains("zkctl replace zk3 --host 10.0.0.9"), "{failure}");
         world.run(&replace("zk3", "10.0.0.9")).unwrap();
         assert!(!world.hosts.has_twins());
@@ -86,16 +86,16 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
             .hosts
             .change(name, |facts| *facts = NodeFacts { name: name.into(), unit, ..NodeFacts::default() });
     }
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert!(failure.what.contains("the disk may not be mounted"), "{failure}");
     // Servers without units leave no trace on the hosts.
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |facts| facts.unit = None);
     }
-    let failure = world.run(&Doing::Deploy).unwrap_err();
+    let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert!(failure.what.contains("cluster `prod` was deployed to zk1 on 10.0.0.1, "), "{failure}");
     assert_eq!(world.shown(), "");
-    assert!(!world.run(&Doing::Destroy).unwrap().done);
+    assert!(!world.run(&Invocation::Destroy).unwrap().done);
     deployed(&world);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
@@ -111,7 +111,7 @@ fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
     let interrupted = Arc::clone(&context.interrupted);
     let interrupt = move |text: &str| interrupted.store(text.starts_with("restart"), Ordering::Relaxed);
     let context = Context { reporter: Arc::new(Begun(interrupt)), ..context };
-    let failure = world.block_on(Doing::Upgrade(Some(file)).run(&context)).unwrap_err();
+    let failure = world.block_on(Invocation::Upgrade(Some(file)).run(&context)).unwrap_err();
     assert!(failure.state.as_ref().unwrap().contains("again and serves"), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
@@ -125,7 +125,7 @@ fn a_program_that_was_not_copied_is_not_taken_back() {
     world.told();
     // After the three locks.
     world.hosts.fail_at(3, Fault::Before);
-    let failure = world.run(&Doing::Upgrade(Some(file))).unwrap_err();
+    let failure = world.run(&Invocation::Upgrade(Some(file))).unwrap_err();
     assert!(failure.what.contains("could not be copied"), "{failure}");
     assert!(!world.told().contains("did not come back"));
 }
@@ -138,7 +138,7 @@ fn a_verb_ends_when_a_host_has_dropped_its_lock() {
     let before = world.hosts.node("zk3");
     let hosts = world.hosts.clone();
     let context = Context { reporter: Arc::new(Begun(move |_: &str| hosts.drop_locks())), ..world.context() };
-    let failure = world.block_on(Doing::Control(Verb::Restart, &[]).run(&context)).unwrap_err();
+    let failure = world.block_on(Invocation::Control(Verb::Restart, &[]).run(&context)).unwrap_err();
     assert_eq!(failure.exit, exit::LOCKED, "{failure}");
     assert_eq!(world.hosts.node("zk3"), before);
 }
@@ -162,11 +162,11 @@ fn the_files_of_a_server_are_not_removed_that_was_started_since() {
     let world = World::new("started", "zk1 zk2 zk3");
     deployed(&world);
     let running = world.hosts.node("zk3").unwrap().process;
-    world.run(&Doing::Control(Verb::Stop, &[])).unwrap();
+    world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     let hosts = world.hosts.clone();
     let start = move || hosts.change("zk3", |facts| facts.process.clone_from(&running));
     let context = Context { approver: Arc::new(Asked(start)), ..world.context() };
-    let failure = world.block_on(Doing::Destroy.run(&context)).unwrap_err();
+    let failure = world.block_on(Invocation::Destroy.run(&context)).unwrap_err();
     assert!(failure.what.contains("something changed on the hosts"), "{failure}");
     assert!(world.hosts.node("zk3").unwrap().zoo_cfg.is_some());
 }

@@ -11,10 +11,10 @@ fn deployed_apache(world: &World) {
     deployed(world);
 }
 
-fn add_apache(role: Role) -> Doing {
+fn add_apache(role: Role) -> Invocation {
     let (name, host, engine) = ("zk4".into(), "10.0.0.4".into(), Some(Engine::Apache));
     let new = NewMember { name, host, engine, ..NewMember::default() };
-    Doing::Members(MemberChange::Add { new, role })
+    Invocation::Members(MemberChange::Add { new, role })
 }
 
 #[test]
@@ -28,13 +28,13 @@ fn members_of_apache_change_by_reconfig_after_any_fault() {
         world.run(&add_apache(Role::Observer)).unwrap();
         assert_eq!(world.shown(), of_apache("zk1/3 zk2/3 zk3/3 zk4o/3"));
     };
-    let promote = Doing::Members(MemberChange::Convert { name: "zk4".into(), role: Role::Participant });
+    let promote = Invocation::Members(MemberChange::Convert { name: "zk4".into(), role: Role::Participant });
     with_every_fault("apache-promote", observed, &promote, &four);
     let without_third = |world: &World| {
         observed(world);
         world.write(&inventory("zk1 zk2 zk4", RECONFIG));
     };
-    with_every_fault("apache-exchange", without_third, &Doing::Deploy, &of_apache("zk1/3 zk2/3 zk4/3"));
+    with_every_fault("apache-exchange", without_third, &Invocation::Deploy, &of_apache("zk1/3 zk2/3 zk4/3"));
 }
 
 /// As `zkctl add` does it unless it is told otherwise.
@@ -44,7 +44,7 @@ fn a_server_of_zkctl_joins_and_leaves_those_of_apache() {
     deployed_apache(&world);
     world.run(&add("zk4", 4, Role::Participant)).unwrap();
     assert_eq!(world.shown(), "zk1/4 of Apache zk2/4 of Apache zk3/4 of Apache zk4/4");
-    world.run(&Doing::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
+    world.run(&Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
     assert_eq!(world.shown(), "zk1/3 of Apache zk2/3 of Apache zk3/3 of Apache");
 }
 
@@ -57,7 +57,7 @@ fn a_server_is_removed_that_was_never_deployed() {
         world.hosts.change(node, |facts| (facts.cluster_file, facts.node_file) = (None, None));
     }
     let remove = MemberChange::Remove { name: "zk3".into(), gone: false };
-    let status = world.run(&Doing::Members(remove)).unwrap().status.unwrap();
+    let status = world.run(&Invocation::Members(remove)).unwrap().status.unwrap();
     assert_eq!(world.shown(), "zk1/2 of Apache zk2/2 of Apache");
     assert_eq!(status.nodes.len(), 2, "it has left");
 }
@@ -75,7 +75,7 @@ fn a_server_of_apache_goes_on_on_another_host_and_nothing_is_left_to_do() {
     world.write(&inventory("zk1 zk2 zk3", RECONFIG));
     let summary = world.run(&replace).unwrap().status.unwrap().summary;
     assert!(summary.contains("3 of 3 voters serve"), "{summary}");
-    assert!(world.run(&Doing::Deploy).unwrap().plan.is_empty());
+    assert!(world.run(&Invocation::Deploy).unwrap().plan.is_empty());
 }
 
 /// Each refusal changes nothing, and says what to write.
@@ -85,7 +85,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     deployed_apache(&world);
     let refused = |settings: &str, nodes: &str| {
         world.write(&inventory(nodes, settings));
-        let failure = world.run(&Doing::Deploy).unwrap_err();
+        let failure = world.run(&Invocation::Deploy).unwrap_err();
         assert_eq!(world.shown(), "zk1/3 of Apache zk2/3 of Apache zk3/3 of Apache");
         failure.to_string()
     };
@@ -102,7 +102,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     let processes = ["zk1", "zk2"].map(|name| (name, world.hosts.node(name).unwrap().process));
     world.lose(1..=2);
     world.write(&inventory("zk3", RECONFIG));
-    let said = world.run(&Doing::DeployWithout(&[1, 2])).unwrap_err().to_string();
+    let said = world.run(&Invocation::DeployWithout(&[1, 2])).unwrap_err().to_string();
     assert!(said.contains("In each zoo.cfg, write a `server.N` line"), "{said}");
     world.hosts.heal();
     for (name, process) in processes {

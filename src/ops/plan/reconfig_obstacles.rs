@@ -7,14 +7,16 @@ use super::Obstacle;
 use super::converge::Goal;
 use crate::agent::allows_reconfig;
 use crate::facts::{NodeView, Service, live_members};
-use crate::inventory::{Engine, Node};
+use crate::inventory::Node;
 use zkctl_proto::config::{MemberList, Properties};
 
 /// Everything that is in the way. `loses_writes`: most voters are gone for good, and the others are to go on without them.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Obstacle> {
     let wanted = goal.ensemble.members();
-    let Some(now) = live_members(views).filter(|_| views.iter().any(is_apache)) else { return Vec::new() };
-    if !views.iter().any(|view| has_dynamic_file(zoo_cfg(view)) || allows(&view.node)) {
+    let Some(now) = live_members(views).filter(|_| views.iter().any(uses_dynamic_files)) else {
+        return Vec::new();
+    };
+    if !views.iter().any(|view| has_dynamic_file(view.zoo_cfg().unwrap_or_default()) || allows(&view.node)) {
         let changes = !now.is_same_but_for_clients(&wanted);
         return if changes { static_beside_reconfigured(views).collect() } else { Vec::new() };
     }
@@ -46,22 +48,20 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
 }
 
 /// Whether an Apache server with this zoo.cfg has to be told all members again to join: its dynamic file lacks it.
-pub(super) fn has_to_join_anew(view: &NodeView, zoo_cfg: &str) -> bool {
+pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str) -> bool {
     let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some());
     let serves = matches!(view.service(), Service::As(_));
-    view.node.engine == Engine::Apache && has_dynamic_file(zoo_cfg) && !serves && !is_named()
+    view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
 }
 
 /// Whether Apache's server runs there, or would be started.
-fn is_apache(view: &NodeView) -> bool {
-    view.runs_apache() || (!view.is_running() && view.is_deployed() && view.node.engine == Engine::Apache)
+fn uses_dynamic_files(view: &NodeView) -> bool {
+    let would_start = !view.is_running() && view.is_deployed();
+    view.runs(|engine| engine.rewrites_zoo_cfg)
+        || (would_start && view.node.engine.profile().rewrites_zoo_cfg)
 }
 
-fn zoo_cfg(view: &NodeView) -> &str {
-    view.facts.as_ref().ok().and_then(|facts| facts.zoo_cfg.as_deref()).unwrap_or_default()
-}
-
-fn has_dynamic_file(zoo_cfg: &str) -> bool {
+pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {
     Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
 }
 
@@ -76,7 +76,7 @@ fn allows(node: &Node) -> bool {
 
 /// Whether a server checks no ACL. One that is not known has no say.
 fn skips_acl(view: &NodeView) -> bool {
-    let has = Properties::parse("", zoo_cfg(view)).unwrap_or_default();
+    let has = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
     !view.is_running() || has.get("skipACL").is_some_and(|entry| entry.value.trim() == "yes")
 }
 
@@ -84,7 +84,7 @@ fn skips_acl(view: &NodeView) -> bool {
 fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
     let (what, fix) = if !allows(&view.node) {
         ("the inventory does not have `reconfigEnabled: true` for it", "write that into `config:`")
-    } else if view.is_deployed() && !allows_reconfig(zoo_cfg(view)) {
+    } else if view.is_deployed() && !allows_reconfig(view.zoo_cfg().unwrap_or_default()) {
         ("its zoo.cfg does not have reconfigEnabled=true yet", "leave the members as they are")
     } else {
         return None;
@@ -101,7 +101,7 @@ fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
 fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
     let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
     let any = views.iter().any(decided);
-    views.iter().filter(move |view| any && is_apache(view)).map(|view| {
+    views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
         let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed theirs while they ran";
         let fix = "let one kind of server run all nodes before the members change: `zkctl migrate`";
         Obstacle::new(&view.node.name, what.into(), fix)
@@ -110,13 +110,16 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstac
 
 /// Nodes whose client port the member list says, and the inventory says otherwise.
 fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
-    views.iter().filter(|view| view.in_inventory && view.runs_apache()).filter_map(|view| {
-        let port = now.get(view.node.sid)?.client.as_ref()?.port;
-        let wanted = view.node.client_port;
-        (port != wanted).then(|| {
-            let what = format!("its client port is {port} in the member list, and {wanted} in the inventory");
-            let fix = "correct the inventory, or change the port with `reconfig` in `zkctl shell`";
-            Obstacle::new(&view.node.name, what, fix)
-        })
-    })
+    views.iter().filter(|view| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg)).filter_map(
+        |view| {
+            let port = now.get(view.node.sid)?.client.as_ref()?.port;
+            let wanted = view.node.client_port;
+            (port != wanted).then(|| {
+                let what =
+                    format!("its client port is {port} in the member list, and {wanted} in the inventory");
+                let fix = "correct the inventory, or change the port with `reconfig` in `zkctl shell`";
+                Obstacle::new(&view.node.name, what, fix)
+            })
+        },
+    )
 }

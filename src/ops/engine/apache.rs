@@ -1,0 +1,178 @@
+//! Apache ZooKeeper, run through its zkServer.sh.
+
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use uzers::os::unix::UserExt as _;
+
+use super::{Driver, Installation, Layout, Profile};
+use zkctl_proto::format::files::UNTRUSTED;
+
+/// Prefix of the release names of Apache ZooKeeper.
+pub const APACHE_RELEASE: &str = "apache-";
+/// The name of Apache ZooKeeper's archive in a host's `programs/RELEASE`.
+pub const ARCHIVE: &str = "apache.tar.gz";
+
+pub(super) static PROFILE: Profile = Profile {
+    word: "apache",
+    title: "Apache ZooKeeper",
+    installation: Installation::Archive,
+    package_file: ARCHIVE,
+    may_be_foreign: true,
+    runs_on_jvm: true,
+    reads_zkctl_settings: false,
+    takes_admin_commands: false,
+    rewrites_zoo_cfg: true,
+    counts_joining_observers: false,
+    needs_initialize_file: false,
+    runs_on_full_disk: true,
+    has_reliable_digest: false,
+    tls_settings: &[
+        // The default NIO factory has no TLS.
+        ("serverCnxnFactory", "org.apache.zookeeper.server.NettyServerCnxnFactory"),
+        // zkctl's server always reloads certificates.
+        ("client.certReload", "true"),
+        ("sslQuorumReloadCertFiles", "true"),
+    ],
+    // A JVM takes several seconds on a busy host.
+    start_timeout: Duration::from_secs(30),
+    launcher_exits: true,
+    driver: &Apache,
+};
+
+/// Markers that zkctl's server leaves in an incomplete database, which the leader's must replace.
+const INCOMPLETE: [&str; 3] = [UNTRUSTED, "zkctl.installing", "zkctl.replacing"];
+/// Prefixes of files that zkctl's server has set aside. They are no markers, and are kept.
+const SET_ASIDE: [&str; 2] = ["zkctl.damaged.", "zkctl.replaced."];
+/// The variable from which zkServer.sh takes JVM flags.
+const JVM_FLAGS: &str = "SERVER_JVMFLAGS";
+
+/// The file that keeps the JVM flags from a stop to the next start.
+fn saved_flags(node: &Layout<'_>) -> String {
+    format!("{}/run/jvm-settings", node.dir)
+}
+
+struct Apache;
+
+impl Driver for Apache {
+    fn unit_command(&self, node: &Layout<'_>, _: &str, _: bool) -> Vec<String> {
+        vec![format!("{}/bin/zkServer.sh", node.dir), "start-foreground".into(), node.zoo_cfg.clone()]
+    }
+
+    /// Runs zkServer.sh in a login shell, whose profile finds Java.
+    fn detached_command(&self, node: &Layout<'_>) -> Result<Command, String> {
+        let script = node.script.as_deref().ok_or("the inventory does not say how Apache's server is started; add `service: { unit: NAME.service }` or \
+             `service: { script: /PATH/bin/zkServer.sh }`")?;
+        if !Path::new(script).is_file() {
+            return Err(format!("there is no file {script}"));
+        }
+        let mut command = Command::new("bash");
+        command.args(["-l", "-c", r#"exec "$0" start "$1""#, script, &node.zoo_cfg]);
+        // A login shell reads the files of the user whose home it is told, and the script names its output after the user.
+        if let Some(user) = node.user.and_then(uzers::get_user_by_name) {
+            command.env("HOME", user.home_dir()).env("USER", user.name()).env("LOGNAME", user.name());
+        }
+        command.env("ZOO_LOG_DIR", node.logs).process_group(0);
+        command.envs(fs::read_to_string(saved_flags(node)).map(|settings| (JVM_FLAGS, settings)));
+        Ok(command)
+    }
+
+    /// The log that was written last. Its name contains the user and the host.
+    fn log_file(&self, logs: &Path) -> Option<PathBuf> {
+        let files = fs::read_dir(logs).ok()?.flatten().filter_map(|entry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_log = name.starts_with("zookeeper") && (name.ends_with(".log") || name.ends_with(".out"));
+            // Its tools log there, too.
+            let is_log = is_log && !name.contains("-cli-");
+            let meta = entry.metadata().ok().filter(|meta| is_log && meta.is_file() && meta.len() > 0)?;
+            Some((meta.modified().ok()?, entry.path()))
+        });
+        files.max().map(|(_, path)| path)
+    }
+
+    /// Apache ZooKeeper ignores zkctl's markers, and would vote with a database that has lost txns.
+    fn check_database(&self, node: &Layout<'_>) -> Result<(), String> {
+        let is_marked = |mark: &&&str| Path::new(node.data).join("version-2").join(mark).exists();
+        match INCOMPLETE.iter().find(is_marked) {
+            None => Ok(()),
+            Some(mark) => Err(format!(
+                "{}/version-2/{mark} says that this database is not whole, and Apache's server would vote with it; let zkctl's server \
+             run until it serves, then try again",
+                node.data
+            )),
+        }
+    }
+
+    /// Removes the markers of zkctl's server, which are wrong once Apache ZooKeeper has written to the database.
+    fn before_start(&self, node: &Layout<'_>) -> Result<(), String> {
+        for dir in [node.data, node.txlog] {
+            for entry in fs::read_dir(format!("{dir}/version-2")).into_iter().flatten().flatten() {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let is_mark =
+                    name.starts_with("zkctl.") && !SET_ASIDE.iter().any(|aside| name.starts_with(aside));
+                if is_mark {
+                    let path = entry.path();
+                    let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+                    let removed = if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+                    removed.map_err(|error| format!("removing {}: {error}", path.display()))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves the JVM flags for the next start. The operator who ran `zkServer.sh start` may have had some in the environment, such
+    /// as the heap size or jute.maxbuffer; the process's environment has them as the script completed them.
+    fn before_signal(&self, node: &Layout<'_>, pid: i32) -> Result<(), String> {
+        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+        let environment = String::from_utf8_lossy(&environment);
+        let Some(settings) =
+            environment.split('\0').find_map(|line| line.strip_prefix(JVM_FLAGS)?.strip_prefix('='))
+        else {
+            return Ok(());
+        };
+        // The script puts its own before them at each start.
+        let words: Vec<&str> = settings.split_ascii_whitespace().collect();
+        let last = |(i, word): &(usize, &&str)| !words[i + 1..].contains(*word);
+        let words: Vec<&str> = words.iter().enumerate().filter(last).map(|(_, word)| *word).collect();
+        let path = saved_flags(node);
+        fs::create_dir_all(format!("{}/run", node.dir))
+            .and_then(|()| fs::write(&path, words.join(" ")))
+            .map_err(|error| format!("writing {path}: {error}"))
+    }
+
+    /// Removes the pid file, as `zkServer.sh stop` does: the script starts no server while any process has that id.
+    fn after_exit(&self, node: &Layout<'_>, pid: i32) {
+        let file = format!("{}/zookeeper_server.pid", node.data);
+        if fs::read_to_string(&file).is_ok_and(|text| text.trim() == pid.to_string()) {
+            let _ = fs::remove_file(file);
+        }
+    }
+
+    /// The server writes txns to a directory that it would not read after a restart.
+    fn problem(
+        &self,
+        node: &Layout<'_>,
+        open_files: &mut dyn Iterator<Item = PathBuf>,
+    ) -> Option<(String, String)> {
+        let is_log = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name.starts_with("log.") && path.parent().is_some_and(|dir| dir.ends_with("version-2"))
+        };
+        let log = Box::new(open_files).find(is_log)?;
+        let (dir, txlog) = (log.parent()?.parent()?, node.txlog);
+        if fs::canonicalize(txlog).is_ok_and(|txlog| txlog == fs::canonicalize(dir).unwrap_or_default()) {
+            return None;
+        }
+        let dir = dir.display();
+        Some((
+            format!(
+                "its server writes txns to {dir}. Once it is restarted, it reads {txlog} and has lost them"
+            ),
+            format!("write `dataLogDir={dir}` into its zoo.cfg, and `txlog: {dir}` into the inventory"),
+        ))
+    }
+}
