@@ -1,10 +1,8 @@
-//! Carries out a plan, step by step, in the order shown.
+//! Executes a plan step by step, in the order shown.
 //!
-//! Before each step the facts are gathered and the plan is made anew. Its first step is the one to do, if the operator has
-//! agreed to it: so what a step needs is always true when it begins, and a step that has no effect is noticed. After a
-//! step that starts a server, a write must have been acknowledged through it.
-//!
-//! Deliberately absent: deciding what to do (`plan`).
+//! Before each step the facts are gathered and the plan is made again. Its first step runs only if the operator agreed to it.
+//! So a step's preconditions hold when it begins, and a step without effect is noticed. A step that starts a server is done
+//! when a write has been acknowledged through that server.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,13 +28,13 @@ use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::order::{self, Order};
 
-/// How long a server may take until it serves again. After some changes the original needs initLimit ticks.
+/// Longest wait for a started server to serve. After some changes Apache ZooKeeper needs initLimit ticks.
 const SERVE: Duration = Duration::from_secs(60);
-/// How long the others may take to acknowledge writes again after a server has left.
+/// Longest wait for the others to acknowledge writes again after a server has left.
 const ELECT: Duration = Duration::from_secs(20);
-/// How long to ask again a host that has stopped answering, before its steps count as unfinished.
+/// How long an unresponsive host is retried before its steps count as unfinished.
 const SILENCE: Duration = Duration::from_secs(10);
-/// How long stopping and starting may take on the host.
+/// Timeout of a request that starts, stops or configures a server.
 const CONTROL: Duration = Duration::from_secs(100);
 /// Lines of a server's log that a failure shows.
 const LOG_LINES: usize = 12;
@@ -44,33 +42,33 @@ const LOG_LINES: usize = 12;
 const AGAIN: &str = "run the same command again; it goes on from here";
 const FIX_AND_REPEAT: &str = "mend the cause and run the same command again; it goes on from here";
 
-/// What the files of all nodes have in common.
+/// What all nodes of one step share.
 struct StepContext {
     /// Whether a new ensemble begins.
     initialize: bool,
-    /// Whether the servers forget what members the ensemble has decided on.
+    /// Whether the servers discard their stored member list.
     forget_members: bool,
     cluster_file: String,
     /// The node that leads now.
     leader: Option<Node>,
-    /// What the nodes' files are to be after this step.
+    /// The desired state of the nodes' files after this step.
     goal: Option<Goal>,
 }
 
-/// Makes the rest of a plan from new facts.
+/// Plans the remaining steps from fresh facts.
 pub type Planner = Arc<dyn Fn(&[NodeView]) -> Plan + Send + Sync>;
 
-/// Carries out plans.
+/// Executes plans.
 #[derive(Clone)]
 pub struct Executor {
     pub ensemble: Arc<Ensemble>,
     pub fleet: Arc<Fleet>,
     pub planner: Planner,
-    /// What the nodes' files are to be; absent for verbs that change none.
+    /// The desired state of the nodes' files; absent for commands that change none.
     pub goal: Option<Arc<Goal>>,
-    /// The program that hosts without an agent get.
+    /// The binary for hosts without an agent.
     pub agent: Arc<Program>,
-    /// The program for servers: the same, unless the operator named another.
+    /// The binary for servers: `agent`, unless the operator named another.
     pub program: Arc<Program>,
     /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
     pub archive: Option<Arc<Program>>,
@@ -80,13 +78,13 @@ pub struct Executor {
 }
 
 impl Executor {
-    /// Carries out a plan that the operator has agreed to. `views` are facts gathered since. Succeeds only if in the end every host
-    /// with a step in the plan answers, and nothing is left to do there.
+    /// Executes a plan that the operator agreed to, given facts gathered since. Succeeds only if, in the end, every host with a
+    /// step in the plan responds and has nothing left to do.
     pub async fn run(&self, agreed: &Plan, mut views: Vec<NodeView>) -> Result<(), Failure> {
         let mut done = 0;
         let mut silent_since = None;
         let mut may_reconfigure = false;
-        // An election at the wrong moment can cost another restart or two, but not without end.
+        // An election at the wrong moment can cost an extra restart or two; this bounds them.
         let most = agreed.steps.len() * 2 + 4;
         loop {
             let plan = (self.planner)(&views);
@@ -128,8 +126,8 @@ impl Executor {
         }
     }
 
-    /// Sees whether members may be changed, before a server is stopped that a new one is to replace. This needs a program on the
-    /// hosts.
+    /// Checks that a reconfig is permitted before the server to be replaced is stopped. The check needs an agent, so uploads
+    /// run first.
     pub async fn prepare(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
         if !needs_client_reconfig(views) {
             return Ok(());
@@ -207,7 +205,7 @@ impl Executor {
         }
     }
 
-    /// Tells the running servers which others are about to join. With TLS they accept no strangers.
+    /// Tells the running servers which addresses are about to join. With TLS they refuse unknown peers.
     async fn announce(&self, nodes: &[NodeView], views: &[NodeView]) {
         let members = facts::live_members(views);
         let is_member = |view: &&NodeView| {
@@ -221,12 +219,12 @@ impl Executor {
         }
         let order = Order::Expect(new).to_string();
         for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
-            // Servers of earlier releases do not know the order, and accept strangers.
+            // Servers of earlier releases reject the command, but accept unknown peers anyway.
             let _ = self.order(&view.node, order.clone(), "").await;
         }
     }
 
-    /// Does the same to several nodes at once. Every failure is reported, the first is the result.
+    /// Runs `work` for several nodes concurrently. Reports every failure, and returns the first.
     async fn each<F, W>(&self, views: &[NodeView], work: F) -> Result<(), Failure>
     where
         F: Fn(Executor, NodeView) -> W,
@@ -259,7 +257,7 @@ impl Executor {
         self.reporter.report(&Event::Working { node: node.name.clone(), text: text.into() });
     }
 
-    /// Copies the programs to a host that it lacks: the agent, and what a node's release is made from.
+    /// Uploads what a host lacks: the agent, and the binary or archive of its nodes' release.
     async fn upload(&self, view: &NodeView) -> Result<String, Failure> {
         let installed = |program: &&Arc<Program>| view.has_program(&program.release);
         let agent = Some(&self.agent).filter(|_| view.host.agent.is_none());
@@ -291,7 +289,7 @@ impl Executor {
             return self.switch(node, release).await;
         }
         if !view.in_inventory {
-            // It goes on as it is.
+            // A node outside the inventory keeps its configuration.
             let (node, cluster_file) = (NodeSpec::of(&self.ensemble, node), to.cluster_file.clone());
             return self
                 .apply(&view.node, &Request::Note { node, cluster_file }, "its files could not be written")
@@ -308,7 +306,7 @@ impl Executor {
         let for_apache = files.apache.into_iter();
         let for_apache =
             for_apache.map(|(name, text)| file(format!("{}/{name}", node.paths.conf()), text, 0o644));
-        // An Apache server may write its zoo.cfg at any time.
+        // Apache ZooKeeper may rewrite its zoo.cfg at any time, so an unchanged one is not sent.
         let is_new = !rewrites_zoo_cfg(view) || view.zoo_cfg() != Some(&files.zoo_cfg);
         let zoo_cfg = file(node.paths.zoo_cfg(), files.zoo_cfg, if secret { 0o640 } else { 0o644 });
         let (certificates, _) = goal.certificate_files(view);
@@ -337,7 +335,7 @@ impl Executor {
         self.apply(node, &request, "its program could not be changed").await
     }
 
-    /// Sends a request that changes a node's files. Returns what was changed; `failed` says what did not happen.
+    /// Sends a request that changes a node's files, and returns the changes. `failed` is the error message.
     async fn apply(&self, node: &Node, request: &Request, failed: &str) -> Result<String, Failure> {
         match self.fleet.ask(&self.ensemble, node, request, CONTROL).await {
             Ok(Response::Applied(changed)) => Ok(changed.join(", ")),
@@ -377,7 +375,7 @@ impl Executor {
         })
     }
 
-    /// How a server with a damaged log goes on if there is no other one that has the txns.
+    /// Recovery advice for a corrupt txn log on the only voter, where no other server has the txns.
     fn repair_alone(&self, node: &Node, answer: &str) -> Option<String> {
         let log = answer.split_whitespace().find(|word| word.starts_with("log."))?;
         let is_alone = self.ensemble.voters().count() == 1 && answer.contains("zkctl txnlog repair");
@@ -392,7 +390,7 @@ impl Executor {
         })
     }
 
-    /// Lets the present leader hand over to a node.
+    /// Transfers leadership to a node.
     async fn lead(&self, node: &Node, leader: Option<&Node>) -> Result<String, Failure> {
         let failed = "leadership was not handed over";
         let Some(leader) = leader else {
@@ -402,8 +400,7 @@ impl Executor {
         self.order(leader, order, failed).await.map(|_| "leads".into())
     }
 
-    /// Lets the leader change the members. Before that, all servers are told which ids have been taken over: a server that
-    /// was replaced may return.
+    /// Has the leader run a reconfig. First all servers learn which ids were taken over, because a replaced server may return.
     async fn reconfigure(
         &self,
         step: &Step,
@@ -438,7 +435,7 @@ impl Executor {
         self.await_ensemble_write("the members had changed").await
     }
 
-    /// Sees whether Apache's servers let the members be changed, before anything is begun for that.
+    /// Checks that Apache ZooKeeper permits the plan's reconfigs, before anything is changed for them.
     async fn may_reconfigure(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
         let reconfigures = plan.steps.iter().any(|step| step.action == Action::Reconfigure);
         if !reconfigures || !needs_client_reconfig(views) {
@@ -448,8 +445,8 @@ impl Executor {
         self.reconfigure_as_client(views, None, failed).await.map(drop)
     }
 
-    /// Asks a server for a reconfig, as a client does. Rather a voter that stays one and does not lead: others end their connections
-    /// before they answer.
+    /// Requests a reconfig as a client. Prefers a follower that stays a voter: other servers close the connection before they
+    /// reply.
     async fn reconfigure_as_client(
         &self,
         views: &[NodeView],
@@ -472,7 +469,8 @@ impl Executor {
         self.ordered(&view.node, &Request::ReconfigureAsClient { node, auth, members }, failed).await
     }
 
-    /// Waits until Apache's servers have written the members into their files. What is written there meanwhile would be lost.
+    /// Waits until Apache ZooKeeper's servers have written the new members to their files. They would overwrite anything
+    /// written earlier.
     async fn wait_for_files(&self, members: &MemberList, version: Option<u64>) {
         let begun = Instant::now();
         loop {
@@ -488,7 +486,7 @@ impl Executor {
         }
     }
 
-    /// Gives a server an order and answers what it says.
+    /// Sends an admin command to a server, and returns its reply.
     async fn order(&self, node: &Node, order: String, failed: &str) -> Result<String, Failure> {
         let request = Request::Order { node: NodeSpec::of(&self.ensemble, node), order };
         self.ordered(node, &request, failed).await
@@ -535,7 +533,7 @@ impl Executor {
         }
     }
 
-    /// Waits until writes are acknowledged after something.
+    /// Waits until the ensemble acknowledges writes again. `after` names the event for the error message.
     async fn await_ensemble_write(&self, after: &str) -> Result<(), Failure> {
         let begun = Instant::now();
         loop {
@@ -577,7 +575,7 @@ impl Executor {
         failure
     }
 
-    /// Adds the state things are in.
+    /// Adds to a failure whether writes are acknowledged, and which nodes are not done.
     async fn with_state(&self, mut failure: Failure, plan: &Plan) -> Failure {
         let views = facts::gather(&self.fleet, &self.ensemble, true, Patience::ForAnswers(ANSWER)).await;
         let writes = if facts::acknowledges_writes(&views) {
@@ -591,7 +589,7 @@ impl Executor {
     }
 }
 
-/// Refuses to go on if a host has dropped its lock, as it does when this program was suspended for a minute.
+/// Fails if a host has released its lock, as happens when this process was suspended for a minute.
 pub async fn keeps_locks(fleet: &Fleet, ensemble: &Ensemble, nodes: &[Node]) -> Result<(), Failure> {
     let lost = fleet.lost_locks(ensemble, nodes).await;
     if lost.is_empty() {
@@ -601,9 +599,10 @@ pub async fn keeps_locks(fleet: &Fleet, ensemble: &Ensemble, nodes: &[Node]) -> 
     Err(Failure::new(exit::LOCKED, what).state("no other step was begun").next(AGAIN))
 }
 
-/// The nodes with a step in the plan whose hosts do not answer now. A new plan has no steps for them, done or not.
+/// A failure for the planned nodes whose hosts do not respond now. A new plan has no steps for them, whether they are done or
+/// not.
 fn unconfirmed(agreed: &Plan, views: &[NodeView]) -> Option<Failure> {
-    // The leader answers for all servers that a reconfig concerns.
+    // A reconfig is confirmed by the leader, not by the servers that it concerns.
     let steps = || agreed.steps.iter().filter(|step| step.action != Action::Reconfigure);
     let silent = views.iter().filter(|view| steps().any(|step| step.nodes.contains(&view.node.name)));
     let silent =
@@ -615,7 +614,7 @@ fn unconfirmed(agreed: &Plan, views: &[NodeView]) -> Option<Failure> {
     })
 }
 
-/// Whether an Apache server leads. It takes no orders.
+/// Whether the leader has no control socket, so that a reconfig must be requested as a client.
 fn needs_client_reconfig(views: &[NodeView]) -> bool {
     views.iter().any(|view| leads(view) && view.runs(|engine| !engine.takes_admin_commands))
 }
@@ -628,7 +627,7 @@ fn unexpected(response: &Response) -> String {
     format!("the agent answered something else: {}", serde_json::to_string(response).unwrap_or_default())
 }
 
-/// The next step is none that was agreed to.
+/// The failure when the next step is not covered by the plan that the operator agreed to.
 fn disagreed(agreed: &Plan, step: &Step) -> Failure {
     if step.writes > agreed.worst() {
         let what = format!(

@@ -1,31 +1,17 @@
-//! Operating ensembles: facts, plan, steps.
+//! Operates ZooKeeper ensembles: gather facts, make a plan, execute its steps. Each layer uses only those below it.
 //!
-//! | module | owns |
+//! | layer | modules |
 //! |---|---|
-//! | `inventory` | what an ensemble is to be, and edits of that text |
-//! | `template` | how templates are read |
-//! | `render` | the files of a node |
-//! | `monitoring` | the files for Prometheus and Grafana |
-//! | `import` | ensembles that zkctl did not set up |
-//! | `found_file` | changes to a zoo.cfg that somebody else wrote |
-//! | `jvm_settings` | settings on the command line of Apache's servers |
-//! | `agent` | what zkctl does on a node's own host |
-//! | `transport` | reaching hosts |
-//! | `facts` | what is true of hosts and servers |
-//! | `named_files` | files on hosts that settings name |
-//! | `plan` | facts and a goal to literal steps: pure |
-//! | `check` | what would make a deploy fail or a server slow: pure |
-//! | `backup` | copying a database from a host, and putting one in the place of others |
-//! | `authority` | the cluster's certificate authority |
-//! | `archive` | Apache ZooKeeper's archive on the operator's machine |
-//! | `audit` | who changed what |
-//! | `execute` | carrying out steps, each proven by a write |
-//! | `status` | facts to a verdict: pure |
-//! | `verbs` | a goal and a question to the operator |
-//! | `event`, `failure` | what operations report, ask, and say when they fail |
+//! | commands | `verbs` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `files` |
+//! | one run of a command | `job`: context, connections, locks, audit log |
+//! | execution | `execute`: runs the steps, each verified by a write; `status`, `audit`, `event` |
+//! | planning (pure) | `plan`: from facts and a goal to steps; `render` and `monitoring`: the files to write |
+//! | facts | `facts`: the state of hosts and servers; `transport`: ssh and local hosts |
+//! | on the host | `agent`: probes, writes files, starts and stops the server |
+//! | desired state | `inventory`; `engine`: what differs between Apache ZooKeeper and zkctl's server |
 //!
-//! Deliberately absent: printing and prompting (`cli`), and any private record by which verbs decide: the inventory and the hosts
-//! are the truth.
+//! This crate neither prints nor prompts. It keeps no private state to decide by: the inventory and the hosts are the only
+//! sources of truth.
 
 pub mod agent;
 

@@ -1,8 +1,7 @@
-//! From a typed ensemble to the files of its nodes: zoo.cfg, myid, systemd unit.
+//! Renders a node's files: zoo.cfg, myid and the systemd unit.
 //!
-//! Templates are embedded and can be overridden by a directory. Undefined values are errors; every
-//! rendered zoo.cfg is read back by the server's own parser and must say what the inventory says.
-//! Deliberately absent: sending anything anywhere.
+//! Templates are embedded, and a directory can override them. Undefined values are errors. Every rendered zoo.cfg is parsed
+//! back with the server's parser, and must match the inventory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,35 +20,23 @@ use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, names_member
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rendered {
-    /// zoo.cfg.
     pub zoo_cfg: String,
-    /// myid.
     pub my_id: String,
     /// The systemd unit, for hosts that have systemd.
     pub unit: String,
-    /// What an Apache server that zkctl installs reads beside zoo.cfg, by name.
+    /// The contents of `Apache::FILES` by name, if zkctl installs Apache ZooKeeper.
     pub apache: Vec<(&'static str, String)>,
 }
 
 /// Why a file could not be rendered.
 #[derive(Debug, Error)]
 pub enum RenderError {
-    /// A template is wrong or names something that is not there.
+    /// A template is invalid, or uses an undefined value.
     #[error("template {name}: {reason}")]
-    Template {
-        /// The template's file name.
-        name: String,
-        /// What minijinja said.
-        reason: String,
-    },
-    /// The server would not take the result.
+    Template { name: String, reason: String },
+    /// The server would refuse the rendered zoo.cfg.
     #[error("the zoo.cfg rendered for {node} would not start:\n{reason}")]
-    Refused {
-        /// The node.
-        node: String,
-        /// What the server's parser said.
-        reason: String,
-    },
+    Refused { node: String, reason: String },
 }
 
 const STANDALONE: &str = "standaloneEnabled";
@@ -63,7 +50,7 @@ const APACHE: [(&str, &str); 3] = [
     ("log4j.properties.j2", include_str!("../../templates/log4j.properties.j2")),
 ];
 
-/// The scripts that stand beside the binary, with the original's names.
+/// The scripts that are installed beside the binary, named as Apache ZooKeeper's.
 pub const SCRIPTS: &[(&str, &str)] = &[
     ("zkServer.sh", include_str!("../../templates/zkServer.sh")),
     ("zkCli.sh", include_str!("../../templates/zkCli.sh")),
@@ -78,7 +65,7 @@ pub struct Renderer {
 }
 
 impl Renderer {
-    /// The embedded templates, those in `directory` in their place.
+    /// Loads the embedded templates, or their overrides in `directory`.
     pub fn new(directory: Option<&Path>) -> Result<Renderer, RenderError> {
         let mut environment = environment().map_err(|e| template(ZOO_CFG, &e))?;
         for (name, embedded) in [
@@ -102,16 +89,15 @@ impl Renderer {
         Ok(Renderer { environment, secrets: BTreeSet::new() })
     }
 
-    /// Never shows the values of these keys either.
+    /// Treats the values of these keys as secrets too.
     pub fn hide(mut self, secrets: BTreeSet<String>) -> Renderer {
         self.secrets.extend(secrets);
         self
     }
 
-    /// Settings that the server ignores or reads otherwise than meant, each once.
+    /// Warnings about settings that the server ignores or may misread, without duplicates.
     pub fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
         let mut out: Vec<String> = Vec::new();
-        // Apache's servers are asked by nobody whether zkctl has a setting.
         for node in ensemble.nodes.iter().filter(|node| node.engine.profile().reads_zkctl_settings) {
             let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
             let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
@@ -125,7 +111,7 @@ impl Renderer {
                 let keys = config.unused.join(", ");
                 add(format!("config: without effect, since zkctl does not have what they tune: {keys}"));
             }
-            // What is no setting concerns the members, whom the inventory's own check has judged.
+            // A warning without a key concerns the members, which the inventory's validation has checked.
             for warning in warnings.into_iter().filter(|warning| warning.key.is_some()) {
                 add(Problem { file: "config".into(), line: None, ..warning }.to_string());
             }
@@ -148,7 +134,7 @@ impl Renderer {
         self.secrets.iter()
     }
 
-    /// Whether files with this text may be read by the server and by root only.
+    /// Whether this text holds a secret, so that only the server and root may read the file.
     pub fn is_secret(&self, text: &str) -> bool {
         text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| self.secrets.contains(key))
     }
@@ -182,7 +168,7 @@ fn template(name: &str, error: &minijinja::Error) -> RenderError {
     RenderError::Template { name: name.into(), reason: format!("{line}{}{detail}", error.kind()) }
 }
 
-/// What templates see; every value is text, since minijinja prints Python's words for the rest.
+/// The values for templates. All are strings, because minijinja prints other types as Python does.
 #[derive(Serialize)]
 struct Context {
     cluster: String,
@@ -214,11 +200,11 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     // Groups and weights go with the members.
     let own = settings(node).filter(|(key, _)| !names_members(key));
     let own = own.map(|(key, value)| BTreeMap::from([("key", escape(key)), ("value", escape(value))]));
-    // One voter is an ensemble all the same: others can join it while it runs.
+    // A single voter still runs as an ensemble, so that others can join without a restart.
     let is_ours = node.engine.profile().reads_zkctl_settings;
     let lone = is_ours && list.voters().count() == 1 && !node.config.contains_key(STANDALONE);
     let lone = lone.then(|| BTreeMap::from([("key", STANDALONE.to_owned()), ("value", "false".to_owned())]));
-    // Without these, a server that was replaced while its host was off could return and vote again. Apache's do not read them.
+    // Without these, a server that was replaced while its host was off could return and vote again.
     let leaving = Some(node).filter(|node| ensemble.node_of(node.sid).is_none());
     let known = ensemble.nodes.iter().chain(leaving).filter(|_| is_ours);
     let joined = known.filter_map(|node| Some((node.sid, node.joined?)));
@@ -246,7 +232,7 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
     }
 }
 
-/// What Apache's scripts are told of Java, as words of a shell.
+/// The values of java.env, quoted for the shell.
 fn java(node: &Node) -> BTreeMap<&'static str, String> {
     let word = |text: &String| format!("'{}'", text.replace('\'', r"'\''"));
     let home = node.apache.java.as_ref().map(|home| ("home", word(home)));
@@ -254,7 +240,7 @@ fn java(node: &Node) -> BTreeMap<&'static str, String> {
     others.into_iter().chain(home).collect()
 }
 
-/// The settings of a node that its zoo.cfg gets, in this order: those that every node has, then its own.
+/// A node's zoo.cfg settings: the common ones first, then its own.
 pub fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
     let fixed =
         SETTINGS.iter().map(|(key, value)| (*key, node.config.get(*key).map_or(*value, String::as_str)));
@@ -288,7 +274,7 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
         out.insert("java", "yes".to_owned());
     }
     if node.service.scope == Scope::System {
-        // A unit with a /tmp of its own would not find a node there.
+        // With PrivateTmp, the server would not see a node that lies in /tmp.
         let in_tmp = |path: &String| ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(path).starts_with(tmp));
         let own_tmp = ![&paths.dir, &paths.data, &paths.txlog, &paths.logs].into_iter().any(in_tmp);
         out.insert("private_tmp", if own_tmp { "yes" } else { "no" }.to_owned());
@@ -297,7 +283,7 @@ fn unit(ensemble: &Ensemble, node: &Node) -> BTreeMap<&'static str, String> {
     out
 }
 
-/// A word of a unit file: quoted, specifiers taken literally.
+/// Quotes a word for a unit file, and escapes specifiers.
 fn unit_word(word: &str) -> String {
     let plain =
         word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.' | '=' | '@'));
@@ -308,7 +294,7 @@ fn unit_word(word: &str) -> String {
     format!("\"{escaped}\"")
 }
 
-/// A value as the properties dialect writes it; the original reads such files as ISO-8859-1.
+/// Escapes a value for a Java properties file, which Apache ZooKeeper reads as ISO-8859-1.
 fn escape(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for (i, c) in value.chars().enumerate() {
@@ -327,7 +313,7 @@ fn escape(value: &str) -> String {
     out
 }
 
-/// The rendered zoo.cfg must be taken by the server and say what the inventory says.
+/// Checks that the server accepts the rendered zoo.cfg, and that it matches the inventory.
 fn read_back(node: &Node, members: &MemberList, rendered: &Rendered) -> Result<(), RenderError> {
     let refused = |reason: String| RenderError::Refused { node: node.name.clone(), reason };
     let draft = Draft::read("zoo.cfg", &rendered.zoo_cfg, &[]);
@@ -441,7 +427,7 @@ mod tests {
     #[test]
     fn a_zoo_cfg_that_would_not_start_is_not_sent() {
         let mut ensemble = ensemble("cluster: c\nnodes: [{name: a, id: 1, host: h}]\n");
-        // As a secret may be that was looked up.
+        // A secret that was looked up may hold such characters.
         ensemble.nodes[0].config.insert("tickTime".into(), "soon".into());
         let error = Renderer::new(None)
             .unwrap()

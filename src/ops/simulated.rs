@@ -1,4 +1,4 @@
-//! Hosts in memory. They do what the agent does, to a model of the ensemble, and fail where a test wants it.
+//! Simulated hosts for tests. They apply the agent's requests to a model of the ensemble, and inject faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,16 +16,16 @@ use zkctl_proto::config::{Draft, MemberList, MyId, names_members, without};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::order::{self, Order};
 
-/// When a call fails.
+/// How a call fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Nothing of it is done.
+    /// It has no effect.
     Before,
-    /// It is done, and the answer is lost.
+    /// It takes effect, and the response is lost.
     After,
-    /// It is done, and from then on the host cannot be reached.
+    /// Like `After`, and the host becomes unreachable.
     Cut,
-    /// It is done and answered. After that the host cannot be reached.
+    /// It succeeds, and then the host becomes unreachable.
     Gone,
 }
 
@@ -41,29 +41,29 @@ struct SimNode {
 
 #[derive(Default)]
 struct State {
-    /// By directory and host.
+    /// By host and directory.
     nodes: BTreeMap<(String, String), SimNode>,
     programs: BTreeMap<String, Vec<String>>,
     unreachable: BTreeSet<String>,
-    /// Programs that end as soon as they are started.
+    /// Releases whose servers exit at once.
     broken: BTreeSet<String>,
     next_pid: i32,
     calls: usize,
     fault: Option<(usize, Fault)>,
     leader: Option<i64>,
-    /// Servers are of a release that changes its members with restarts only.
+    /// The servers cannot reconfig, as in an earlier release.
     is_earlier_release: bool,
     /// What the last reconfig has decided.
     decided: Option<MemberList>,
-    /// Who voted in the lists before that one.
+    /// The members and roles of the lists before that one.
     replaced: BTreeSet<Vec<(Sid, bool)>>,
     /// Servers do not answer `srvr`, as when a client uses up their connections.
     silent: bool,
-    /// Nodes whose servers take orders and do not answer, and hosts that can be reached and answer nothing.
+    /// Nodes whose admin commands hang, and reachable hosts that answer nothing.
     hung: BTreeSet<String>,
-    /// Hosts that run commands and do not say what runs there.
+    /// Hosts that run commands but return no facts.
     mute: BTreeSet<String>,
-    /// How often all connections, and how often all locks, have ended.
+    /// How often all connections were closed, and how often all locks were dropped.
     ended: (usize, usize),
     /// Audit logs by host.
     notes: BTreeMap<String, String>,
@@ -73,7 +73,7 @@ struct State {
 /// Answers a host's commands.
 type Shell = Arc<dyn Fn(&str, &Command) -> Output + Send + Sync>;
 
-/// All hosts that there are.
+/// All simulated hosts.
 #[derive(Clone, Default)]
 pub(crate) struct Hosts {
     state: Arc<Mutex<State>>,
@@ -84,14 +84,14 @@ impl Hosts {
         self.state.lock().unwrap()
     }
 
-    /// The call of this number fails, counted from now; calls that gather facts do not count.
+    /// Makes the call with this number fail, counted from now. Calls that gather facts do not count.
     pub(crate) fn fail_at(&self, call: usize, fault: Fault) {
         let mut state = self.state();
         state.calls = 0;
         state.fault = Some((call, fault));
     }
 
-    /// No call fails any more. Returns whether one did.
+    /// Removes all faults. Returns whether the planned one was injected.
     pub(crate) fn heal(&self) -> bool {
         let mut state = self.state();
         state.unreachable.clear();
@@ -109,7 +109,7 @@ impl Hosts {
         self.state().is_earlier_release = true;
     }
 
-    /// The agents on the hosts understand another zkctl only.
+    /// Removes all agents, as if they were of an incompatible release.
     pub(crate) fn lose_agents(&self) {
         self.state().programs.clear();
     }
@@ -122,7 +122,7 @@ impl Hosts {
         self.state().broken.insert(release.to_owned());
     }
 
-    /// What a node's directory holds. Of two on different hosts, that of the server that runs.
+    /// A node's facts. If two hosts have the node, those of the running server.
     pub(crate) fn node(&self, name: &str) -> Option<NodeFacts> {
         let state = self.state();
         let found = state.nodes.values().filter(|node| node.facts.name == name);
@@ -152,19 +152,19 @@ impl Hosts {
         state.elect();
     }
 
-    /// From now on no server says what it does.
+    /// From now on no server answers `srvr`.
     pub(crate) fn silence(&self) {
         let mut state = self.state();
         state.silent = true;
         state.elect();
     }
 
-    /// From now on this node's server takes orders and does not answer, or this host answers nothing.
+    /// From now on this node's admin commands hang, or this host answers nothing.
     pub(crate) fn hang(&self, name: &str) {
         self.state().hung.insert(name.to_owned());
     }
 
-    /// From now on this host does not say what runs there.
+    /// From now on this host returns no facts.
     pub(crate) fn mute(&self, host: &str) {
         self.state().mute.insert(host.to_owned());
     }
@@ -225,7 +225,7 @@ impl State {
         (registry, model)
     }
 
-    /// Lets the servers find a leader, and notes what every server says then.
+    /// Runs an election, and updates each server's answer.
     fn elect(&mut self) {
         let (registry, mut model) = self.model();
         model.settle();
@@ -277,7 +277,7 @@ impl State {
         if node.facts.process.is_none() {
             let sid = Sid(node.sid);
             let engine = spec.engine.profile();
-            // Apache's servers change their members with restarts, too, unless they are told otherwise.
+            // Without reconfigEnabled, Apache ZooKeeper needs restarts to change its members.
             let is_dynamic = engine.rewrites_zoo_cfg && allows_reconfig(&zoo_cfg);
             let members = match is_dynamic {
                 true => self.dynamic_members(host, spec, &zoo_cfg),
@@ -312,8 +312,8 @@ impl State {
         Response::Started(Started { pid, already: false })
     }
 
-    /// The member list by which an Apache server goes that has a dynamic file: that of the others. One that is not in its own file does
-    /// not start.
+    /// The member list of an Apache ZooKeeper with a dynamic file: that of the others. A server that its own file does not list
+    /// does not start.
     fn dynamic_members(&mut self, host: &str, spec: &NodeSpec, zoo_cfg: &str) -> Option<String> {
         let node = self.node(host, spec);
         let sid = Sid(node.sid);
@@ -337,7 +337,8 @@ impl State {
         observes.then(|| configured.to_dynamic_text())
     }
 
-    /// As `reconfigure`, for a client that says `auth`. An Apache leader does not count observers as voters that have joined.
+    /// Like `reconfigure`, for a client that authenticates with `auth`. An Apache ZooKeeper leader does not count observers
+    /// towards the new quorum.
     fn reconfigure_as_client(&mut self, auth: Option<&str>, members: Option<&str>) -> Response {
         let Some(members) = members.filter(|_| auth == Some("super:x")) else {
             return match auth {

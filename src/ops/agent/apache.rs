@@ -1,5 +1,5 @@
-//! Servers of Apache ZooKeeper. They write nothing about themselves, so /proc shows which one runs, and with which zoo.cfg. Those that
-//! somebody else installed are started by the unit or the script that started them before zkctl came.
+//! Detects running Apache ZooKeeper servers, reads their zoo.cfg, and unpacks their archive. They write no state file, so /proc
+//! shows which one runs with which zoo.cfg.
 
 use std::fs;
 use std::io;
@@ -19,13 +19,13 @@ use zkctl_proto::config::{
     without,
 };
 
-/// The classes that the JVM runs. The path of zoo.cfg follows.
+/// The server's main classes. On the command line, the path of zoo.cfg follows the class.
 const MAIN: [&str; 2] =
     ["org.apache.zookeeper.server.quorum.QuorumPeerMain", "org.apache.zookeeper.server.ZooKeeperServerMain"];
 
 /// The Apache server that runs with this node's zoo.cfg, if one does.
 pub(super) fn running(node: &NodeSpec) -> Option<State> {
-    // /proc is read only where there can be one.
+    // Skip the scan of /proc if the node has no Apache ZooKeeper.
     let java_env = format!("{}/conf/{}", node.dir, Apache::FILES[0]);
     if node.zoo_cfg.is_none() && !Path::new(&java_env).exists() {
         return None;
@@ -59,11 +59,11 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
         (state.bind, state.client_port, state.only_tls) = (client.address, Some(client.port), only_tls);
     }
     let started = SystemTime::now().checked_sub(Duration::from_millis(process::up_ms(&state)));
-    // When a file was written that is dated in the future is not known.
+    // A modification time in the future says nothing.
     let known = |at: SystemTime| if at.elapsed().is_ok() { at } else { SystemTime::UNIX_EPOCH };
     let written = |file: &Path| fs::metadata(file).and_then(|meta| meta.modified()).ok().map(known);
     let by_server = dynamic_file(&text).and_then(|file| written(Path::new(&file)));
-    // What zkctl writes beside zoo.cfg is read at the start, too.
+    // The files that zkctl writes beside zoo.cfg are read at startup too.
     let others = Apache::FILES.iter().map(|name| PathBuf::from(format!("{}/conf/{name}", node.dir)));
     let others = others.filter(|_| node.zoo_cfg.is_none()).filter_map(|file| written(&file));
     let has_read_others =
@@ -76,33 +76,32 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
     Some(state)
 }
 
-/// Whether a server that started then has read the zoo.cfg that was written at `written`. A server that can change its members
-/// writes zoo.cfg itself, at the same time as its dynamic file.
+/// Whether a server has loaded the zoo.cfg that was last modified at `written`. With reconfig enabled, the server rewrites
+/// zoo.cfg itself, together with its dynamic file (`by_server`).
 fn has_read(started: SystemTime, written: SystemTime, by_server: Option<SystemTime>) -> bool {
     const CLOCKS_DIFFER: Duration = Duration::from_secs(1);
     written <= started.max(by_server.unwrap_or(started)) + CLOCKS_DIFFER
 }
 
-/// SHA-256 of the settings that only a restart changes, if the server changes its members while it runs. Then it has written them
-/// into a dynamic file.
+/// SHA-256 of the settings that need a restart, if the server can reconfig. Its members are in a dynamic file then.
 fn settings(zoo_cfg: &str) -> Option<String> {
     (dynamic_file(zoo_cfg).is_some() && allows_reconfig(zoo_cfg)).then(|| settings_sha256(zoo_cfg))
 }
 
-/// Whether a server with this zoo.cfg takes part in a reconfig. Others ignore it, and count votes by their old list.
+/// Whether a server with this zoo.cfg takes part in a reconfig. One that does not keeps counting votes by its old list.
 pub fn allows_reconfig(zoo_cfg: &str) -> bool {
     let has = Properties::parse("", zoo_cfg).unwrap_or_default();
     has.get("reconfigEnabled").is_some_and(|entry| entry.value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// The members in the dynamic file of a server that does not run.
+/// The members in the dynamic file of a stopped server.
 pub(super) fn last_members(zoo_cfg: &str) -> Option<String> {
     let file = dynamic_file(zoo_cfg)?;
     let text = fs::read_to_string(&file).ok()?;
     Some(members_in(&file, &text))
 }
 
-/// What is known of a running server without an agent: how long it has run, and how long ago zoo.cfg was written.
+/// Facts about a running server on a host without an agent, from its pid, its uptime and the age of its zoo.cfg.
 pub fn process_facts(
     (pid, up, age): (i32, Duration, Duration),
     unit: Option<String>,
@@ -110,7 +109,7 @@ pub fn process_facts(
     dynamic: Option<(&str, &str)>,
 ) -> ProcessFacts {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 32);
-    // How old the dynamic file is was not asked.
+    // The age of the dynamic file is unknown here.
     let has_read = has_read(now - up, now - age, dynamic_file(zoo_cfg).map(|_| now - age));
     let client = client(zoo_cfg);
     ProcessFacts {
@@ -143,28 +142,26 @@ fn members(zoo_cfg: &str, dynamic: Option<(&str, &str)>) -> String {
     }
 }
 
-/// The members in a dynamic file, with the version that its name has.
+/// The members in a dynamic file, with the version from the file's name.
 pub fn members_in(file: &str, text: &str) -> String {
     let list = MemberList::from_dynamic_text(file, text).unwrap_or_default();
     MemberList { version: version_of_file_name(file), ..list }.to_dynamic_text()
 }
 
-/// Where clients connect, if zoo.cfg says it, and whether they must use TLS there. Otherwise the dynamic file says it.
+/// The client address in zoo.cfg, and whether it requires TLS. `None` if only the dynamic file has it.
 pub fn client(zoo_cfg: &str) -> Option<(ClientAddress, bool)> {
-    // The rest is as for a server that has no members.
+    // Parse the remaining settings as those of a standalone server.
     let rest = without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled");
     let config = configuration(Some(&rest))?;
     let only_tls = config.client.is_none();
     Some((config.client.or(config.secure_client)?, only_tls))
 }
 
-/// The file of members that a zoo.cfg names.
 fn dynamic_file(zoo_cfg: &str) -> Option<String> {
     Draft::read("zoo.cfg", zoo_cfg, &[]).dynamic_config_file().map(str::to_owned)
 }
 
-/// The configuration that a zoo.cfg gives. Settings that zkctl's own server refuses are left out, unless they say who the members
-/// are.
+/// Parses a zoo.cfg leniently: settings that zkctl's server refuses are dropped, unless they define the members or dataDir.
 pub fn configuration(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
     let read = |text: &str| Draft::read("zoo.cfg", text, &[]).finish(MyId::Unchecked, None);
     let text = zoo_cfg?;
@@ -180,7 +177,7 @@ pub fn configuration(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
     read(&without(text, |key| keys.iter().any(|refused| refused == key))).ok().map(|(config, _)| config)
 }
 
-/// The unit that starts an Apache server which somebody else installed.
+/// The systemd unit of an installation that zkctl did not make.
 pub(super) fn unit(node: &NodeSpec) -> Option<Unit> {
     let name = node.apache.as_ref()?.unit()?.to_owned();
     Some(Unit { name, of_user: false })
@@ -191,7 +188,7 @@ fn is_in_unit(pid: i32, unit: &Unit) -> bool {
     groups.lines().any(|line| line.rsplit('/').next() == Some(&unit.name))
 }
 
-/// Unpacks Apache's archive without its first directory. The server reads the node's own `conf` in the place of the archive's.
+/// Unpacks the archive without its top directory. Its `conf` is replaced by a link to the node's.
 pub(super) fn unpack(archive: &Path, to: &Path) -> io::Result<()> {
     let mut archive = tar::Archive::new(GzDecoder::new(fs::File::open(archive)?));
     for entry in archive.entries()? {
@@ -241,7 +238,7 @@ mod tests {
         assert!(facts.settings_sha256.is_some());
     }
 
-    /// Somebody had changed dataLogDir, and had not restarted the server yet.
+    /// dataLogDir was changed, and the server has not been restarted yet.
     #[test]
     fn a_log_that_the_next_server_would_not_read_is_found() {
         let place = std::env::temp_dir().join(format!("zkctl-elsewhere-{}", std::process::id()));

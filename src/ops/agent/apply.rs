@@ -1,4 +1,4 @@
-//! Making a node's directories, files and links so; what is so already is left alone.
+//! Creates, updates and removes a node's directories, files and links. Every operation is idempotent.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -18,14 +18,13 @@ pub(super) fn at<T>(path: &str, what: &str, result: io::Result<T>) -> Done<T> {
     result.map_err(|error| format!("{what} {path}: {error}"))
 }
 
-/// A user's numbers.
 #[derive(Clone, Copy)]
 pub(super) struct Account {
     pub(super) uid: u32,
     pub(super) gid: u32,
 }
 
-/// Why a server cannot run as the user that the inventory names, and the way out.
+/// Why the server cannot run as `service.user`, and the fix.
 pub(super) struct NoAccount {
     pub(super) what: String,
     pub(super) fix: &'static str,
@@ -37,7 +36,7 @@ impl From<NoAccount> for String {
     }
 }
 
-/// The account a node runs as, when one is named. Only root can make it another than its own.
+/// The account of `service.user`, if one is named. Only root can run the server as another user.
 pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, NoAccount> {
     let Some(name) = node.user.as_deref() else { return Ok(None) };
     let user = uzers::get_user_by_name(name).ok_or_else(|| NoAccount {
@@ -55,14 +54,14 @@ pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, NoAccount> 
     Ok(Some(Account { uid: user.uid(), gid: user.primary_group_id() }))
 }
 
-/// Makes everything so; says what was changed.
+/// Brings the node's files to the requested state. Returns a description of each change.
 pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     let node = &wanted.node;
     let owner = account_of(node)?;
     let mut changed = Vec::new();
-    // Directories above are for everybody's eyes, whatever the caller's umask.
+    // Parent directories must be world-readable, whatever the caller's umask.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    // What root executes and believes stays root's; the server's user gets what the server writes.
+    // What root executes or trusts stays owned by root; the server's user owns only what the server writes.
     for (sub, owner) in [("", None), ("/conf", None), ("/run", owner)] {
         directory(&format!("{}{sub}", node.dir), 0o755, 0o755, owner, &mut changed)?;
     }
@@ -86,12 +85,12 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         if file(spec, owner.filter(|_| Path::new(&spec.path).starts_with(&node.data)))? {
             changed.push(format!("wrote {}", spec.path));
         }
-        // The server's group reads what nobody else may read.
+        // The server reads secret files through its group.
         if let Some(account) = owner.filter(|_| spec.mode & 0o007 == 0) {
             at(&spec.path, "giving", chown(&spec.path, None, Some(account.gid)))?;
         }
     }
-    // The server may run as another user than before.
+    // `service.user` may have changed since the key was written.
     let key = node.certificate();
     if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
         at(&key, "giving", chown(&key, None, Some(account.gid)))?;
@@ -133,21 +132,21 @@ fn remove_unused_certificates(wanted: &ApplyRequest) -> Done<Vec<String>> {
     for path in [node.certificate(), node.authority()] {
         if !lines.entries.iter().any(|entry| entry.value == path) && remove(Path::new(&path))? {
             changed.push(format!("removed {path}"));
-            // Other files there are not zkctl's.
+            // This fails if the directory holds other files, which are not zkctl's.
             let _ = Path::new(&path).parent().map(fs::remove_dir);
         }
     }
     Ok(changed)
 }
 
-/// Writes down who the cluster's nodes are.
+/// Writes `zkctl-cluster.json`.
 pub(super) fn note(node: &NodeSpec, cluster_file: String) -> Done<Vec<String>> {
     let path = node.cluster_file();
     let is_new = file(&FileSpec { path: path.clone(), content: cluster_file, mode: 0o644 }, None)?;
     Ok(is_new.then(|| format!("wrote {path}")).into_iter().collect())
 }
 
-/// Sets aside what a server knows of its members, so that zoo.cfg counts.
+/// Sets aside the member list that the server has stored, so that the one in zoo.cfg applies.
 fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     let path = format!("{}/version-2/{MEMBERS}", node.data);
     if !Path::new(&path).exists() {
@@ -157,8 +156,8 @@ fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     Ok(Some(format!("renamed {path}, so that zoo.cfg says who the members are")))
 }
 
-/// Whether a server gets an id back that another host had meanwhile. Its data misses what was acknowledged there, so a vote
-/// with it could lose that.
+/// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its
+/// vote could lose them.
 fn has_stale_data(wanted: &ApplyRequest) -> bool {
     let node = &wanted.node;
     let joined = |zoo_cfg: &str, id: &str| {
@@ -176,14 +175,14 @@ fn has_stale_data(wanted: &ApplyRequest) -> bool {
         present.is_some() && deployed.is_some_and(|old| !old.engine.profile().reads_zkctl_settings);
     let before = present.or_else(|| fs::read_to_string(retired(&node.zoo_cfg())).ok());
     let is_other = match since {
-        // zoo.cfg of Apache's servers has no such line.
+        // Apache ZooKeeper's zoo.cfg has no `zkctl.joined` line.
         Some(since) if lacks_line => is_older(&node.node_file(), &since),
         since => before.is_some_and(|before| joined(&before, id) != since),
     };
     is_other && Path::new(&node.data).join("version-2").is_dir()
 }
 
-/// Whether a file was last written more than an hour before `time`, the digits of a time in UTC. Clocks may differ by less.
+/// Whether a file was last modified more than an hour, the margin for clock skew, before `time` (UTC, `YYYYMMDDhhmmss`).
 fn is_older(path: &str, time: &str) -> bool {
     let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%S", time);
     let time = time.and_then(|time| jiff::tz::TimeZone::UTC.to_timestamp(time));
@@ -191,8 +190,7 @@ fn is_older(path: &str, time: &str) -> bool {
     matches!((written, time), (Ok(written), Ok(time)) if written + 3600 < time.as_second())
 }
 
-/// Makes a directory with `mode`; one that is there must have what is `needed`. Who keeps others out of data
-/// and logs may.
+/// Creates a directory with `mode`. An existing one gets only the `needed` bits, so that an operator can keep it stricter.
 fn directory(
     path: &str,
     mode: u32,
@@ -222,10 +220,10 @@ fn give(path: &str, owner: Option<Account>) -> Done<()> {
     }
 }
 
-/// Writes a file beside its place, syncs and renames it; whether it was different.
+/// Writes a file atomically (temporary file, sync, rename). Returns whether it changed.
 pub(super) fn file(spec: &FileSpec, owner: Option<Account>) -> Done<bool> {
     let path = Path::new(&spec.path);
-    // A link may lead to a file that goes with another installation.
+    // A symlink is always replaced: its target may be removed with another installation.
     if !path.is_symlink() && fs::read(path).is_ok_and(|old| old == spec.content.as_bytes()) {
         return Ok(false);
     }
@@ -249,7 +247,7 @@ pub(super) fn file(spec: &FileSpec, owner: Option<Account>) -> Done<bool> {
     Ok(true)
 }
 
-/// Writes a file that somebody else made: where its links lead, with the owner and the mode that it has.
+/// Rewrites a file that zkctl did not create. Follows symlinks, and keeps the owner and the mode.
 fn replace(spec: &FileSpec) -> Done<bool> {
     let path = at(&spec.path, "reading", fs::canonicalize(&spec.path))?;
     let meta = at(&spec.path, "reading", fs::metadata(&path))?;
@@ -258,7 +256,7 @@ fn replace(spec: &FileSpec) -> Done<bool> {
     file(&spec, Some(Account { uid: meta.uid(), gid: meta.gid() }))
 }
 
-/// Keeps others from reading a file that somebody else made, now that it holds a secret. The server's group reads it.
+/// Makes a file that zkctl did not create unreadable for others, now that it holds a secret. The server's group can read it.
 fn hide(path: &str, owner: Option<Account>) -> Done<()> {
     let mode = at(path, "reading", fs::metadata(path))?.mode() & 0o770;
     if let Some(account) = owner {
@@ -267,8 +265,8 @@ fn hide(path: &str, owner: Option<Account>) -> Done<()> {
     at(path, "hiding", fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o040)))
 }
 
-/// Makes a release the one in use. The one before stays known for a rollback, unless this is one: what was left is not gone
-/// back to.
+/// Points `bin` at a release, and `previous` at the old one. A rollback removes `previous`, so that it cannot be rolled back to
+/// the release just abandoned.
 pub(super) fn switch(node: &NodeSpec, programs: &str, release: &str) -> Done<Vec<String>> {
     let mut changed = Vec::new();
     install(node, programs, release, &mut changed)?;
@@ -288,7 +286,7 @@ pub(super) fn switch(node: &NodeSpec, programs: &str, release: &str) -> Done<Vec
 /// Number of releases that a node keeps.
 const RELEASES_KEPT: usize = 3;
 
-/// Makes a release of a program that is on this host already. The oldest releases go.
+/// Creates the node's release directory from the copy that was uploaded to this host.
 fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<String>) -> Done<()> {
     let releases = format!("{}/releases", node.dir);
     at(&releases, "creating", fs::create_dir_all(&releases))?;
@@ -305,7 +303,7 @@ fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<Str
     } else {
         for entry in at(&from, "reading", fs::read_dir(&from))?.flatten() {
             let (from, to) = (entry.path(), Path::new(&part).join(entry.file_name()));
-            // One file for all nodes of the host, where they are on one file system.
+            // The nodes of a host share one file if they are on one file system.
             let copied = fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop));
             at(&to.display().to_string(), "copying to", copied)?;
         }
@@ -315,7 +313,7 @@ fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<Str
     Ok(())
 }
 
-/// Removes the oldest releases, but neither the one in use nor the one before. What cannot be removed stays.
+/// Removes the oldest releases, except the current and the previous one. Errors are ignored.
 fn prune(node: &NodeSpec, in_use: &str) {
     let before = fs::read_link(format!("{}/previous", node.dir)).unwrap_or_default();
     let mut old: Vec<_> = fs::read_dir(format!("{}/releases", node.dir))
@@ -334,13 +332,13 @@ fn prune(node: &NodeSpec, in_use: &str) {
     }
 }
 
-/// What a file is called after its server has left.
+/// The name that a file gets when its server leaves the ensemble.
 pub(super) fn retired(file: &str) -> String {
     format!("{file}.retired")
 }
 
-/// Takes a server that does not run out of service: systemd does not start it any more, and no later deploy counts it.
-/// Its data and its configuration stay, the latter under another name.
+/// Decommissions a stopped server: systemd no longer starts it, and later deploys do not count it. Its data stays, and its
+/// configuration is renamed.
 pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
     let mut changed = Vec::new();
     units::settle(node, None, &mut changed)?;
@@ -358,13 +356,13 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
             changed.push(format!("renamed {file} to {to}"));
         }
     }
-    // If it is added again, it must not go by its old members.
+    // If the node is added again, its old member list must not apply.
     changed.extend(forget_members(node)?);
     remove(Path::new(&node.state_file()))?;
     Ok(changed)
 }
 
-/// Removes what `apply` made; with `data` also what the server made. Other files in the node's directory stay.
+/// Removes what `apply` created and, with `data`, the database. Other files in the node's directory stay.
 pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     let mut changed = Vec::new();
     units::settle(node, None, &mut changed)?;
@@ -384,7 +382,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     if data {
         dirs.extend([node.data.clone(), node.txlog.clone()]);
     }
-    // Where somebody else installed Apache's server, its logs are not zkctl's.
+    // The logs of a foreign Apache ZooKeeper are not zkctl's to remove.
     let has_apache = node.zoo_cfg.is_none();
     for dir in dirs {
         let left = owner::remove_files(Path::new(&dir), has_apache)?;
@@ -393,7 +391,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
             _ => changed.push(format!("removed what is zkctl's in {dir}; {left} other files stay")),
         }
     }
-    // Directories that others use too are not empty.
+    // This fails for a directory that holds other files.
     let _ = fs::remove_dir(&node.dir);
     let base = Path::new(&node.dir).parent().unwrap_or(Path::new("/"));
     let others =
@@ -404,7 +402,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     Ok(changed)
 }
 
-/// Removes a file, or a directory with all below it. Returns whether there was one.
+/// Removes a file or a directory tree. Returns whether it existed.
 pub(super) fn remove(path: &Path) -> Done<bool> {
     let removed = match fs::symlink_metadata(path) {
         Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
@@ -415,11 +413,11 @@ pub(super) fn remove(path: &Path) -> Done<bool> {
     Ok(true)
 }
 
-/// Points a link of the node's directory at a release, in one step. Returns whether it pointed elsewhere.
+/// Atomically points a link in the node's directory at a release. Returns whether it changed.
 fn link(node: &NodeSpec, name: &str, release: &str, changed: &mut Vec<String>) -> Done<bool> {
     let link = format!("{}/{name}", node.dir);
     let mut target = format!("releases/{release}");
-    // Apache's scripts are in a directory of the release, and are found there as `bin/zkServer.sh`, too.
+    // Link to the release's own `bin`, so that Apache's script is the node's `bin/zkServer.sh`.
     if name == "bin" && Path::new(&node.dir).join(&target).join("bin").is_dir() {
         target.push_str("/bin");
     }
@@ -442,7 +440,7 @@ mod tests {
     use super::*;
     use crate::engine::Engine;
 
-    /// After `migrate --to zkctl`, two of three voters had no vote: they had come by `zkctl add`.
+    /// Voters that joined Apache ZooKeeper by `zkctl add` must keep their vote after `migrate --to zkctl`.
     #[test]
     fn data_is_from_an_earlier_life_only_if_another_server_had_the_id_since() {
         let place = std::env::temp_dir().join(format!("zkctl-life-{}", std::process::id()));

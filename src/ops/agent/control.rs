@@ -28,7 +28,7 @@ pub(super) fn under_systemd(node: &NodeSpec) -> bool {
     node.systemd.unwrap_or_else(has_systemd)
 }
 
-/// Who starts or stops a node's server does so alone: the lock of its run directory.
+/// Locks the node's run directory, which serializes starts and stops.
 async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
     let dir = format!("{}/run", node.dir);
     let opened = fs::create_dir_all(&dir).and_then(|()| fs::File::open(&dir));
@@ -60,11 +60,12 @@ async fn start_locked(node: &NodeSpec) -> Result<Started, String> {
     let (engine, layout) = (node.engine.profile(), node.layout());
     engine.driver.check_database(&layout)?;
     engine.driver.before_start(&layout)?;
-    // What an earlier server wrote as root since the last deploy, this one must be able to write.
+    // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
     let _ = fs::remove_file(node.state_file());
     let mut launch = Launch::begin(node)?;
-    // Up is who listens: everything that a server refuses, it refuses before. A large database takes its time.
+    // A server is up once it listens: it makes all its checks before that. A large database may take longer than the timeout to
+    // load.
     loop {
         if let Some(state) = state::running(node) {
             let server = ClientPort::of(node, Some(&state), None);
@@ -80,17 +81,16 @@ async fn start_locked(node: &NodeSpec) -> Result<Started, String> {
     }
 }
 
-/// A start under way.
+/// A start in progress.
 struct Launch<'a> {
     node: &'a NodeSpec,
     begun: Instant,
     since: SystemTime,
-    /// Where the log files ended before.
+    /// The sizes of the log files before the start.
     log_ends: HashMap<PathBuf, u64>,
     supervisor: Supervisor,
 }
 
-/// What the server belongs to.
 enum Supervisor {
     Systemd(Unit),
     Parent(Child),
@@ -110,7 +110,7 @@ impl Launch<'_> {
         Ok(launch)
     }
 
-    /// Why the server will not come up, if that is known by now.
+    /// Why the start has failed, if that is known yet.
     fn has_failed(&mut self) -> Option<String> {
         let engine = self.node.engine.profile();
         if let Supervisor::Parent(child) = &mut self.supervisor
@@ -128,7 +128,7 @@ impl Launch<'_> {
         late.then(|| format!("the server did not come up within {} s{goes_on}", limit.as_secs()))
     }
 
-    /// What was logged since the start began, as the end of a message.
+    /// The lines logged since the start, formatted as the end of an error message.
     fn last_lines(&self) -> String {
         let mut lines = match &self.supervisor {
             Supervisor::Systemd(unit) => units::journal(unit, self.since, LINES),
@@ -141,7 +141,7 @@ impl Launch<'_> {
     }
 }
 
-/// Spawns the server in a session of its own, away from whoever started it.
+/// Spawns the server detached from the agent's session.
 fn detached(node: &NodeSpec) -> Result<Child, String> {
     let console = Path::new(&node.logs).join("console.log");
     fs::create_dir_all(&node.logs).map_err(|e| format!("creating {}: {e}", node.logs))?;
@@ -158,7 +158,7 @@ fn detached(node: &NodeSpec) -> Result<Child, String> {
     command.spawn().map_err(|e| format!("starting {}: {e}", command.get_program().display()))
 }
 
-/// Stops the server if it runs; whether it did.
+/// Stops the server. Returns whether it was running.
 pub(super) async fn stop(node: &NodeSpec) -> Result<bool, String> {
     let _lock = lock(node).await?;
     stop_locked(node).await
@@ -166,12 +166,12 @@ pub(super) async fn stop(node: &NodeSpec) -> Result<bool, String> {
 
 async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     let Some(state) = state::look(node)? else {
-        // No server runs between two attempts of systemd, but the next one would. Or one runs, and its record was deleted.
+        // systemd may be between two restart attempts, or the state file of a running server was deleted.
         let unit = units::of_node(node);
         let active = under_systemd(node) && units::is_active(&unit);
         return if active { units::stop(&unit).map(|()| true) } else { Ok(false) };
     };
-    // What runs is what is stopped, whatever unit the node is to have from now on.
+    // Stop the unit that the server runs in, even if the node is to get another one.
     match state.unit_of(node) {
         Some(unit) => units::stop(&unit)?,
         None => {
@@ -210,7 +210,7 @@ fn signal(state: &State, signal: Signal) -> Result<(), String> {
     }
 }
 
-/// Stops and starts with nothing in between.
+/// Stops and starts the server under one lock.
 pub(super) async fn restart(node: &NodeSpec) -> Result<Started, String> {
     let _lock = lock(node).await?;
     node.engine.profile().driver.check_database(&node.layout())?;

@@ -1,4 +1,4 @@
-//! Reading a node's log for the operator: its last lines, and then what is added to it.
+//! Reads a node's log for `zkctl logs`: its last lines, then what is appended.
 
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -11,19 +11,19 @@ use jiff::tz::TimeZone;
 
 use super::protocol::{LogPart, LogPlace, NodeSpec};
 
-/// More of a log than this is not sent at once.
+/// Most log bytes in one response.
 const BYTES_MAX: u64 = 4 << 20;
-/// More lines than this that systemd says of a unit are not sent.
+/// Most journal lines in one response.
 const UNIT_LINES: usize = 10_000;
 
-/// What the log holds after `from`; without a place its last `lines`, with what systemd says of the unit among them.
+/// The log after position `from`. Without one, its last `lines` merged with systemd's messages about the unit.
 pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Result<LogPart, String> {
     let logs = Path::new(&node.logs);
     let path = node.engine.profile().driver.log_file(logs).unwrap_or_else(|| logs.join("zkctl.log"));
     let failed = |e: std::io::Error| format!("reading {}: {e}", path.display());
     let mut file = fs::File::open(&path).map_err(failed)?;
     let meta = file.metadata().map_err(failed)?;
-    // A file that was rotated begins anew.
+    // After a rotation, read the new file from its start.
     let same = from.filter(|place| place.inode == meta.ino() && place.offset <= meta.len());
     let start = match (from, same) {
         (_, Some(place)) => place.offset,
@@ -33,7 +33,7 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
     file.seek(SeekFrom::Start(start)).map_err(failed)?;
     let mut bytes = Vec::new();
     file.take(BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
-    // The last line may not be whole yet.
+    // The last line may be incomplete.
     let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
     let text = String::from_utf8_lossy(&bytes[..whole]);
     let mut found: Vec<String> = text.lines().map(in_utc).collect();
@@ -49,7 +49,7 @@ pub(super) fn read(node: &NodeSpec, from: Option<LogPlace>, lines: usize) -> Res
     Ok(LogPart { lines: found, place: LogPlace { inode: meta.ino(), offset: start + whole as u64 }, cut })
 }
 
-/// A line as zkctl's servers write it. Apache's begin theirs with the time on the host's clock, such as `2026-12-22 09:00:00,123`.
+/// Converts the local timestamp of an Apache ZooKeeper log line, such as `2026-12-22 09:00:00,123`, to zkctl's UTC format.
 fn in_utc(line: &str) -> String {
     let time = line.get(..23).filter(|time| time.as_bytes()[19] == b',').and_then(|time| {
         let time = time.replace(',', ".").parse::<DateTime>().ok()?;
@@ -58,12 +58,12 @@ fn in_utc(line: &str) -> String {
     time.map_or_else(|| line.to_owned(), |time| format!("{time:.3}{}", &line[23..]))
 }
 
-/// The time with which a server's line begins.
+/// The timestamp at the start of a log line.
 pub fn time_of(line: &str) -> Option<&str> {
     line.split(' ').next().filter(|word| word.len() >= 20 && word.ends_with('Z') && word.contains('T'))
 }
 
-/// Lines in the order of their times. One without a time belongs to the one before.
+/// Sorts lines by timestamp. A line without one stays behind its predecessor.
 fn by_time(lines: Vec<String>) -> Vec<String> {
     let mut last = String::new();
     let mut lines: Vec<(String, String)> = lines
@@ -77,7 +77,7 @@ fn by_time(lines: Vec<String>) -> Vec<String> {
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
-/// What systemd itself logged about the node's unit, with times as the server writes them.
+/// systemd's own messages about the node's unit, in the server's log format.
 fn journal_lines(node: &NodeSpec, lines: usize) -> Vec<String> {
     if node.unit.is_empty() {
         return Vec::new();

@@ -1,7 +1,6 @@
-//! The agent: what zkctl does on a node's own host. It gathers facts, writes files, starts and stops the server. The
-//! operator's side calls it as `zkctl probe` and `zkctl host`; requests and answers are JSON.
-//!
-//! Deliberately absent: decisions about other nodes.
+//! The agent: the part of zkctl that runs on a node's host. It gathers facts, writes files, and starts and stops the server.
+//! The operator's side calls it as `zkctl probe` and `zkctl host`, with JSON requests and responses. It decides nothing about
+//! other nodes.
 
 mod admin_commands;
 mod apache;

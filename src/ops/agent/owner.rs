@@ -1,5 +1,5 @@
-//! Whose a node's files are. A server that runs as a user of its own must be able to use what root made, be
-//! it an earlier server, an operator's lock or an archive unpacked there.
+//! Ownership of a node's files. A server that runs as its own user must be able to use files that root created: through an
+//! earlier server, a lock, or an unpacked archive.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown};
@@ -9,7 +9,7 @@ use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
 use crate::inventory::Apache;
 
-/// What servers keep in `dataDir`, `dataLogDir` and `logs`, `version-2` with all it holds; and what `restore` leaves there.
+/// Whether a server or `restore` keeps a file of this name in `dataDir`, `dataLogDir` or `logs`.
 fn is_server_file(name: &str) -> bool {
     let is_of_restore = name.starts_with("version-2.before-restore-") || name == "zkctl.restore";
     is_of_restore
@@ -21,19 +21,18 @@ fn is_server_file(name: &str) -> bool {
         || name.starts_with("zookeeper_server.pid")
 }
 
-/// What `deploy` writes into `conf`.
+/// Whether `deploy` writes a file of this name into `conf`.
 fn is_configuration(name: &str) -> bool {
     name.starts_with("zoo.cfg") || name.starts_with("zkctl-") || Apache::FILES.contains(&name)
 }
 
-/// What Apache's server and its tools log.
+/// Whether this is a log of Apache ZooKeeper or of its tools.
 fn is_apache_log(name: &str) -> bool {
     name.starts_with("zookeeper") && (name.contains(".log") || name.ends_with(".out"))
 }
 
-/// Removes what servers and `deploy` keep in a directory, and the directory if nothing else is in it: `paths.data` may be
-/// a directory that others use too. `has_apache`: what Apache's server has logged there goes, too. Returns how many files and
-/// directories stay.
+/// Removes the files of the server and of `deploy`, then the directory if it is empty: `paths.data` may be shared with other
+/// software. With `has_apache`, Apache ZooKeeper's logs are removed too. Returns how many entries remain.
 pub(super) fn remove_files(dir: &Path, has_apache: bool) -> Done<usize> {
     let mut left = 0;
     for path in entries(dir)? {
@@ -44,13 +43,13 @@ pub(super) fn remove_files(dir: &Path, has_apache: bool) -> Done<usize> {
             left += 1;
         }
     }
-    // It may also be where a disk is mounted.
+    // This also fails for a mount point.
     let _ = fs::remove_dir(dir);
     Ok(left)
 }
 
-/// Gives a node's directories, and what servers keep in them, to the user it runs as; how many files and
-/// directories were somebody else's. Only root can, and only where a user is named.
+/// Changes the owner of a node's directories and server files to `service.user`, if one is named and the agent is root. Returns
+/// how many entries changed.
 pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     let Some(account) = account_of(node)? else { return Ok(0) };
     if !rustix::process::geteuid().is_root() {
@@ -63,8 +62,8 @@ pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
     Ok(given)
 }
 
-/// One directory of a node. Outside of the node's own, one that holds other things as well is not touched:
-/// it may be `/var/log`.
+/// Changes the owner of the server's files in a directory, and of the directory itself unless it lies outside the node's and
+/// holds other files: it may be `/var/log`.
 fn give_directory(node: &NodeSpec, dir: &Path, account: Account) -> Done<usize> {
     let mut ours = Vec::new();
     let mut strange = false;
@@ -96,7 +95,7 @@ fn entries(dir: &Path) -> Done<Vec<PathBuf>> {
     Ok(all.flatten().map(|entry| entry.path()).collect())
 }
 
-/// A file, or a directory with all below it; links are given, not followed.
+/// Changes the owner of a file or a directory tree. Symlinks are not followed.
 fn give_tree(path: &Path, account: Account) -> Done<usize> {
     let mut given = usize::from(give(path, account)?);
     if fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir()) {
@@ -107,14 +106,13 @@ fn give_tree(path: &Path, account: Account) -> Done<usize> {
     Ok(given)
 }
 
-/// Whether it had to be given.
+/// Changes the owner of one entry. Returns whether it differed.
 fn give(path: &Path, account: Account) -> Done<bool> {
-    // What is gone meanwhile needs no owner.
     let Ok(meta) = fs::symlink_metadata(path) else { return Ok(false) };
     if meta.uid() == account.uid && meta.gid() == account.gid {
         return Ok(false);
     }
-    // A server that runs may rename and purge under our feet.
+    // A running server may rename or purge the file meanwhile.
     match lchown(path, Some(account.uid), Some(account.gid)) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(format!("changing the owner of {}: {error}", path.display()))
@@ -123,7 +121,7 @@ fn give(path: &Path, account: Account) -> Done<bool> {
     }
 }
 
-/// Adds what is missing of a mode where that is in our power; whether something was.
+/// Adds the missing bits of `mode`, if this user may. Returns whether any were added.
 pub(super) fn open_up(path: &str, mode: u32) -> Done<bool> {
     let meta = at(path, "reading", fs::metadata(path))?;
     let (is, me) = (meta.permissions().mode(), rustix::process::geteuid());

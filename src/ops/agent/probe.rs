@@ -1,4 +1,4 @@
-//! The facts of the nodes on this host, gathered at once.
+//! Gathers the facts of all nodes on this host concurrently.
 
 use std::fs;
 use std::path::Path;
@@ -61,7 +61,7 @@ async fn node_facts(
     certificates: bool,
     within: Duration,
 ) -> Result<NodeFacts, JoinError> {
-    // On a busy host this takes long. On the thread of the questions it would use up the time of their answers.
+    // This is slow on a busy host. On the runtime's thread it would use up the timeouts of the queries below.
     let looked = spawn_blocking(move || {
         let (mut facts, server) = local_facts(&node);
         facts.peer_identity = facts.zoo_cfg.as_deref().filter(|_| certificates).and_then(peer_identity);
@@ -88,7 +88,7 @@ async fn node_facts(
     Ok(facts)
 }
 
-/// What files, processes and systemd say of a node, and where clients connect.
+/// The facts that files, /proc and systemd give without querying the server, and the node's client port.
 fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     let (state, unknown) = match state::look(node) {
         Ok(state) => (state, None),
@@ -101,7 +101,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     let (problem, problem_fix) = of_server.or_else(of_account).unzip();
     let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
     let is_foreign = node.is_foreign();
-    // zkctl has not written the unit of such a server, and compares it with nothing.
+    // zkctl did not write the unit of a foreign server, so there is nothing to compare it with.
     let unit = fs::read_to_string(unit_file(node)).ok().filter(|_| !is_foreign);
     let pem = fs::read_to_string(node.certificate()).ok();
     let authority = fs::read_to_string(node.authority()).ok();
@@ -144,29 +144,30 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     (facts, server)
 }
 
-/// The certificates with which a server with this zoo.cfg connects with the others. `None` if they cannot be read.
+/// The certificate chain and the trusted certificates that a server with this zoo.cfg uses for its peers. `None` if they cannot
+/// be read.
 fn peer_identity(zoo_cfg: &str) -> Option<(String, String)> {
     let tls = Some(apache::configuration(Some(zoo_cfg))?.tls).filter(Tls::accepts_servers)?;
     certificates(&tls.servers, &|path| fs::read(path).map_err(|e| e.to_string())).ok()
 }
 
-/// The member list that the server of a node went by last.
+/// The last member list of a stopped server.
 fn last_members(node: &NodeSpec, zoo_cfg: Option<&str>) -> Option<String> {
     state::last_members(&node.state_file()).or_else(|| apache::last_members(zoo_cfg?))
 }
 
-/// Whether a server that answers so opens sessions. With `leaderServes=no`, the leader leaves them to the others.
+/// Whether the server accepts sessions. With `leaderServes=no`, the leader does not.
 pub(super) fn takes_clients(answer: &Answer, zoo_cfg: Option<&str>) -> bool {
     let leads = matches!(answer, Answer::Serving(srvr) if srvr.mode == Mode::Leader);
     !leads || apache::configuration(zoo_cfg).is_none_or(|config| config.leader_serves)
 }
 
-/// What the node's server says to a four-letter word.
+/// Sends a four-letter word to the node's server, and returns the response.
 pub(super) async fn word(node: &NodeSpec, word: &str) -> Result<String, String> {
     ClientPort::now(node).word(word, Duration::from_secs(5)).await.map_err(|error| error.to_string())
 }
 
-/// Reads the answer to `srvr`.
+/// Parses the response to `srvr`.
 pub fn srvr_answer(text: &str) -> Answer {
     match ServerReport::parse(text) {
         Ok(report) => Answer::Serving(report.into()),
@@ -176,8 +177,7 @@ pub fn srvr_answer(text: &str) -> Answer {
     }
 }
 
-/// The running server that wrote `state`, by the text of /proc/PID/stat. `None` if that process is another one or has
-/// ended.
+/// Facts about the server that wrote `state`, given the text of /proc/PID/stat. `None` if it has exited or its pid was reused.
 pub fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
     process::is_of(state, process::parse_stat(stat)?).then(|| facts_of(state, 0))
 }
@@ -198,18 +198,18 @@ fn facts_of(state: &State, up_ms: u64) -> ProcessFacts {
     }
 }
 
-/// The release that a link in the node's directory leads to.
+/// The release that a link in the node's directory points at.
 pub(super) fn linked(node: &NodeSpec, name: &str) -> Option<String> {
     process::release_of(fs::read_link(format!("{}/{name}", node.dir)).ok()?.to_str()?)
 }
 
-/// The releases beside this program, if it is the agent.
+/// The releases uploaded to this host: the directories beside the agent's own.
 fn programs() -> Vec<String> {
     let own = fs::read_link("/proc/self/exe").unwrap_or_default();
     own.parent().and_then(Path::parent).map(releases_in).unwrap_or_default()
 }
 
-/// Whether a directory holds a release: zkctl's program, Apache's archive, or what was in it.
+/// Whether a directory holds a complete release: zkctl's binary, or Apache ZooKeeper's archive, packed or unpacked.
 pub(super) fn is_whole(release: &Path) -> bool {
     ["zkctl", ARCHIVE, "bin/zkServer.sh"].iter().any(|file| release.join(file).is_file())
 }
@@ -235,12 +235,10 @@ fn has_data(dir: &str) -> bool {
     })
 }
 
-/// The unit's file.
 pub(super) fn unit_file(node: &NodeSpec) -> String {
     file_of_unit(&node.unit, node.user_unit)
 }
 
-/// A unit's file.
 pub(super) fn file_of_unit(unit: &str, of_user: bool) -> String {
     if of_user {
         let home = std::env::var("HOME").unwrap_or_default();
@@ -250,7 +248,7 @@ pub(super) fn file_of_unit(unit: &str, of_user: bool) -> String {
     }
 }
 
-/// The least free space below a node's directories, asked at the nearest parent that exists.
+/// The least free space among a node's directories, each measured at its nearest existing ancestor.
 fn free_bytes(node: &NodeSpec) -> Option<u64> {
     [&node.dir, &node.data, &node.txlog]
         .into_iter()
@@ -275,8 +273,7 @@ mod tests {
 
     use super::*;
 
-    /// Two servers of one host answered at once, and one of them was said not to answer: the files of the other were read
-    /// meanwhile, on the same thread.
+    /// Reading one node's files must not block the thread on which another node's answer arrives.
     #[test]
     fn slow_reads_for_one_node_take_no_time_from_the_questions_to_another() {
         let place = std::env::temp_dir().join(format!("zkctl-probe-{}", std::process::id()));
@@ -291,7 +288,7 @@ mod tests {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let quick = node("quick", server.local_addr().unwrap().port());
         let slow = node("slow", 1);
-        // Whoever reads a pipe waits until somebody writes to it.
+        // Reading a named pipe blocks until it is written to.
         let pipe = slow.zoo_cfg();
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let (answered, is_answered) = mpsc::channel();

@@ -1,4 +1,4 @@
-//! Processes as /proc shows them, listeners, and what a server logged last.
+//! Processes and listening sockets from /proc, and the last lines of a server's log.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -15,10 +15,10 @@ fn stat(pid: i32) -> Option<(char, u64)> {
     parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
-/// Reads the text of /proc/PID/stat. The state there is that of the first thread. A JVM that is stopped ends this one before the
-/// others, which still hold its ports.
+/// Parses /proc/PID/stat. Its state is that of the main thread, which a terminating JVM ends before the threads that still hold
+/// its ports; such a process counts as alive.
 pub(super) fn parse_stat(text: &str) -> Option<(char, u64)> {
-    // The name in parentheses may hold anything.
+    // The name in parentheses may contain any character.
     let rest = &text[text.rfind(')')? + 1..];
     let mut fields = rest.split_ascii_whitespace();
     let state = fields.next()?.chars().next()?;
@@ -32,7 +32,6 @@ pub(super) fn start_ticks(pid: i32) -> Option<u64> {
     stat(pid).map(|(_, ticks)| ticks)
 }
 
-/// Names this boot.
 pub(super) fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
@@ -42,19 +41,18 @@ pub(super) fn is_alive(state: &State) -> bool {
     state.pid > 1 && stat(state.pid).is_some_and(|stat| is_of(state, stat))
 }
 
-/// Whether the process with this `stat` wrote the state, and has not ended.
+/// Whether the process with this `stat` wrote the state and has not exited.
 pub(super) fn is_of(state: &State, (kind, start_ticks): (char, u64)) -> bool {
     start_ticks == state.start_ticks && !matches!(kind, 'Z' | 'X')
 }
 
-/// Whether a process was started with this state file. After a reboot, another one can have the same id and the
-/// same start time.
+/// Whether a process was started with this state file. After a reboot, another process can have the same pid and start time.
 pub(super) fn keeps(pid: i32, state_file: &str) -> bool {
     let named = file_after(pid, |word| word == b"--state-file");
     named.is_some() && named == fs::canonicalize(state_file).ok()
 }
 
-/// The file that the command line of a process names behind this word, links resolved.
+/// The canonical path that follows a matching word on a process's command line.
 pub(super) fn file_after(pid: i32, is_word: impl Fn(&[u8]) -> bool) -> Option<PathBuf> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let mut words = line.split(|byte| *byte == 0);
@@ -63,7 +61,6 @@ pub(super) fn file_after(pid: i32, is_word: impl Fn(&[u8]) -> bool) -> Option<Pa
     fs::canonicalize(Path::new(&format!("/proc/{pid}/cwd")).join(OsStr::from_bytes(named))).ok()
 }
 
-/// How long a process has run.
 pub(super) fn up_ms(state: &State) -> u64 {
     let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
     let seconds: f64 = uptime.split(' ').next().and_then(|s| s.parse().ok()).unwrap_or(0.0);
@@ -72,26 +69,26 @@ pub(super) fn up_ms(state: &State) -> u64 {
     ((seconds * 1000.0) as u64).saturating_sub(started_ms)
 }
 
-/// The release that a path belongs to: `.../releases/RELEASE/zkctl`, or what a link `releases/RELEASE` leads to.
+/// The release in a path such as `.../releases/RELEASE/zkctl`, or in a link target `releases/RELEASE`.
 pub(super) fn release_of(path: &str) -> Option<String> {
     let path = format!("/{path}");
     let (_, below) = path.rsplit_once("/releases/")?;
     below.split('/').next().map(str::to_owned)
 }
 
-/// The files that a process has open, as far as this user may know.
+/// The open files of a process, as far as this user may see them.
 pub(super) fn open_files(pid: i32) -> impl Iterator<Item = PathBuf> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     files.filter_map(|file| fs::read_link(file.path()).ok())
 }
 
-/// A file below `releases` that a process has open. A JVM keeps the archives of its classes open.
+/// A jar below `releases` that the process has open. A JVM keeps its jars open.
 pub(super) fn open_release(pid: i32) -> Option<String> {
     let mut paths = open_files(pid).filter_map(|path| Some(path.to_str()?.to_owned()));
     paths.find(|path| path.contains(".jar") && release_of(path).is_some())
 }
 
-/// Listening sockets: port, address unless it is any, and inode.
+/// Listening sockets: port, address (`None` for the wildcard) and inode.
 fn listeners() -> Vec<((u16, Option<IpAddr>), u64)> {
     const LISTEN: &str = "0A";
     let mut out = Vec::new();
@@ -111,11 +108,11 @@ fn listeners() -> Vec<((u16, Option<IpAddr>), u64)> {
     out
 }
 
-/// Reads port and address from a field of /proc/net/tcp, such as `0100007F:0885`. `None` for the address if it is any.
+/// Parses an address of /proc/net/tcp, such as `0100007F:0885`, into port and address (`None` for the wildcard).
 pub(crate) fn socket_address(field: &str) -> Option<(u16, Option<IpAddr>)> {
     let (address, port) = field.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
-    // Words of four bytes, each as a number of the machine, which has the least byte first.
+    // The address is printed as little-endian 32-bit words.
     let word =
         |at: usize| u32::from_str_radix(address.get(at * 8..at * 8 + 8)?, 16).ok().map(u32::to_le_bytes);
     let ip = if address.len() == 8 {
@@ -127,14 +124,14 @@ pub(crate) fn socket_address(field: &str) -> Option<(u16, Option<IpAddr>)> {
     Some((port, Some(ip).filter(|ip| !ip.is_unspecified())))
 }
 
-/// Which of a node's ports something else listens on.
+/// The node's ports on which another process listens.
 pub(super) fn taken_ports(node: &NodeSpec, own: Option<i32>) -> Vec<TakenPort> {
     let mut out: Vec<TakenPort> = Vec::new();
     for ((port, address), inode) in listeners() {
         if !node.is_blocked_by(port, address) || out.iter().any(|t| t.port == port) {
             continue;
         }
-        // All processes are looked at only where the server itself does not hold the port.
+        // Scan all processes only if the server itself does not hold the socket.
         if own.is_some_and(|pid| holds(pid, inode)) {
             continue;
         }
@@ -166,25 +163,25 @@ fn holder(inode: u64) -> Option<(i32, String)> {
     None
 }
 
-/// More of a log's end than this is not read.
+/// Most bytes that are taken from the end of a log.
 const TAIL_BYTES: usize = 64 << 10;
 
-/// The last lines of a node's newest log file, and of what it said before it could log.
+/// The last lines of the node's newest log file, which may be the console output.
 pub(super) fn last_lines(node: &NodeSpec, lines: usize) -> Vec<String> {
     lines_after(node, &HashMap::new(), lines)
 }
 
-/// Where a node's log files end now.
+/// The current sizes of the node's log files.
 pub(super) fn log_ends(node: &NodeSpec) -> HashMap<PathBuf, u64> {
     log_files(node).into_iter().map(|file| (file.path, file.bytes)).collect()
 }
 
-/// The last lines of the log file that was written last, without those before `ends`.
+/// The last lines that were appended to the newest log file since `ends`.
 pub(super) fn lines_after(node: &NodeSpec, ends: &HashMap<PathBuf, u64>, lines: usize) -> Vec<String> {
     let grown = |file: &LogFile| ends.get(&file.path).is_none_or(|end| *end != file.bytes);
     let Some(newest) = log_files(node).into_iter().rfind(grown) else { return Vec::new() };
     let bytes = fs::read(&newest.path).unwrap_or_default();
-    // A file that is shorter than before is a new one.
+    // A file that has shrunk was rotated.
     let before = ends.get(&newest.path).map_or(0, |end| *end as usize);
     let before = if before > bytes.len() { 0 } else { before };
     let tail = &bytes[before.max(bytes.len().saturating_sub(TAIL_BYTES))..];
@@ -193,8 +190,7 @@ pub(super) fn lines_after(node: &NodeSpec, ends: &HashMap<PathBuf, u64>, lines: 
     all[all.len().saturating_sub(lines)..].iter().map(|l| (*l).to_owned()).collect()
 }
 
-/// Ordered by the time of the last write. File times are coarse; the console has a process's last word, so it wins a
-/// tie.
+/// Ordered by modification time. The console log wins a tie: file times are coarse, and it has a dying process's last output.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct LogFile {
     written: std::time::SystemTime,
@@ -277,7 +273,7 @@ mod tests {
             command.args(["-c", "echo; read line", "serve", "--state-file", &named]).current_dir(&dir);
             let piped = std::process::Stdio::piped;
             let mut child = command.stdin(piped()).stdout(piped()).spawn().unwrap();
-            // It has its command line when it says something.
+            // Its command line is set once it prints something.
             std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
             let pid = child.id() as i32;
             let kept = ["run/server.json", "run/other.json"].map(|name| keeps(pid, &file(name)));
@@ -328,7 +324,7 @@ mod tests {
         assert_eq!([at("00:0885"), at("0885")], [None, None]);
     }
 
-    /// A node that listens on one address was refused for a port that is taken on another one only.
+    /// A port that is taken only on another address is no conflict.
     #[test]
     fn a_port_on_another_address_is_free() {
         let other = std::net::TcpListener::bind("127.0.0.2:0").unwrap();

@@ -1,4 +1,4 @@
-//! What the operator's side and a node's host say to each other, as JSON.
+//! The JSON requests and responses between the operator's side and a host's agent.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,41 +12,37 @@ use crate::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_
 /// The version of these types. An agent does not answer requests of another version.
 pub const SCHEMA: u32 = 3;
 
-/// One node, as its host needs to know it.
+/// What a host needs to know about one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeSpec {
-    /// Its name.
     pub name: String,
-    /// Its directory.
     pub dir: String,
     /// `dataDir`.
     pub data: String,
     /// `dataLogDir`.
     pub txlog: String,
-    /// Where the server logs.
+    /// The log directory.
     pub logs: String,
-    /// What the client listener binds; any address when absent.
+    /// The bind address of the client port; all addresses if absent.
     pub bind: Option<String>,
-    /// The address of the quorum and the election port; any address when absent. Only requests have it.
+    /// The bind address of the quorum and election ports; all addresses if absent. Set in requests only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<String>,
     /// Client, quorum and election port.
     pub ports: [u16; 3],
     /// The systemd unit.
     pub unit: String,
-    /// Whether that is a user's unit.
+    /// Whether `unit` is a user unit.
     pub user_unit: bool,
-    /// What keeps the process; `None` lets the host say.
+    /// Whether systemd supervises the server; `None` if that depends on the host.
     pub systemd: Option<bool>,
-    /// The user it runs as.
     pub user: Option<String>,
-    /// What it runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub engine: Engine,
-    /// Its zoo.cfg, if somebody else wrote it.
+    /// The path of a zoo.cfg that zkctl did not write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zoo_cfg: Option<String>,
-    /// What starts Apache's server, if somebody else installed one.
+    /// How a foreign Apache ZooKeeper is started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub apache: Option<ApacheStart>,
 }
@@ -56,7 +52,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl NodeSpec {
-    /// From the inventory.
     pub fn of(ensemble: &Ensemble, node: &Node) -> NodeSpec {
         NodeSpec {
             name: node.name.clone(),
@@ -82,7 +77,7 @@ impl NodeSpec {
         }
     }
 
-    /// Whether its server is an Apache ZooKeeper that somebody else installed.
+    /// Whether the server is an Apache ZooKeeper that zkctl did not install.
     pub fn is_foreign(&self) -> bool {
         self.engine.installation(self.zoo_cfg.is_some()) == Installation::Foreign
     }
@@ -99,39 +94,38 @@ impl NodeSpec {
         Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user: user.as_deref() }
     }
 
-    /// As `of`, with what its host needs to know to find its ports taken.
+    /// Like `of`, with the peer address, which the host needs to detect port conflicts.
     pub fn for_request(ensemble: &Ensemble, node: &Node) -> NodeSpec {
         let address = Some(node.address.clone()).filter(|_| !node.listens_on_all());
         NodeSpec { peers: address, ..NodeSpec::of(ensemble, node) }
     }
 
-    /// Whether a socket with this port and address, or with any address, is in the way of this node's server.
+    /// Whether a listener on this port and address (`None` for the wildcard) conflicts with one of the node's.
     pub fn is_blocked_by(&self, port: u16, address: Option<IpAddr>) -> bool {
         let own = [&self.bind, &self.peers, &self.peers].map(|own| one_address(own.as_deref()));
         self.ports.iter().zip(own).any(|(own_port, own)| *own_port == port && may_clash(own, address))
     }
 
-    /// zoo.cfg.
     pub fn zoo_cfg(&self) -> String {
         self.zoo_cfg.clone().unwrap_or_else(|| format!("{}/conf/zoo.cfg", self.dir))
     }
 
-    /// The node's key with its certificate.
+    /// The path of the node's key and certificate.
     pub fn certificate(&self) -> String {
         format!("{}/conf/tls/node.pem", self.dir)
     }
 
-    /// The certificate of the authority that the node trusts.
+    /// The path of the CA certificate that the node trusts.
     pub fn authority(&self) -> String {
         format!("{}/conf/tls/ca.pem", self.dir)
     }
 
-    /// What `apply` leaves beside zoo.cfg: how this node's server is kept.
+    /// The path of the file in which `apply` records how the server is run.
     pub fn node_file(&self) -> String {
         format!("{}/conf/zkctl-node.json", self.dir)
     }
 
-    /// How all nodes of the cluster are reached.
+    /// The path of the file that records how all nodes of the cluster are reached.
     pub fn cluster_file(&self) -> String {
         format!("{}/conf/zkctl-cluster.json", self.dir)
     }
@@ -139,141 +133,137 @@ impl NodeSpec {
     /// The content of `zkctl-node.json`.
     pub fn to_node_file(&self, systemd: bool) -> String {
         let spec = NodeSpec { systemd: Some(systemd), ..self.clone() };
-        // Text, numbers and their lists always are JSON.
+        // Serializing strings, numbers and lists cannot fail.
         serde_json::to_string_pretty(&spec).map(|text| text + "\n").unwrap_or_default()
     }
 
-    /// Reads that file's content; `None` when it is none of ours.
+    /// Parses `zkctl-node.json`.
     pub fn from_node_file(text: &str) -> Option<NodeSpec> {
         serde_json::from_str(text).ok()
     }
 
-    /// Whether the other's server would be kept in the same way: by whom, as whom, logging where.
+    /// Whether both servers have the same supervisor, unit, user and log directory.
     pub fn is_kept_as(&self, other: &NodeSpec) -> bool {
         let how = |n: &NodeSpec| (n.systemd, n.user.clone(), n.logs.clone());
         let unit = |n: &NodeSpec| (n.systemd == Some(true)).then(|| (n.unit.clone(), n.user_unit));
         how(self) == how(other) && unit(self) == unit(other)
     }
 
-    /// What `serve` writes about itself.
+    /// The path of the state file that `serve` writes.
     pub fn state_file(&self) -> String {
         format!("{}/run/server.json", self.dir)
     }
 }
 
-/// What `zkctl probe` is asked.
+/// The request of `zkctl probe`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeRequest {
-    /// `SCHEMA`.
     pub schema: u32,
     /// The nodes on this host.
     pub nodes: Vec<NodeSpec>,
-    /// Whether to open a session on each that serves.
+    /// Whether to open a session, as a test write, on each serving node.
     pub session: bool,
-    /// How long each question may take.
+    /// The timeout of each query.
     pub timeout_ms: u64,
-    /// Names that hosts without an agent look up, since their servers will have to.
+    /// Host names that the servers will have to resolve. Only hosts without an agent look them up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// Whether Java is looked for: in this directory, or anywhere if it is empty.
+    /// The directory in which to look for Java: anywhere if empty, not at all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub java: Option<String>,
-    /// Whether the nodes' certificates matter. Agents of earlier releases do not tell them.
+    /// Whether to report `peer_identity`. Agents of earlier releases do not.
     #[serde(default)]
     pub certificates: bool,
 }
 
-/// What one host is like.
+/// The facts of one host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HostFacts {
-    /// `SCHEMA`.
     pub schema: u32,
-    /// The agent's program; absent if a plain script gathered these facts.
+    /// The path of the agent; absent if the shell script gathered these facts.
     #[serde(default)]
     pub agent: Option<String>,
-    /// Releases whose programs are on this host.
+    /// The releases that were uploaded to this host.
     #[serde(default)]
     pub programs: Vec<String>,
-    /// The machine's kind, as `uname -m` says it.
+    /// The architecture, as `uname -m` prints it.
     pub arch: String,
     /// Version of the GNU C library, such as `2.36`, where it has one.
     #[serde(default)]
     pub glibc: Option<String>,
     /// Whether systemd is PID 1.
     pub systemd: bool,
-    /// Who asked.
+    /// The user that ran the probe.
     pub uid: u32,
-    /// Which of the names it does not know.
+    /// The requested `names` that do not resolve.
     #[serde(default)]
     pub unknown_names: Vec<String>,
-    /// The Java for Apache's servers, if it was looked for.
+    /// The Java for Apache ZooKeeper, if it was requested and found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub java: Option<Java>,
-    /// In the order asked.
+    /// In the order of the request.
     pub nodes: Vec<NodeFacts>,
 }
 
-/// What one node is like.
+/// The facts of one node. Fields named after a file hold its content.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeFacts {
-    /// Its name.
     pub name: String,
-    /// The release that `bin` leads to.
+    /// The release that `bin` points at.
     pub release: Option<String>,
     /// The release that was in use before.
     #[serde(default)]
     pub previous: Option<String>,
-    /// Releases that are complete.
+    /// The completely installed releases.
     pub releases: Vec<String>,
-    /// zoo.cfg as it is there.
     pub zoo_cfg: Option<String>,
-    /// What Apache's server reads beside zoo.cfg (`Apache::FILES`), by name, as it is there.
+    /// The contents of `Apache::FILES`, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub apache_files: BTreeMap<String, String>,
-    /// The certificates of the node that zkctl has brought there, as PEM.
+    /// The certificate chain that zkctl deployed, as PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// SHA-256 of the file with its key and certificate.
+    /// SHA-256 of the file with the node's key and certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_sha256: Option<String>,
     /// Why that file cannot be used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_problem: Option<String>,
-    /// Seconds until its own certificate ends. Negative after that.
+    /// Seconds until the node's certificate expires; negative afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_left_s: Option<i64>,
-    /// The certificate of the authority that it trusts, likewise.
+    /// The CA certificate that the node trusts, as PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority: Option<String>,
-    /// The certificates that its server shows to the others, and those that it trusts, as PEM. Only told if the inventory has `tls`.
+    /// The certificates that the server presents to its peers, and those it trusts, as PEM. Reported only if the inventory has
+    /// `tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_identity: Option<(String, String)>,
-    /// What is wrong with files that settings name, and what to do. The operator's side asks for it (`named_files`).
+    /// Problems with files that settings name, each with its fix. Filled in on the operator's side (`named_files`).
     #[serde(skip)]
     pub named_files: Vec<(String, String)>,
-    /// myid as it is there.
     pub my_id: Option<String>,
-    /// The unit file as it is there.
+    /// The content of the unit file.
     pub unit: Option<String>,
-    /// `zkctl-node.json` as it is there.
+    /// `zkctl-node.json`.
     #[serde(default)]
     pub node_file: Option<String>,
-    /// `zkctl-cluster.json` as it is there.
+    /// `zkctl-cluster.json`.
     #[serde(default)]
     pub cluster_file: Option<String>,
     /// What keeps the server from running here, such as a user that does not exist.
     #[serde(default)]
     pub problem: Option<String>,
-    /// What to do about that.
+    /// The fix for `problem`.
     #[serde(default)]
     pub problem_fix: String,
-    /// Why it is not known whether a server runs, such as a file that may not be read.
+    /// Why it is unknown whether a server runs, such as an unreadable state file.
     #[serde(default)]
     pub unknown: Option<String>,
     /// Whether systemd starts the server at boot; absent without systemd.
     #[serde(default)]
     pub enabled: Option<bool>,
-    /// How often the server's tree differed from the leader's since it started. Only asked for together with a write.
+    /// How often the server's tree has differed from the leader's since it started. Queried only with `session`.
     #[serde(default)]
     pub digest_mismatches: u64,
     /// How many servers follow or observe it, if it leads.
@@ -282,70 +272,65 @@ pub struct NodeFacts {
     /// How many clients are connected without TLS, if it accepts TLS.
     #[serde(default)]
     pub plain_clients: Option<u64>,
-    /// Whether systemd runs the node's unit though no running server is known: it ends each time, or its record was deleted.
+    /// Whether the unit is active though no server was found: the server keeps crashing, or its state file was deleted.
     #[serde(default)]
     pub unit_alone: bool,
-    /// Whether the server was taken out of its ensemble. Its data is of that time.
+    /// Whether the server was removed from its ensemble, which makes its data stale.
     #[serde(default)]
     pub retired: bool,
     /// Whether the directories hold txns. The snapshot of an empty tree does not count.
     pub has_data: bool,
-    /// Bytes free where the node's directory, data and logs are (the least of them).
+    /// The least free space among the node's directory, dataDir and dataLogDir.
     pub free_bytes: Option<u64>,
-    /// The process.
     pub process: Option<ProcessFacts>,
-    /// The member list that its server went by last. It matters only if none runs.
+    /// The last member list of a stopped server.
     #[serde(default)]
     pub last_members: Option<String>,
-    /// Ports of this node that something else listens on.
+    /// The node's ports on which another process listens.
     pub taken_ports: Vec<TakenPort>,
     /// What the client port answers to `srvr`.
     pub answer: Answer,
-    /// Whether a session could be opened: how long it took, or why not.
+    /// The milliseconds that opening a session took, or the error.
     pub session: Option<Result<u64, String>>,
 }
 
-/// A port that is not free.
+/// A port on which another process listens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakenPort {
-    /// The port.
     pub port: u16,
-    /// Who listens there, where that can be seen.
+    /// That process, if this user can see it.
     pub by: Option<String>,
 }
 
 /// A running server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessFacts {
-    /// Its process id.
     pub pid: i32,
-    /// How long it has run.
     pub up_ms: u64,
-    /// The release it runs, from the path of its program.
+    /// From the path of its binary or jars.
     pub release: Option<String>,
     /// SHA-256 of the zoo.cfg it started with.
     pub config_sha256: String,
-    /// SHA-256 of the settings in it that only a restart changes. Servers that do not say it cannot change their members while
-    /// they run.
+    /// SHA-256 of the settings that need a restart. Absent for servers that cannot reconfig.
     #[serde(default)]
     pub settings_sha256: Option<String>,
-    /// Where clients connect: the address, if it is not all of them, and the port.
+    /// The client address (`None` for the wildcard) and port.
     #[serde(default)]
     pub client: Option<(Option<String>, u16)>,
-    /// Its member list.
+    /// The member list, as dynamic configuration.
     pub members: String,
-    /// The systemd unit it belongs to.
+    /// The systemd unit that it runs in.
     pub unit: Option<String>,
     #[serde(default)]
     pub engine: Engine,
-    /// Settings on the command line of Apache's server.
+    /// ZooKeeper settings on the JVM's command line.
     #[serde(default)]
     pub jvm_settings: Vec<(String, String)>,
 }
 
 #[cfg(test)]
 impl ProcessFacts {
-    /// A process of which nothing matters but that it runs.
+    /// A running process with arbitrary values.
     pub(crate) fn example() -> ProcessFacts {
         let (config_sha256, members) = (String::new(), String::new());
         ProcessFacts {
@@ -363,50 +348,44 @@ impl ProcessFacts {
     }
 }
 
-/// What a client port said.
+/// The result of sending `srvr` to a client port.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Nobody asked.
+    /// The port was not queried.
     #[default]
     None,
-    /// Nobody listens.
+    /// The connection was refused.
     Refused,
-    /// Nothing came.
+    /// No response arrived, with the reason.
     Silent(String),
     /// The server runs but does not serve: it has no leader.
     NotServing,
-    /// It serves.
     Serving(super::Srvr),
-    /// Something that is no answer of a ZooKeeper server.
+    /// The response is not a ZooKeeper server's.
     Strange(String),
 }
 
-/// A file to be there.
+/// A file to write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSpec {
     /// Absolute path.
     pub path: String,
-    /// Its content.
     pub content: String,
-    /// Its permissions.
     pub mode: u32,
 }
 
-/// What is to be true of a node's files.
+/// The desired state of a node's files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyRequest {
-    /// The node.
     pub node: NodeSpec,
-    /// Files with their content.
     pub files: Vec<FileSpec>,
-    /// The release that `bin` must lead to. If the node does not have it yet, it is made from what is in `programs`. None for
-    /// servers that somebody else installed.
+    /// The release that `bin` must point at, installed from `programs` if the node lacks it. `None` for a foreign server.
     pub release: Option<String>,
-    /// The directory that holds this host's programs.
+    /// The directory of the releases that were uploaded to this host.
     pub programs: String,
     /// Whether this is the ensemble's first start ever.
     pub initialize: bool,
-    /// Whether the members in zoo.cfg count, whatever the ensemble has decided on: most of its voters are gone for good.
+    /// Whether the members in zoo.cfg override the stored list, after a permanent loss of quorum.
     #[serde(default)]
     pub forget_members: bool,
     /// The systemd unit's content, where the node runs under systemd.
@@ -421,91 +400,73 @@ impl ApplyRequest {
     }
 }
 
-/// What to wait for.
+/// A request to wait until a node serves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AwaitRequest {
-    /// The node.
     pub node: NodeSpec,
-    /// How long.
     pub timeout_ms: u64,
 }
 
-/// What `zkctl host` is asked.
+/// A request to `zkctl host`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// Make the node's files so.
+    /// Write the node's files and links.
     Apply(ApplyRequest),
-    /// Start it, if it does not run.
+    /// Start the server unless it runs.
     Start(NodeSpec),
-    /// Stop it, if it runs.
+    /// Stop the server if it runs.
     Stop(NodeSpec),
-    /// Stop and start with nothing in between.
+    /// Stop and start the server under one lock.
     Restart(NodeSpec),
     /// Switch to a release, which is copied from `programs` if the node does not have it yet. Nothing is restarted.
     Switch { node: NodeSpec, release: String, programs: String },
-    /// Note who the cluster's nodes are. Nothing else changes.
+    /// Write `zkctl-cluster.json` only.
     Note { node: NodeSpec, cluster_file: String },
-    /// Stop it for good: it leaves the ensemble. Its data stay.
+    /// Stop the server permanently, as it leaves the ensemble. Its data stays.
     Retire(NodeSpec),
-    /// Remove what deploy made. The server must not run.
-    Destroy {
-        node: NodeSpec,
-        /// Whether snapshots and txn logs go too.
-        data: bool,
-    },
-    /// Give the running server an order, written as in `wire::order`.
+    /// Remove what `deploy` created, with `data` also snapshots and txn logs. The server must be stopped.
+    Destroy { node: NodeSpec, data: bool },
+    /// Send the running server an admin command, in the format of `wire::order`.
     Order { node: NodeSpec, order: String },
-    /// Give the ensemble this member list, written as dynamic configuration. The node's server leads.
+    /// Ask the node's server, which leads, to adopt this member list (dynamic configuration).
     Reconfigure { node: NodeSpec, members: String },
-    /// As a client of the node's server, which says `auth` (`USER:PASSWORD`), give the ensemble this member list. Without a list, only
-    /// see whether that is allowed.
+    /// Request a reconfig as a client that authenticates with `auth` (`USER:PASSWORD`). Without `members`, only check the
+    /// permission.
     ReconfigureAsClient { node: NodeSpec, auth: Option<String>, members: Option<String> },
     /// Ask the server for a four-letter word.
     Word { node: NodeSpec, word: String },
-    /// Read its log from a place on; from the last lines without one.
+    /// Read the log from a position, or else its last lines.
     ReadLog { node: NodeSpec, from: Option<LogPlace>, lines: usize },
     /// The last changes of znodes in its txn log.
     Changes { node: NodeSpec, count: usize },
-    /// Wait until it serves and a session opens on it.
+    /// Wait until the server serves and a session opens on it.
     Await(AwaitRequest),
-    /// The last lines it logged.
-    Log {
-        /// The node.
-        node: NodeSpec,
-        /// How many.
-        lines: usize,
-    },
+    /// Read the last lines of the log.
+    Log { node: NodeSpec, lines: usize },
 }
 
-/// Why there is no answer if the server has closed the connection.
+/// The reason in `Answer::Silent` when the server closed the connection.
 pub const NO_ANSWER: &str = "the connection was closed without an answer";
 
-/// What `zkctl host` answers.
+/// A response of `zkctl host`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Response {
-    /// What was changed, in words.
+    /// A description of each change.
     Applied(Vec<String>),
-    /// The process.
     Started(Started),
-    /// It does not run any more.
     Stopped {
-        /// Whether it did.
         was_running: bool,
     },
-    /// It serves, or not.
     Awaited(Box<Awaited>),
-    /// Lines of its log.
     Log(Vec<String>),
     LogPart(LogPart),
     /// Oldest first.
     Changes(Vec<super::Change>),
-    /// The order is carried out; what the server says to it.
+    /// The server's reply to an admin command that succeeded.
     Ordered(String),
-    /// What it says to a four-letter word.
+    /// The server's reply to a four-letter word.
     Word(String),
-    /// It did not work.
     Failed {
-        /// Why.
         message: String,
     },
 }
@@ -517,12 +478,12 @@ pub struct LogPlace {
     pub offset: u64,
 }
 
-/// Lines of a log, and where to go on.
+/// Lines of a log, and the position from which to continue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPart {
     pub lines: Vec<String>,
     pub place: LogPlace,
-    /// Whether lines before these were left out because there were too many bytes.
+    /// Whether earlier lines were dropped because of the size limit.
     #[serde(default)]
     pub cut: bool,
 }
@@ -530,21 +491,20 @@ pub struct LogPart {
 /// A started process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Started {
-    /// Its process id.
     pub pid: i32,
-    /// Whether it ran before.
+    /// Whether it was running before the request.
     pub already: bool,
 }
 
-/// How waiting ended.
+/// The result of `Request::Await`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Awaited {
-    /// What was seen last.
+    /// The last response to `srvr`.
     pub answer: Answer,
-    /// How long the session took that proved a write; `None` when none opened.
+    /// How long opening a session, the test write, took; `None` if none opened.
     pub session_ms: Option<u64>,
-    /// Why not, where it did not come about.
+    /// Why the wait failed.
     pub reason: Option<String>,
-    /// Whether the process lives.
+    /// Whether the process still runs.
     pub alive: bool,
 }

@@ -1,7 +1,7 @@
-//! The file in which a server says who it is: its process, the configuration it started with, and its members.
+//! The state file, in which a server records its process, the configuration it started with, and its members.
 //!
-//! It stands for a pid file. Nothing is signalled unless process id, start time and command line agree, so a
-//! stale file never hits another process.
+//! It replaces a pid file. A process is signalled only if pid, start time and command line all match, so a stale file never
+//! hits another process.
 
 use std::fs;
 use std::io;
@@ -20,35 +20,33 @@ use zkctl_proto::ids::Sid;
 /// What a server writes when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Its process id.
     pub pid: i32,
     /// When it started, in the kernel's ticks since boot.
     pub start_ticks: u64,
-    /// The boot it started in, as the server sees it. Only earlier releases compare it: in a container, a unit can
-    /// see another one than a login.
+    /// The boot id that the server sees. Only earlier releases compare it: in a container, a unit and a login can see different
+    /// ones.
     #[serde(default)]
     pub boot_id: String,
-    /// Its zoo.cfg.
+    /// The path of its zoo.cfg.
     pub config: String,
     /// SHA-256 of that file's content.
     pub config_sha256: String,
-    /// SHA-256 of the settings in it that only a restart changes (`settings_of`). Servers of earlier releases do not say it.
+    /// SHA-256 of the settings that need a restart (`settings_of`). Servers of earlier releases do not write it.
     #[serde(default)]
     pub settings_sha256: Option<String>,
     /// The address its client port is bound to, if not all.
     pub bind: Option<String>,
-    /// Its client port.
     pub client_port: Option<u16>,
     /// Whether clients must use TLS there.
     #[serde(default)]
     pub only_tls: bool,
-    /// Its member list, as it is now.
+    /// The current member list, as dynamic configuration.
     pub members: String,
-    /// The path of its program, links resolved.
+    /// The canonical path of its binary.
     pub program: String,
     /// The systemd unit it belongs to.
     pub unit: Option<String>,
-    /// Whether that is a user's unit; absent where nobody told the server, as in files of earlier releases.
+    /// Whether `unit` is a user unit; absent if the server was not told, as in files of earlier releases.
     #[serde(default)]
     pub user_unit: Option<bool>,
     /// Only zkctl's servers write this file.
@@ -56,17 +54,16 @@ pub struct State {
     pub engine: Engine,
 }
 
-/// A systemd unit that a server was told it belongs to.
+/// The systemd unit of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unit {
-    /// Its name.
     pub name: String,
-    /// Whether it is a user's.
+    /// Whether it is a user unit.
     pub of_user: bool,
 }
 
 impl State {
-    /// The unit that this server runs in. Earlier releases guessed it; then it is the node's, if any.
+    /// The unit that this server runs in. Earlier releases guessed the name, so for them the node's unit is taken.
     pub(super) fn unit_of(&self, node: &NodeSpec) -> Option<Unit> {
         let name = self.unit.clone()?;
         match self.user_unit {
@@ -82,8 +79,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
 }
 
-/// The settings of a zoo.cfg that only a restart changes, one in a line: neither members and client ports, which reconfigs change,
-/// nor comments.
+/// The settings that need a restart, one a line: no comments, and no members or client ports, which a reconfig changes.
 fn settings_of(text: &str) -> String {
     let changes = |key: &str| {
         !names_members(key)
@@ -98,12 +94,12 @@ fn settings_of(text: &str) -> String {
     lines.concat()
 }
 
-/// SHA-256 of these settings.
+/// SHA-256 of `settings_of`.
 pub(crate) fn settings_sha256(text: &str) -> String {
     sha256(settings_of(text).as_bytes())
 }
 
-/// Writes the state file of this very process.
+/// Writes the state file of the current process.
 pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result<()> {
     let text = fs::read_to_string(config)?;
     let name = config.display().to_string();
@@ -139,7 +135,7 @@ pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result
     replace(file, &state)
 }
 
-/// Notes other members in the state file of this very process, which is server `me`.
+/// Updates the member list in the state file of the current process, which is server `me`.
 pub fn note_members(file: &Path, me: Sid, list: &MemberList) -> io::Result<()> {
     let mut state: State = serde_json::from_slice(&fs::read(file)?)?;
     if let Some(client) = list.get(me).and_then(|member| member.client.as_ref()) {
@@ -152,7 +148,7 @@ pub fn note_members(file: &Path, me: Sid, list: &MemberList) -> io::Result<()> {
 fn replace(file: &Path, state: &State) -> io::Result<()> {
     let part = file.with_extension("json.part");
     fs::write(&part, serde_json::to_vec_pretty(state)?)?;
-    // Every user may know that the server runs, whatever the umask of its unit.
+    // Every user must be able to see that the server runs, whatever its unit's umask.
     fs::set_permissions(&part, fs::Permissions::from_mode(0o644))?;
     fs::rename(part, file)
 }
@@ -163,7 +159,7 @@ pub(super) fn last_members(file: &str) -> Option<String> {
     Some(state.members)
 }
 
-/// The state of a node's server that runs; `None` if none does, or if that cannot be told.
+/// Like `look`, with an unreadable state file counting as no server.
 pub(super) fn running(node: &NodeSpec) -> Option<State> {
     look(node).ok().flatten()
 }

@@ -1,7 +1,5 @@
-//! The archive of a backup: a compressed tar file, which can be opened without zkctl. In its directory are `backup.json`
-//! and `version-2`, with which a server can start.
-//!
-//! Deliberately absent: what the database in it holds.
+//! The archive of a backup: a gzipped tar file that can be opened without zkctl. Its one directory holds `backup.json` and a
+//! `version-2` from which a server can start.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +16,7 @@ use crate::backup::manifest::{FileSum, Manifest, VERSION};
 use zkctl_proto::format::files::{SnapshotName, parse};
 
 const MANIFEST: &str = "backup.json";
-/// The longest `backup.json`: a line for each of many thousand files.
+/// Size limit of `backup.json`, enough for many thousand files.
 const MANIFEST_MAX: u64 = 16 << 20;
 
 /// Why an archive cannot be used.
@@ -42,7 +40,7 @@ fn is_kept(name: &str) -> bool {
     is_log || SnapshotName::parse(name).is_some() || matches!(name, "acceptedEpoch" | "currentEpoch")
 }
 
-/// Copies all of `from`; returns how much that was, and its checksum.
+/// Copies a stream, and returns its size and checksum.
 pub(super) fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<FileSum> {
     let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 1 << 18]);
     loop {
@@ -93,7 +91,7 @@ pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Resu
     at(Path::new(name), ended)
 }
 
-/// Reads an archive to its end, and compares each file with its checksum. Writes the files below `to`, if that is given.
+/// Reads an archive to its end and verifies each file's checksum. With `to`, also extracts the files there.
 pub fn unpack(archive: impl Read, to: Option<&Path>) -> Result<Manifest, ArchiveError> {
     let damaged = |e: io::Error| ArchiveError::Damaged(e.to_string());
     let mut archive = tar::Archive::new(GzDecoder::new(archive));
@@ -177,7 +175,7 @@ mod tests {
         for file in files {
             assert_eq!(fs::read(to.join(file)).unwrap(), fs::read(from.join(file)).unwrap());
         }
-        // The header of a gzip file has a time and other things that nobody reads.
+        // The gzip header has a timestamp and other fields that are not checked.
         for at in 10..archive.len() {
             let mut damaged = archive.clone();
             damaged[at] ^= 1;

@@ -1,4 +1,4 @@
-//! Copies a database from a host, while its server goes on writing it.
+//! Copies a database from a host while its server keeps writing to it.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _};
@@ -15,10 +15,10 @@ use crate::inventory::{Ensemble, Node};
 use crate::transport::{Command, Fleet};
 use zkctl_proto::zxid::Epoch;
 
-/// How long one file may take.
+/// Timeout for copying one file.
 const FILE: Duration = Duration::from_secs(6 * 3600);
 
-/// `$1` dataDir, `$2` dataLogDir. Files may go while they are listed.
+/// `$1` dataDir, `$2` dataLogDir. Files may be purged while they are listed.
 const LIST: &str = r#"
 ls "$1/version-2" "$2/version-2" >/dev/null || exit 1
 for name in acceptedEpoch currentEpoch; do
@@ -30,7 +30,7 @@ done
 exit 0
 "#;
 
-/// `$1` the file. What login scripts print comes before the first line. The server has the first claim on the processor.
+/// `$1` the file. The marker line skips the output of login scripts; `nice` leaves the CPU to the server.
 const READ: &str = r#"
 if command -v gzip >/dev/null; then
   echo "zkctl-file gzip"
@@ -40,7 +40,7 @@ echo "zkctl-file plain"
 exec cat <"$1"
 "#;
 
-/// What a host has of a database.
+/// The database files on a host.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Listing {
     files: Vec<Listed>,
@@ -68,24 +68,21 @@ impl Listing {
     }
 }
 
-/// What came of copying.
+/// The result of `fetch`.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Fetched {
-    /// All files are there. This epoch is the last that the server has accepted.
+    /// All files were copied. Holds the last epoch that the server has accepted.
     All(Epoch),
     /// A file could not be copied, perhaps because the server has deleted it meanwhile.
     Changed(String),
-    /// There are not so many snapshots.
+    /// No snapshot is left after skipping.
     NoSnapshot,
     /// The directory for the copy has too little free space.
     NoRoom(String),
 }
 
-/// Copies a node's database to `stage/version-2`, from the newest snapshot but `skipped` on. A snapshot that is there already
-/// stays.
-///
-/// # Errors
-/// The host does not show its files.
+/// Copies a node's database to `stage/version-2`, ignoring the `skipped` newest snapshots. A snapshot that an earlier attempt
+/// copied is reused. Fails if the host's files cannot be listed.
 pub async fn fetch(
     fleet: &Fleet,
     ensemble: &Ensemble,
@@ -130,7 +127,7 @@ pub async fn fetch(
     Ok(Fetched::All(Epoch(epochs.max().unwrap_or(0))))
 }
 
-/// Makes a directory that holds nothing but this snapshot, if it was there already.
+/// Creates or empties a directory, keeping only this snapshot.
 fn clear(dir: &Path, snapshot: &str) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     for entry in fs::read_dir(dir)? {
@@ -162,7 +159,7 @@ async fn copy(
     expanded.map_err(|e| e.to_string())?.map_err(|e| format!("{path}: {e}"))
 }
 
-/// Writes what a host has sent as the file that it was there.
+/// Decodes the output of `READ` into the original file.
 fn expand(part: &Path, to: &Path) -> io::Result<()> {
     let mut from = BufReader::with_capacity(1 << 18, File::open(part)?);
     let mut line = Vec::new();

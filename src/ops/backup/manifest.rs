@@ -1,6 +1,4 @@
-//! What a backup says of itself, in `backup.json` at the beginning of its archive.
-//!
-//! Deliberately absent: the archive (`archive`), and reading the database in it (`zkctl_runtime::Database`).
+//! `backup.json`, the manifest at the start of a backup's archive.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -13,12 +11,11 @@ pub const VERSION: u32 = 1;
 /// `backup.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// `VERSION`.
     pub version: u32,
     pub cluster: String,
     /// The node whose files these are.
     pub node: String,
-    /// When the backup was begun, by RFC 3339. Every write that was acknowledged before is in it.
+    /// When the backup began (RFC 3339). It holds every write that was acknowledged before then.
     pub taken: String,
     /// The latest epoch that the node's server had accepted.
     #[serde(with = "epoch")]

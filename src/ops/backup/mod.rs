@@ -1,13 +1,15 @@
-//! Copying a database from a host while its server runs, and putting one in the place of an ensemble's databases.
+//! Backup and restore. The hosts need no agent for either.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `source` | which node's files are copied, and which of them: pure |
-//! | `fetch` | copying them |
-//! | `replace` | what is done on each host to replace its database |
+//! | `take`, `restore` | the two commands |
+//! | `source` | which node and which files are copied (pure) |
+//! | `fetch` | copying them from a running server |
+//! | `replace` | the scripts that replace a host's database |
+//! | `archive`, `manifest` | the format of a backup |
+//! | `store` | backups on the operator's machine |
 //!
-//! The hosts need no agent for it. Deliberately absent: archives (`tools::archive`), and what is in a database: whoever calls
-//! passes a function that reads it, since the operator's half has no code for that.
+//! This crate cannot read a database: the caller passes functions that read and write one.
 
 pub mod archive;
 pub mod fetch;

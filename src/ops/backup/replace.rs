@@ -1,9 +1,9 @@
-//! What is done on each host to put a backup in the place of its database.
+//! The scripts that replace a host's database with a backup.
 //!
-//! The new database is copied beside the old one while the server still runs. Then, with all servers stopped, each of
-//! the next steps is done on every host before the next one begins: `BAR` keeps the server from starting, `SWAP` exchanges the
-//! databases, `ADMIT` lets the server start again. So whatever is interrupted, and whatever starts servers then, no ensemble
-//! serves that was restored in part. All of it can be done again.
+//! The new database is copied beside the old one while the server runs. Then all servers stop, and each step finishes on every
+//! host before the next begins: `BAR` keeps the server from starting, `SWAP` replaces the database, `ADMIT` lets the server
+//! start again. So a partly restored ensemble never serves, wherever the restore is interrupted and whatever starts servers
+//! then. Every step can be repeated.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use crate::transport::{Command, Input};
 use zkctl_proto::format::files::{RESTORING, SnapshotName, parse};
 use zkctl_proto::zxid::Epoch;
 
-/// How many elections the ensemble may have had of which neither the hosts nor the backup know: one a minute for six weeks.
+/// Allowance for elections that neither the hosts nor the backup have recorded: one a minute for six weeks.
 const EPOCH_MARGIN: u32 = 1 << 16;
-/// The last epoch whose zxids the original can count with.
+/// The largest epoch for which Apache ZooKeeper's signed zxids stay positive.
 const EPOCH_MAX: u32 = i32::MAX as u32;
 
 /// `$1` dataDir, `$2` dataLogDir. Databases that were set aside count too.
@@ -54,7 +54,8 @@ myid="$1/myid"
 echo "$2" >"$myid.part" && chmod 644 "$myid.part" && mv -f "$myid.part" "$myid" && sync
 "#;
 
-/// `$1` dataDir, `$2` dataLogDir, `$3` what the old databases are called from now on. Fails if a process has a file of them open. The members that the ensemble has decided on stay.
+/// `$1` dataDir, `$2` dataLogDir, `$3` the new name of the old database. Fails if a process has one of its files open. The
+/// stored member list is kept.
 const SWAP: &str = r#"
 set -e
 new="$1/zkctl.restore"
@@ -87,7 +88,7 @@ myid="$1/myid"
 mv -f "$myid.before-restore" "$myid" && sync
 "#;
 
-/// Asks for the epochs that a host knows of, for `epoch_in`.
+/// Lists the epochs on a host's disk, for `epoch_in`.
 pub fn ask_epochs(node: &Node) -> Command {
     Command::script(EPOCHS, [&node.paths.data, &node.paths.txlog])
 }
@@ -99,8 +100,8 @@ pub fn epoch_in(answer: &str) -> Epoch {
     answer.split_whitespace().filter_map(epoch).max().unwrap_or_default()
 }
 
-/// The epoch in which a restored ensemble begins: above all that its clients can have seen. `known` is the latest that the
-/// hosts and the backup know of. `None` if there is no such epoch.
+/// The epoch in which a restored ensemble starts: above any that its clients can have seen. `known` is the latest on the hosts
+/// and in the backup. `None` if epochs are exhausted.
 pub fn epoch_after(known: Epoch) -> Option<Epoch> {
     known.0.checked_add(EPOCH_MARGIN).filter(|epoch| *epoch < EPOCH_MAX - EPOCH_MARGIN).map(Epoch)
 }
@@ -118,7 +119,7 @@ pub fn bar(node: &Node) -> Command {
     Command::script(BAR, [node.paths.data.as_str(), RESTORING])
 }
 
-/// Exchanges the databases. The old one gets this name.
+/// Moves the new database into place, and renames the old one to `aside`.
 pub fn swap(node: &Node, aside: &str) -> Command {
     Command::script(SWAP, [node.paths.data.as_str(), &node.paths.txlog, aside])
 }
@@ -184,7 +185,7 @@ mod tests {
         out
     }
 
-    /// Its host had not answered when the servers were stopped.
+    /// The server's host did not respond when the servers were stopped.
     #[test]
     fn the_database_of_a_running_server_is_not_replaced() {
         let dir = std::env::temp_dir().join(format!("zkctl-replace-used-{}", std::process::id()));
@@ -203,7 +204,7 @@ mod tests {
         fs::remove_dir_all(dir).unwrap();
     }
 
-    /// The scripts run as they run on hosts. After each of them the whole can begin anew.
+    /// Runs the real scripts. The whole sequence can be repeated after any of them.
     #[test]
     fn a_database_is_replaced_whatever_is_interrupted() {
         for txlog in ["data", "txlog"] {

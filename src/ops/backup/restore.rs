@@ -1,4 +1,4 @@
-//! `restore`: all servers begin anew with what a backup holds.
+//! `zkctl restore`: replaces the database of every server with a backup.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,15 +24,15 @@ use crate::transport::Command;
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::zxid::Epoch;
 
-/// Writes the snapshot from which an ensemble begins in an epoch; returns its path.
+/// Writes the snapshot from which the ensemble starts in an epoch, and returns its path.
 pub type Write = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
 
-/// Znodes that every ensemble has, as servers count them.
+/// The znode count that a server reports for an empty tree.
 const BUILT_IN_ZNODES: u64 = 5;
-/// What a snapshot has of a znode beside its path and its data.
+/// A snapshot's overhead per znode, beyond path and data.
 const BYTES_OF_ZNODE: u64 = 100;
 
-/// Restores a backup to all nodes. `manifest` says what will be there then.
+/// Restores the backup that `manifest` describes to all nodes.
 pub async fn restore(
     context: &Context,
     manifest: &Manifest,
@@ -99,7 +99,7 @@ fn notes(manifest: &Manifest) -> [String; 2] {
     ]
 }
 
-/// Over an ensemble that holds something, only its name is a yes.
+/// The confirmation to ask for. Replacing existing data requires typing the cluster's name.
 fn question(name: &str, views: &[NodeView]) -> Question {
     let is_empty = |view: &NodeView| match &view.facts {
         Ok(facts) => match &facts.answer {
@@ -114,7 +114,7 @@ fn question(name: &str, views: &[NodeView]) -> Question {
     }
 }
 
-/// Counts the steps of a plan that several executors carry out.
+/// Numbers the steps consecutively across the several executors of a restore.
 struct StepCounter {
     reporter: Arc<dyn Reporter>,
     begun: AtomicUsize,
@@ -143,7 +143,7 @@ impl Reporter for StepCounter {
 struct Restore<'a> {
     job: &'a Job<'a>,
     wanted: &'a Control,
-    /// Those whose hosts can be reached.
+    /// The nodes whose hosts are reachable.
     nodes: Vec<Node>,
     steps: Arc<StepCounter>,
 }
@@ -154,7 +154,7 @@ const AGAIN: &str = "run the same command again";
 impl Restore<'_> {
     async fn replace(&self, views: &[NodeView], epoch: Epoch, write: Write) -> Result<(), Failure> {
         let unchanged = |failure: Failure| failure.state("the databases are as they were").next(AGAIN);
-        // Programs for hosts without one come first: they take time.
+        // Upload agents first, while the servers still run: it takes time.
         self.run(views.to_vec(), Action::Upload).await.map_err(unchanged)?;
         self.begin(Action::CopyBackup).await.map_err(unchanged)?;
         let (snapshot, epoch) = self.snapshot(views, epoch, write).await.map_err(unchanged)?;
@@ -197,7 +197,8 @@ impl Restore<'_> {
         Ok(Executor { reporter, ..self.job.executor(planner, None, None)? })
     }
 
-    /// Carries out a step of the plan that other verbs have too. Every host whose database is to be replaced has to confirm it.
+    /// Runs the plan's steps with this action through an `Executor`. Every host whose database will be replaced must confirm
+    /// them.
     async fn run(&self, views: Vec<NodeView>, action: Action) -> Result<(), Failure> {
         let wanted = self.wanted.clone();
         let planner: Planner = Arc::new(move |views: &[NodeView]| {
@@ -235,7 +236,7 @@ impl Restore<'_> {
         Ok((written.map_err(failed)?, epoch))
     }
 
-    /// Runs a command for every node at once; returns what they say when all have ended.
+    /// Runs a command for every node at once, and returns the outputs when all have finished.
     async fn each(&self, what: &str, command: impl Fn(&Node) -> Command) -> Result<Vec<String>, Failure> {
         let mut tasks = JoinSet::new();
         for node in self.nodes.clone() {

@@ -1,4 +1,4 @@
-//! Which node's files a backup copies, and which of them: pure.
+//! Chooses the node and the files that a backup copies. Pure.
 
 use crate::agent::Mode;
 use crate::agent::protocol::Answer;
@@ -26,12 +26,12 @@ pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
         Some((follows, zxid_of(view)?, std::cmp::Reverse(view.clients())))
     };
     let here = views.iter().filter(|view| view.in_inventory && rank(view).is_some());
-    // Of equals the first.
+    // `max_by_key` takes the last of equals; prefer the first.
     here.rev().max_by_key(rank)
 }
 
-/// The last txn that any server had when it was asked. No txn has counter 0: that is the beginning of an epoch, and a server
-/// that serves in it has all txns before.
+/// The highest zxid among the serving servers. `None` if its counter is 0: that marks the start of an epoch, and a server that
+/// serves in it has all earlier txns.
 pub fn last_txn(views: &[NodeView]) -> Option<Zxid> {
     views.iter().filter_map(zxid_of).max().filter(|zxid| zxid.counter() > 0)
 }
@@ -41,7 +41,7 @@ pub fn last_txn(views: &[NodeView]) -> Option<Zxid> {
 pub struct Listed {
     pub path: String,
     pub bytes: u64,
-    /// The last bytes, as many as show whether a snapshot is complete.
+    /// The last bytes, enough to tell whether a snapshot is complete.
     pub end: Vec<u8>,
 }
 
@@ -51,13 +51,13 @@ impl Listed {
     }
 }
 
-/// The files that hold the whole database: the newest snapshot but `skipped`, and every log that may have a txn after it. A snapshot
-/// that is surely incomplete does not count. The first is the snapshot.
+/// The files of a complete database: first the newest snapshot, ignoring `skipped` and those known to be incomplete; then every
+/// log that may hold a later txn.
 pub fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
     let mut snapshots: Vec<(SnapshotName, &Listed)> = files
         .iter()
         .filter_map(|file| Some((SnapshotName::parse(file.name())?, file)))
-        // A compressed one of Apache's does not show whether it is complete.
+        // A compressed snapshot of Apache ZooKeeper does not show whether it is complete.
         .filter(|(name, file)| name.is_complete(&file.end) || name.compression.is_some())
         .collect();
     snapshots.sort_by_key(|(name, _)| *name);

@@ -11,13 +11,13 @@ use super::manifest::Manifest;
 use crate::failure::{Failure, exit};
 use zkctl_proto::format::contents::Contents;
 
-/// A directory for files that are not complete, removed with its value.
+/// A staging directory for incomplete files. It is removed on drop.
 pub struct Stage(pub PathBuf);
 
 impl Stage {
     const PREFIX: &str = ".zkctl-backup-";
 
-    /// Makes one in `dir`. Removes those that killed processes have left there.
+    /// Creates one in `dir`, and removes those that killed processes left there more than a day ago.
     pub fn new(dir: &Path) -> Result<Stage, Failure> {
         let failed = |e: io::Error| Failure::new(exit::FAILED, format!("{}: {e}", dir.display()));
         for entry in fs::read_dir(dir).map_err(failed)?.flatten() {
@@ -67,7 +67,7 @@ impl Drop for Stage {
 /// Writes an archive, and reads it back.
 fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -> Result<(), Failure> {
     let io = |e: io::Error| failed(format!("{}: {e}", archive.display()));
-    // Whoever may read it sees all znodes, whatever their ACLs say.
+    // A reader of the archive sees all znodes, regardless of their ACLs.
     let file =
         File::options().write(true).create(true).truncate(true).mode(0o600).open(archive).map_err(io)?;
     pack(stage, name, manifest, BufWriter::new(&file)).map_err(failed)?;

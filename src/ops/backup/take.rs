@@ -1,4 +1,4 @@
-//! `backup`: copies the database of a server that goes on serving.
+//! `zkctl backup`: copies the database of a running server.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,16 +14,16 @@ use crate::job::{Context, Job, utc_now};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// How often the files are read until they hold what they must.
+/// Attempts to get a complete copy.
 const TRIES: u32 = 8;
-/// The wait before the second time; it doubles each time. Apache's servers write some txns to the disk only after clients see them.
+/// The first wait between attempts; it doubles. Apache ZooKeeper writes some txns to disk only after clients see them.
 const WAIT: Duration = Duration::from_millis(100);
 
 /// Reads the database below a directory.
 pub type Read = fn(&Path) -> Result<Contents, String>;
 
-/// Copies the database of a node into `stage`: of this one, or of one that serves and does not lead. `read` shows that the copy is
-/// whole. Every write that was acknowledged before is in it. The manifest has no files yet.
+/// Copies the database of `node`, or else of a serving follower or observer, into `stage`, and verifies it with `read`. The
+/// copy holds every write that was acknowledged before the call. The manifest lists no files yet.
 pub async fn backup(
     context: &Context,
     node: Option<&str>,
@@ -33,7 +33,7 @@ pub async fn backup(
     let named: Vec<String> = node.iter().map(|name| (*name).to_owned()).collect();
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
-    // A write through each server: then each has all that was acknowledged before.
+    // After a write through each server, each has every txn acknowledged earlier.
     job.settled_facts().await;
     let views = job.facts().await;
     let source = source(node, &views);
@@ -62,7 +62,7 @@ fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView,
     }
 }
 
-/// Copies until the database can be read back, and has the txn `last`.
+/// Copies until the database can be read back and contains the txn `last`.
 async fn copy(
     job: &Job<'_>,
     view: &NodeView,
@@ -83,7 +83,7 @@ async fn copy(
         let fetched = fetch(&job.fleet, &job.ensemble, node, (stage, skipped), tell).await;
         problem = match fetched.map_err(|why| failed(view, why))? {
             Fetched::Changed(why) => why,
-            // The newest one could not be read. Perhaps it can be now.
+            // The newest snapshot was unreadable, and may be complete by now.
             Fetched::NoSnapshot if skipped > 0 => {
                 skipped = 0;
                 problem
@@ -105,7 +105,7 @@ async fn copy(
                     Ok(contents) if last.is_some_and(|last| contents.last_zxid < last) => {
                         format!("its log ends with zxid {}, and other servers have more", contents.last_zxid)
                     }
-                    // Some trees of Apache's servers never have the leader's digest.
+                    // Retry a digest mismatch only a few times: some trees of Apache ZooKeeper never match the leader's digest.
                     Ok(contents) if contents.digest == Digest::Differs && tried < TRIES / 2 => String::new(),
                     Ok(contents) => {
                         if contents.digest == Digest::Differs {

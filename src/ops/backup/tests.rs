@@ -16,7 +16,7 @@ use crate::verbs::tests::{World, deployed, inventory};
 
 const NODES: [&str; 3] = ["zk1", "zk2", "zk3"];
 
-/// An ensemble with data. The command of the number `fails` does, every second time after it has done its work. Counts the commands.
+/// An ensemble with data, and a counter of commands. Command number `fails` fails: after doing its work if the number is odd.
 fn place(fails: usize) -> (World, Arc<AtomicUsize>) {
     let world = World::new(&format!("restore-{fails}"), "zk1 zk2 zk3");
     let base = world.place.join("hosts");
@@ -47,7 +47,7 @@ fn restored(world: &World) -> Result<Outcome, Failure> {
     world.block_on(restore(&world.context(), &Manifest::example(), false, write))
 }
 
-/// What the servers that can start would start with, by their directories.
+/// For each server that can start, whether it would start with the restored data.
 fn startable(world: &World) -> BTreeSet<bool> {
     let dir = |name: &&&str| world.place.join("hosts").join(name).join("data");
     let admitted =
@@ -78,7 +78,7 @@ fn whatever_fails_no_ensemble_can_start_that_was_restored_in_part() {
     }
 }
 
-/// One of the hosts did not say what runs there when the servers were stopped. Its database was replaced all the same.
+/// A host that returns no facts when the servers are stopped may still run its server.
 #[test]
 fn no_database_is_replaced_while_a_server_may_run() {
     let (world, _) = place(usize::MAX);

@@ -1,4 +1,5 @@
-//! Certificates for `tls` in an inventory: where the authority's key is kept, which nodes get a new certificate, and those of clients.
+//! Certificates for an inventory's `tls`: storing the CA key, issuing and checking the nodes' certificates, and those of
+//! clients.
 
 pub mod authority;
 
@@ -28,13 +29,13 @@ use zkctl_proto::config::{Store, TlsSettings};
 use zkctl_proto::ids::Sid;
 use zkctl_security::{check_chain, check_identity, check_names};
 
-/// What servers call the client of the operator's own commands.
+/// The name in the client certificate of zkctl's own commands.
 const OWN_NAME: &str = "zkctl";
-/// How long the first server may take to show whether it takes only TLS, and how much later others may.
+/// Longest wait for the first server to show whether it requires TLS, and for each further one.
 const FIRST: Duration = Duration::from_secs(2);
 const OTHERS: Duration = Duration::from_millis(200);
 
-/// An authority that has no file yet.
+/// A new CA that is not saved yet.
 #[derive(Clone, Debug)]
 pub(crate) struct NewAuthority {
     file: PathBuf,
@@ -56,7 +57,7 @@ impl NewAuthority {
         };
         let mut file = open.map_err(failed)?;
         file.write_all(self.text.as_bytes()).and_then(|()| file.sync_all()).map_err(|e| {
-            // A part of it would be in the way of the next try.
+            // A partial file would block the next attempt.
             let _ = std::fs::remove_file(&self.file);
             failed(e)
         })
@@ -82,7 +83,7 @@ fn hosts(node: &Node) -> Vec<String> {
     hosts
 }
 
-/// The certificate for each node whose facts are known, and the authority if it is a new one. Nothing is written.
+/// The certificate for each node whose facts are known, and the CA if it is new. Nothing is written.
 pub(crate) fn issue(
     ensemble: &Ensemble,
     views: &[NodeView],
@@ -108,7 +109,7 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
         std::fs::read_to_string(&path).map_err(|e| invalid(format!("tls: {}: {e}", path.display())))
     };
     let [key, cert, authority] = files;
-    // A file of an authority may hold its key, too, which is no business of the hosts.
+    // A CA file may also hold the CA's key, which must not reach the hosts.
     let (pem, authority) = (format!("{}\n{}", read(key)?, read(cert)?), certificates_in(&read(authority)?));
     let refuse = |why: String| {
         let file = for_node(cert, &node.name, &base(ensemble));
@@ -123,7 +124,7 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
     Ok(Certificate { authority, new: Some((pem, "its certificate changes".into())) })
 }
 
-/// Whether a node that uses TLS now, and others with new certificates, accept each other until all have them.
+/// Checks that a node with its current certificate and the nodes with new ones trust each other during the rollout.
 fn check_mutual_trust<'a>(
     view: &NodeView,
     mut new: impl Iterator<Item = &'a Certificate>,
@@ -146,13 +147,13 @@ fn check_mutual_trust<'a>(
     ))
 }
 
-/// The certificate and the authority of a node that uses those of zkctl.
+/// The certificate and CA that the node uses, if zkctl deployed them.
 fn in_use(view: &NodeView) -> Option<(&str, &str)> {
     let facts = view.facts.as_ref().ok()?;
     Some((facts.certificate.as_deref()?, facts.authority.as_deref()?)).filter(|_| view.uses_certificate())
 }
 
-/// `views` also has servers that are about to leave: the others have to connect with them.
+/// Issues certificates from the cluster's own CA. `views` includes leaving servers, which the others must still connect with.
 fn made(
     ensemble: &Ensemble,
     nodes: Vec<&NodeView>,
@@ -173,7 +174,7 @@ fn made(
         }
     };
     let known = authority.as_ref().map(|authority| authority.certificate().to_owned());
-    // If only some nodes trust another one, theirs is a damaged file, and is replaced.
+    // If only some nodes trust another CA, their file counts as corrupt and is replaced.
     if let Some(known) = &known
         && !in_use.is_empty()
         && !in_use.contains(&known.as_str())
@@ -217,11 +218,11 @@ fn made(
     Ok((certificates, new))
 }
 
-/// What a client needs: its key with its certificate, and the authority's certificate, as PEM.
+/// A client's key and certificate, and the CA certificate, as PEM.
 pub struct ClientCertificate {
     pub pem: String,
     pub authority: String,
-    /// How servers call the client, for ACLs.
+    /// The client's identity in ACLs.
     pub subject: String,
 }
 
@@ -265,8 +266,8 @@ fn for_client(authority: &Authority, name: &str) -> Result<ClientCertificate, Fa
     Ok(ClientCertificate { pem, authority: authority.certificate().to_owned(), subject })
 }
 
-/// How a client on the operator's machine connects to the ensemble, by what the servers take now. `None` if it need not use TLS, or
-/// has no certificate.
+/// The TLS settings for a client on the operator's machine, by what the servers require now. `None` if TLS is not required, or
+/// there is no certificate.
 pub fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     match (take_only_tls(ensemble), ensemble.nodes.iter().any(Node::takes_only_tls)) {
         (Some(false), _) | (None, false) => Ok(None),
@@ -276,7 +277,7 @@ pub fn client_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     }
 }
 
-/// Whether clients must use TLS at the servers that run. `None` if none of them can be asked.
+/// Whether the running servers require TLS from clients. `None` if none responds.
 fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
     let servers = ensemble.client_ports();
     let ask = async {
@@ -285,7 +286,7 @@ fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
             asked.spawn(async move { takes_only_tls(&host, port).await });
         }
         let mut answers = Vec::new();
-        // While TLS is introduced, some may take both and others only one. Those that are away are not waited for.
+        // While TLS is rolled out, only some servers may require it. Do not wait long for unreachable ones.
         while let Ok(Some(answer)) =
             timeout(if answers.is_empty() { FIRST } else { OTHERS }, asked.join_next()).await
         {
@@ -298,7 +299,8 @@ fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
     std::thread::scope(|scope| scope.spawn(move || runtime.block_on(ask)).join().ok()?)
 }
 
-/// TLS with a certificate for the operator's own client. `None` if the inventory has none, and an earlier one has left no authority.
+/// TLS settings with a certificate for zkctl's own client. `None` if the inventory has no `tls` and no earlier deploy left a CA
+/// file.
 fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     let certificate = match (ensemble.tls.as_ref().map(|tls| &tls.certificates), ensemble.nodes.first()) {
         (Some(Certificates::Given { cert, key, ca }), Some(node)) => {
@@ -325,7 +327,7 @@ fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     Tls::load(&settings, &read).map(Some).map_err(|why| invalid(format!("tls: {why}")))
 }
 
-/// The authority at a place. `None` if its file is not there.
+/// Loads the CA from `place`. `None` if its file does not exist.
 fn read(ensemble: &Ensemble, place: &str) -> Result<Option<Authority>, Failure> {
     let base = base(ensemble);
     let file = place.strip_prefix("file:").map(|file| base.join(file));

@@ -1,4 +1,4 @@
-//! `check`: asks all hosts at once what would make a deploy fail or a server slow. Nothing on them is changed.
+//! `zkctl check`: queries all hosts in parallel for what would make a deploy fail or a server slow. Changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use crate::job::{Context, Job, archive, chosen, goal, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, by_host};
 
-/// What came of it.
+/// The result of `check`.
 #[derive(Clone, Debug)]
 pub struct Checked {
     pub cluster: String,
     /// How many hosts were asked.
     pub hosts: usize,
-    /// The gravest first.
+    /// Most severe first.
     pub findings: Vec<Finding>,
 }
 
-/// Checks the hosts of an ensemble. With names, only what concerns these nodes is told; the other hosts are asked all the
-/// same, since they have to reach them.
+/// Checks the hosts of an ensemble. With `names`, only findings about these nodes are returned; all hosts are still queried,
+/// since they must reach them.
 pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failure> {
     let (_, inventory) = context.load()?;
     context.warn(&inventory.warnings);
@@ -52,7 +52,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     name_holders(&mut views, &hosts);
-    // What names mean on each host is judged from the answers to `ways`.
+    // Name resolution is judged from the output of `ways` instead.
     views.iter_mut().for_each(|view| view.host.unknown_names.clear());
     let issued = certificates::issue(&job.ensemble, &views);
     let (certificates, refused) =
@@ -106,7 +106,7 @@ fn now_ns() -> i128 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_nanos() as i128)
 }
 
-/// How far a host's clock is ahead, at least: it was read at some moment between `before` and `after`.
+/// A lower bound of a host's clock offset: its clock was read between `before` and `after`.
 fn ahead_ms(output: &Output, before: i128, after: i128) -> i64 {
     let text = String::from_utf8_lossy(&output.stdout);
     let Ok(there) = text.trim().parse::<i128>() else { return 0 };
@@ -114,7 +114,7 @@ fn ahead_ms(output: &Output, before: i128, after: i128) -> i64 {
     i64::try_from(ahead / 1_000_000).unwrap_or(i64::MAX)
 }
 
-/// Without an agent, facts do not say which process has a port.
+/// Fills in which process holds a taken port, which facts without an agent lack.
 fn name_holders(views: &mut [NodeView], hosts: &[CheckedHost]) {
     for view in views {
         let home = hosts.iter().find(|host| host.nodes.iter().any(|node| node.name == view.node.name));

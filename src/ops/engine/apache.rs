@@ -71,7 +71,7 @@ impl Driver for Apache {
         }
         let mut command = Command::new("bash");
         command.args(["-l", "-c", r#"exec "$0" start "$1""#, script, &node.zoo_cfg]);
-        // A login shell reads the files of the user whose home it is told, and the script names its output after the user.
+        // A login shell reads the profile in HOME, and the script names its output file after the user.
         if let Some(user) = node.user.and_then(uzers::get_user_by_name) {
             command.env("HOME", user.home_dir()).env("USER", user.name()).env("LOGNAME", user.name());
         }
@@ -85,7 +85,7 @@ impl Driver for Apache {
         let files = fs::read_dir(logs).ok()?.flatten().filter_map(|entry| {
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_log = name.starts_with("zookeeper") && (name.ends_with(".log") || name.ends_with(".out"));
-            // Its tools log there, too.
+            // Its command-line tools log there too.
             let is_log = is_log && !name.contains("-cli-");
             let meta = entry.metadata().ok().filter(|meta| is_log && meta.is_file() && meta.len() > 0)?;
             Some((meta.modified().ok()?, entry.path()))
@@ -134,7 +134,7 @@ impl Driver for Apache {
         else {
             return Ok(());
         };
-        // The script puts its own before them at each start.
+        // The script prepends its own flags at each start: drop the duplicates.
         let words: Vec<&str> = settings.split_ascii_whitespace().collect();
         let last = |(i, word): &(usize, &&str)| !words[i + 1..].contains(*word);
         let words: Vec<&str> = words.iter().enumerate().filter(last).map(|(_, word)| *word).collect();

@@ -1,7 +1,7 @@
 //! `zkctl-cluster.json`: which cluster a node belongs to, and how its other nodes are reached.
 //!
-//! Each node has a copy beside its zoo.cfg. By the id, a directory of another cluster is noticed. By the nodes, a member
-//! that the inventory does not name any more can still be stopped.
+//! Each node has a copy beside its zoo.cfg. The id reveals a directory of another cluster. The node list lets zkctl stop a
+//! member that the inventory no longer names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub struct ClusterFile {
     pub secrets: BTreeSet<String>,
 }
 
-/// How a node is reached. Files of an operator's own machine are not part of it.
+/// How a node is reached, without paths on the operator's machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contact {
     pub host: String,
@@ -55,11 +55,11 @@ impl ClusterFile {
     }
 
     pub fn to_text(&self) -> String {
-        // Text, numbers and their lists always are JSON.
+        // Serializing strings, numbers and lists cannot fail.
         serde_json::to_string_pretty(self).map(|text| text + "\n").unwrap_or_default()
     }
 
-    /// A node that the inventory does not name, with the inventory's own files for ssh.
+    /// Reconstructs a node that the inventory does not name. The ssh key and configuration files are the inventory's.
     pub fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
         let contact = self.nodes.get(&sid.0)?;
         let spec = &contact.spec;
@@ -92,7 +92,7 @@ impl ClusterFile {
     }
 }
 
-/// Random digits for a new cluster.
+/// A random id for a new cluster.
 pub fn new_id() -> String {
     let id = getrandom::u64().unwrap_or_else(|_| {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

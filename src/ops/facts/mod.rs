@@ -1,6 +1,6 @@
-//! What is true of the hosts and servers of an ensemble, the members included that the inventory does not name.
+//! Facts about the hosts and servers of an ensemble, including members that the inventory does not name.
 //!
-//! A fact is known, or it is unknown with a reason. Nothing is concluded from what is unknown.
+//! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod cluster_file;
 pub(crate) mod named_files;
@@ -23,24 +23,24 @@ use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
-/// How long an answer to a question about facts may take.
+/// Timeout of each query while facts are gathered.
 pub const ANSWER: Duration = Duration::from_millis(1500);
-/// After this long, the operator is told who has not answered.
+/// After this long, the operator is told which hosts have not responded.
 const SLOW: Duration = Duration::from_secs(1);
-/// How long servers that run may take to find their leader before their silence counts.
+/// Longest wait for running servers to elect a leader before writes count as failing.
 const ELECTION: Duration = Duration::from_secs(5);
-/// How long after its start a server may be silent: a JVM on a busy host.
+/// How long after its start a server may be unresponsive: a JVM on a busy host.
 const START: Duration = Duration::from_secs(15);
-/// Whoever sets a greater `syncLimit` runs the verb again.
+/// Longest wait for followers to give up a dead leader. With a longer syncLimit the command must be repeated.
 const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
 
 /// Why nothing is known of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unreachable {
     pub reason: String,
-    /// Whether the host can be reached all the same.
+    /// Whether the host is connected, and only the query failed.
     pub is_connected: bool,
-    /// What the server answers to those who ask it from here. Only `status` asks.
+    /// The server's response to `srvr` from the operator's machine. Only `status` queries it.
     pub srvr: Option<Srvr>,
 }
 
@@ -62,13 +62,13 @@ impl fmt::Display for Unreachable {
     }
 }
 
-/// A node with what its host says of it.
+/// A node with the facts from its host.
 #[derive(Clone, Debug)]
 pub struct NodeView {
     pub node: Node,
     /// Whether the inventory names it. Other members are known from the servers' member lists.
     pub in_inventory: bool,
-    /// The host; what its node facts are is in `facts`.
+    /// The host's facts, without `nodes`.
     pub host: HostFacts,
     pub facts: Result<NodeFacts, Unreachable>,
 }
@@ -80,7 +80,7 @@ pub enum Service {
     As(Mode),
     /// It does not run, or has no leader.
     No,
-    /// It runs and does not say.
+    /// It runs but does not respond.
     Unknown,
 }
 
@@ -128,7 +128,7 @@ impl NodeView {
         }
     }
 
-    /// Whether the server says that it leads. Clients may reach one whose host ssh does not reach.
+    /// Whether the server reports that it leads. Its client port may be reachable when ssh is not.
     pub fn says_it_leads(&self) -> bool {
         let mode = match &self.facts {
             Ok(_) => match self.service() {
@@ -140,7 +140,7 @@ impl NodeView {
         matches!(mode, Some(Mode::Leader | Mode::Standalone))
     }
 
-    /// Client connections, as far as the server says.
+    /// The number of client connections, if the server reports it.
     pub fn clients(&self) -> Option<u64> {
         match &self.facts.as_ref().ok()?.answer {
             // The connection on which `srvr` was asked is one of them.
@@ -149,50 +149,49 @@ impl NodeView {
         }
     }
 
-    /// Clients that are connected with TLS, or those without it, as far as the server says.
+    /// The number of client connections with or without TLS, if the server reports it.
     pub fn clients_by_tls(&self, has_tls: bool) -> Option<u64> {
         let plain = self.facts.as_ref().ok()?.plain_clients?;
         if has_tls { self.clients().map(|all| all.saturating_sub(plain)) } else { Some(plain) }
     }
 
-    /// Whether the server runs and lets those wait who ask. One that closes the connection has its reasons, such as
-    /// `maxClientCnxns`.
+    /// Whether the server runs and lets queries time out. Closing the connection does not count: `maxClientCnxns` causes that.
     pub fn is_silent(&self) -> bool {
         let waits = |answer: &Answer| matches!(answer, Answer::Silent(why) if why != NO_ANSWER);
         self.is_running() && self.facts.as_ref().is_ok_and(|facts| waits(&facts.answer))
     }
 
-    /// Whether its server uses the certificate that zkctl has brought there.
+    /// Whether the server's zoo.cfg names the certificate that zkctl deployed.
     pub fn uses_certificate(&self) -> bool {
         self.zoo_cfg().is_some_and(|text| text.contains(&self.node.paths.certificate()))
     }
 
-    /// Whether the node has a configuration, as far as that is known.
+    /// Whether the node is known to have a zoo.cfg.
     pub fn is_deployed(&self) -> bool {
         self.zoo_cfg().is_some()
     }
 
-    /// Says so if the node's directory belongs to another cluster than this one.
+    /// An error message if the node's directory belongs to a cluster other than `name`.
     pub fn of_other_cluster(&self, name: &str) -> Option<String> {
         let file = self.cluster_file()?;
         let dir = &self.node.paths.dir;
         (file.name != name).then(|| format!("{dir} belongs to cluster `{}`, not to `{name}`", file.name))
     }
 
-    /// The directory of the server that the node's unit starts, if that is another one than the node's.
+    /// The working directory of the node's unit, if it is not the node's directory.
     pub fn unit_elsewhere(&self) -> Option<String> {
         let unit = self.facts.as_ref().ok()?.unit.as_deref()?;
         let dir = unit.lines().find_map(|line| line.strip_prefix("WorkingDirectory="))?.replace("%%", "%");
         (dir != self.node.paths.dir).then_some(dir)
     }
 
-    /// Whether a release's program is on the node's host.
+    /// Whether a release has been uploaded to the node's host.
     pub fn has_program(&self, release: &str) -> bool {
         let of_node = self.facts.iter().flat_map(|facts| &facts.releases);
         self.host.programs.iter().chain(of_node).any(|known| known == release)
     }
 
-    /// The member list that the server goes by, or would start with. What a reconfig has decided wins over zoo.cfg.
+    /// The member list that the server uses, or would start with. A list from a reconfig overrides zoo.cfg.
     pub fn members(&self) -> Option<MemberList> {
         let facts = self.facts.as_ref().ok()?;
         let parse = |text: &String| MemberList::from_dynamic_text("members", text).ok();
@@ -200,7 +199,7 @@ impl NodeView {
         let last = || facts.last_members.as_ref().and_then(parse);
         let decided = || last().filter(MemberList::is_from_reconfig);
         let configured = || Some(configuration(facts.zoo_cfg.as_deref())?.members);
-        // Without zoo.cfg it has left. One that only names a dynamic file has no members in it.
+        // A node without zoo.cfg has left. A zoo.cfg that names a dynamic file lists no members itself.
         let at_start = || facts.zoo_cfg.as_ref().and_then(|_| decided().or_else(configured).or_else(last));
         let list = running.or_else(at_start)?;
         // A standalone server need not list itself.
@@ -211,7 +210,7 @@ impl NodeView {
         })
     }
 
-    /// Whether systemd keeps the node's process.
+    /// Whether systemd supervises the node's server.
     pub fn under_systemd(&self) -> bool {
         match self.node.service.manager {
             _ if self.node.is_foreign() => self.node.apache_unit().is_some(),
@@ -221,7 +220,7 @@ impl NodeView {
         }
     }
 
-    /// Whether the server leads and leaves clients to the others (`leaderServes`). These show whether writes go on.
+    /// Whether the server leads and accepts no sessions (`leaderServes=no`). Only the others can show that writes succeed.
     pub fn takes_no_clients(&self) -> bool {
         self.facts
             .as_ref()
@@ -238,7 +237,7 @@ impl NodeView {
     }
 }
 
-/// The member list that the ensemble goes by: the leader's, else the newest that a running server has.
+/// The ensemble's current member list: the leader's, else the newest of a running server.
 pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
     let running = || views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
     let of_leader = views.iter().find(|view| view.says_it_leads()).and_then(NodeView::members);
@@ -269,7 +268,7 @@ pub async fn gather(
     if !others.is_empty() {
         let found = fleet.survey(ensemble, &others, session, patience).await;
         let mut others = self::views(ensemble, &others, &found, false);
-        // Those that have left already are of no interest.
+        // Drop those that have already left.
         let left =
             others.split_off(known).into_iter().filter(|view| view.facts.is_err() || view.is_deployed());
         views.extend(others.into_iter().chain(left));
@@ -281,8 +280,8 @@ pub async fn gather(
     views
 }
 
-/// Since when each server has its id, as the servers know it. A leader keeps out a server that knows an earlier time, so none
-/// may get one from an older inventory, or because it is about to leave.
+/// When each server took over its id, by the servers' zoo.cfg files. A leader rejects a server with an earlier time, so no node
+/// may get one from an older inventory or because it is about to leave.
 fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
     let mut out = BTreeMap::new();
     let configs = views.iter().filter_map(|view| configuration(view.zoo_cfg()));
@@ -293,8 +292,8 @@ fn joined(views: &[NodeView]) -> BTreeMap<Sid, i64> {
     out
 }
 
-/// As `gather`. While servers run and no write is acknowledged, the facts are gathered again for some seconds: an
-/// election, or one slow answer, is no outage. `tell` says what a longer wait is for.
+/// Like `gather`, but retries for some seconds while servers run and no write is acknowledged: an election or one slow response
+/// is no outage. `tell` gets the reason for a longer wait.
 pub async fn gather_settled(
     fleet: &Arc<Fleet>,
     ensemble: &Ensemble,
@@ -340,7 +339,7 @@ pub async fn gather_settled(
     }
 }
 
-/// How long the servers that run may still follow a leader whose host has gone: `syncLimit`, as they have it.
+/// How long the running servers may keep following a leader whose host is unreachable: their `syncLimit`.
 fn leader_timeout(views: &[NodeView]) -> Duration {
     if acknowledges_writes(views) || views.iter().all(|view| view.facts.is_ok()) {
         return Duration::ZERO;
@@ -351,7 +350,7 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
     Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
 }
 
-/// Whether enough voters run for a leader, by the list of any of them.
+/// Whether the running servers form a quorum by the member list of any of them.
 fn can_settle(views: &[NodeView]) -> bool {
     let runs = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.is_running());
     views
@@ -361,29 +360,29 @@ fn can_settle(views: &[NodeView]) -> bool {
         .any(|list| list.is_quorum(runs))
 }
 
-/// What the hosts have noted about this cluster and its nodes.
+/// The nodes' cluster files that belong to this cluster.
 pub(crate) fn cluster_files(ensemble: &Ensemble, views: &[NodeView]) -> Vec<ClusterFile> {
     views.iter().filter_map(NodeView::cluster_file).filter(|file| file.name == ensemble.name).collect()
 }
 
-/// A node of the inventory as the other nodes know it, if that is on another host: its server may still run there.
+/// The node as the others know it, if that is on another host than the inventory says. Its server may still run there.
 pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> Option<Node> {
     let node = ensemble.node(name)?;
     let files = cluster_files(ensemble, views);
     let noted: Vec<Node> = files.iter().filter_map(|file| file.node(node.sid, ensemble)).collect();
-    // A host that was away during an earlier change has an old note.
+    // A host that was unreachable during an earlier change has an outdated file.
     let count = |host: &str| noted.iter().filter(|known| known.host == host).count();
     let noted = noted.iter().max_by_key(|known| (count(&known.host), known.host != node.host));
     let listed = live_members(views).and_then(|list| Some(list.get(node.sid)?.address().host.clone()));
     let listed = listed.filter(|address| *address != node.address);
-    // Where somebody else installed Apache's servers, hosts may have no notes.
+    // Hosts of a foreign installation may have no cluster file.
     let from_list = || Some(Node { host: listed.clone()?, ..node.clone() });
     let known = noted.cloned().or_else(from_list).filter(|known| known.host != node.host)?;
     let joined = joined(views).get(&node.sid).copied();
     Some(Node { address: listed.clone().unwrap_or(known.address), joined, ..known })
 }
 
-/// Servers that the inventory does not name, and that hosts say are members or have not left yet.
+/// Servers that the cluster files list and the inventory does not.
 fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     let files = cluster_files(ensemble, views);
     let mut sids: Vec<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
@@ -393,7 +392,7 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble))).collect()
 }
 
-/// The nodes in their order, each with what its host said.
+/// Pairs each node with its host's facts.
 fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {
     let view = |node: &Node| {
         let target = Target::of(ensemble, node);

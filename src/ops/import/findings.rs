@@ -1,4 +1,4 @@
-//! What is wrong with an ensemble that was set up by hand, and what to do about it with zkctl: pure.
+//! Problems of an ensemble that was set up by hand, each with its fix. Pure.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::agent::protocol::Answer;
 use crate::engine::Engine;
 use zkctl_proto::config::{DEFAULTS, Problem};
 
-/// How much a finding matters; the gravest first.
+/// The severity of a finding, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Weight {
@@ -20,11 +20,10 @@ pub enum Weight {
     Advice,
 }
 
-/// One thing that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub weight: Weight,
-    /// The nodes that have it in common; none if it concerns the ensemble.
+    /// The affected nodes; empty if it concerns the whole ensemble.
     pub nodes: Vec<String>,
     pub what: String,
     pub fix: String,
@@ -34,18 +33,18 @@ use Weight::{Advice, Danger};
 
 type Issue = (Weight, String, String);
 
-/// Below this many open files a server can run out of them: each client needs one.
+/// An open-file limit below this is reported: each client needs a descriptor.
 const FILES_MIN: u64 = 10_000;
-/// Below this much free space a server may soon stop.
+/// Free space below this is reported as a danger.
 const FREE_MIN: u64 = 1 << 30;
-/// The first releases that still get corrections.
+/// The oldest Apache ZooKeeper release line that still gets fixes.
 const MAINTAINED: (u32, u32) = (3, 8);
-/// In memory, a tree takes several times the room of its snapshot.
+/// A tree in memory takes about this multiple of its snapshot's size.
 const HEAP_PER_SNAPSHOT: u64 = 4;
-/// Seconds in which a file that was just written may seem younger than the server that read it.
+/// Seconds by which zoo.cfg may seem newer than the server that read it.
 const CLOCK_SKEW_S: u64 = 2;
 
-/// Everything that is wrong, each thing once, the gravest first.
+/// All findings, merged across nodes, most severe first.
 pub fn findings(imported: &Imported) -> Vec<Finding> {
     let mut out: Vec<Finding> = Vec::new();
     let mut add = |node: Option<&str>, (weight, what, fix): Issue| {
@@ -71,11 +70,10 @@ fn found(weight: Weight, what: impl Into<String>, fix: impl Into<String>) -> Iss
     (weight, what.into(), fix.into())
 }
 
-/// What zoo.cfg says.
 fn of_settings(server: &Server) -> Vec<Issue> {
     let config = &server.config;
     let mut out = Vec::new();
-    // What zkctl's server would not do is no fault of an Apache server, and forceSync is told below.
+    // Warnings about zkctl's own server do not apply to Apache ZooKeeper, and forceSync is reported below.
     let counts =
         |problem: &&Problem| !problem.reason.contains("zkctl") && problem.key.as_deref() != Some("forceSync");
     for warning in server.warnings.iter().filter(counts) {
@@ -106,7 +104,6 @@ fn of_settings(server: &Server) -> Vec<Issue> {
     out
 }
 
-/// What its directories show.
 fn of_directories(server: &Server) -> Vec<Issue> {
     let mut out = Vec::new();
     let in_tmp = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
@@ -130,7 +127,6 @@ fn of_directories(server: &Server) -> Vec<Issue> {
     out
 }
 
-/// What the running process shows.
 fn of_process(server: &Server) -> Vec<Issue> {
     let (process, files) = (&server.process, &server.files);
     let keeps_own_unit = process.engine().profile().may_be_foreign;
@@ -194,7 +190,7 @@ fn of_process(server: &Server) -> Vec<Issue> {
     out
 }
 
-/// The version that a server says it is, without its build.
+/// The version that a server reports, without the build suffix.
 pub fn version(server: &Server) -> Option<&str> {
     let Answer::Serving(Srvr { version, .. }) = &server.answer else { return None };
     if server.process.is_apache() { version.split('-').next() } else { Some(version) }
@@ -205,7 +201,7 @@ fn release(version: &str) -> Option<(u32, u32)> {
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
-/// Where servers differ that must be alike. The node is one that differs from most.
+/// Settings that must be equal on all servers, reported for each node that differs from the majority.
 fn unequal(imported: &Imported) -> Vec<(&str, Issue)> {
     let servers: Vec<_> = imported.servers().map(|(found, server)| (found.name.as_str(), server)).collect();
     let mut out = Vec::new();
@@ -233,7 +229,7 @@ fn unequal(imported: &Imported) -> Vec<(&str, Issue)> {
     out
 }
 
-/// What concerns the ensemble as a whole.
+/// Findings about the ensemble as a whole.
 fn of_all(imported: &Imported) -> Vec<Issue> {
     let mut out = Vec::new();
     let hosts: BTreeSet<&String> = imported.members.iter().map(|found| &found.host).collect();
@@ -282,7 +278,7 @@ mod tests {
 
     #[test]
     fn settings_that_are_dangerous_or_unequal_are_found() {
-        // Lines of the second server's zoo.cfg; the node, and a part of what is said.
+        // Lines of the second server's zoo.cfg; the node, and a part of the finding.
         let purge = "autopurge.purgeInterval=1\n";
         let cases = [
             ("", Danger, "a b c", "old snapshots and txn logs are never deleted"),

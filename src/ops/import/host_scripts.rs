@@ -1,4 +1,4 @@
-//! What a host is asked about its ZooKeeper servers, as plain sh, and what its answers mean. Nothing is written there.
+//! Read-only shell scripts that describe a host's ZooKeeper servers, and the parsing of their output.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::inventory::{Engine, normal};
 use crate::transport::Command;
 use zkctl_proto::config::text_of;
 
-/// How long a host may take for one of the questions.
+/// Timeout of one script.
 const ASK: Duration = Duration::from_secs(10);
 
-/// Which servers run there, Apache's and zkctl's, and the zoo.cfg of each. The brackets keep this script and its `grep` from
-/// being found. A process with another network is in a container, where it has another process id, too.
+/// Lists the running servers of both engines with their zoo.cfg. The brackets keep the script and its `grep` from matching
+/// themselves. A process in another network namespace that has a second pid runs in a container.
 const SERVERS: &str = r#"
 export LC_ALL=C
 text() { [ -r "$2" ] && echo "$1 $(base64 <"$2" | tr -d '\n')"; }
@@ -67,8 +67,8 @@ fi
 echo end
 "#;
 
-/// For each server eight values: where zkctl keeps files about it, `dataDir`, `dataLogDir`, the dynamic file, the unit, address and
-/// port for clients, and where its script may be, separated by colons. Dynamic file, unit and port may be empty.
+/// Takes eight values per server: zkctl's directory for it, `dataDir`, `dataLogDir`, the dynamic file, the unit, client
+/// address, client port, and colon-separated candidates for zkServer.sh. Dynamic file, unit and port may be empty.
 const FILES: &str = r#"
 export LC_ALL=C
 text() { [ -r "$2" ] && echo "$1 $(base64 <"$2" | tr -d '\n')"; }
@@ -98,14 +98,14 @@ echo end
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Process {
     pub pid: i32,
-    /// Program and arguments.
+    /// Binary and arguments.
     pub command: Vec<String>,
     pub user: String,
-    /// Its working directory, if this login may know it.
+    /// The working directory; empty if the ssh user may not read it.
     pub cwd: String,
     /// Seconds since 1970.
     pub started: u64,
-    /// The most files that it may open; absent without a limit.
+    /// The open-file limit; absent if unlimited.
     pub max_files: Option<u64>,
     /// The systemd unit that started it.
     pub unit: Option<String>,
@@ -113,27 +113,27 @@ pub struct Process {
     pub user_unit: bool,
     /// Whether its host has systemd.
     pub systemd: bool,
-    /// The text of its zoo.cfg, if this login may read it.
+    /// The text of its zoo.cfg, if the ssh user may read it.
     pub zoo_cfg: Option<String>,
     /// When that file was changed, in seconds since 1970.
     pub changed: u64,
 }
 
-/// What a host says about itself and the servers on it.
+/// The parsed output of `servers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostReport {
     pub name: String,
-    /// The user who asked.
+    /// The user that ran the script.
     pub login: String,
     pub addresses: Vec<IpAddr>,
     pub processes: Vec<Process>,
     /// Servers in containers.
     pub contained: usize,
-    /// Whether something has port 2181, and nothing that this login can see is a server.
+    /// Whether port 2181 is in use though the ssh user sees no server process.
     pub hidden: bool,
-    /// Files named zoo.cfg, where no server runs.
+    /// zoo.cfg files on a host where no server runs.
     pub idle: Vec<String>,
-    /// What cron runs for ZooKeeper.
+    /// Cron files that mention ZooKeeper.
     pub cron: Vec<String>,
 }
 
@@ -145,15 +145,15 @@ pub struct Place {
     pub free_bytes: Option<u64>,
 }
 
-/// What lies beside a zoo.cfg, as far as it can be read.
+/// The files and state of one server, as far as they are readable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Files {
     pub my_id: Option<String>,
-    /// Its path, if this login may not read it.
+    /// The path of myid, if the ssh user may not read it.
     pub closed: Option<String>,
     /// The file that `dynamicConfigFile` names.
     pub dynamic: Option<String>,
-    /// What `deploy` left beside zoo.cfg.
+    /// `zkctl-cluster.json`.
     pub cluster_file: Option<String>,
     /// `dataDir`, then `dataLogDir`.
     pub places: Vec<Place>,
@@ -163,11 +163,11 @@ pub struct Files {
     pub enabled: Option<bool>,
     /// The answer to `srvr`; empty if there was none.
     pub srvr: Option<String>,
-    /// The original's zkServer.sh.
+    /// The path of zkServer.sh.
     pub script: Option<String>,
 }
 
-/// Which files of a server are asked for.
+/// The paths to read for one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
     pub zoo_cfg: String,
@@ -179,7 +179,7 @@ pub struct Wanted {
     pub unit: Option<String>,
     pub bind: Option<String>,
     pub client_port: Option<u16>,
-    /// Where its script may be.
+    /// Candidate paths of zkServer.sh.
     pub scripts: Vec<String>,
 }
 
@@ -209,13 +209,13 @@ fn decoded(value: &str) -> Option<String> {
     BASE64.decode(value).ok().map(text_of)
 }
 
-/// The lines of an answer, each as its first word and the rest. `None` if the answer has no end.
+/// Splits each output line into its first word and the rest. `None` if the `end` line is missing.
 fn lines(answer: &str) -> Option<Vec<(&str, &str)>> {
     let lines: Vec<_> = answer.lines().map(|line| line.split_once(' ').unwrap_or((line, ""))).collect();
     lines.iter().any(|(word, _)| *word == "end").then_some(lines)
 }
 
-/// Reads the answer to `servers`. `None` if it is not whole.
+/// Parses the output of `servers`. `None` if it is truncated.
 pub fn read_servers(answer: &str) -> Option<HostReport> {
     let mut out = HostReport::default();
     for (word, value) in lines(answer)? {
@@ -246,7 +246,7 @@ pub fn read_servers(answer: &str) -> Option<HostReport> {
     Some(out)
 }
 
-/// Reads the answer to `files`, one entry for each server. `None` if it is not whole.
+/// Parses the output of `files`, one entry per server. `None` if it is truncated.
 pub fn read_files(answer: &str) -> Option<Vec<Files>> {
     let mut out: Vec<Files> = Vec::new();
     for (word, value) in lines(answer)? {
@@ -305,7 +305,7 @@ impl Process {
         self.command.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default()
     }
 
-    /// Whether it is Apache's server. What started a JVM, such as sudo, can have the same arguments.
+    /// Whether the process is Apache ZooKeeper. The binary is checked because a wrapper such as sudo has the same arguments.
     pub fn is_apache(&self) -> bool {
         self.main().is_some() && ["java", "jsvc"].iter().any(|name| self.program().starts_with(name))
     }
@@ -318,7 +318,7 @@ impl Process {
         self.program().starts_with("zkctl") && self.command.get(1).is_some_and(|verb| verb == "serve")
     }
 
-    /// Where the class that the JVM runs stands among the arguments.
+    /// The index of the JVM's main class among the arguments.
     fn main(&self) -> Option<usize> {
         let is_main =
             |word: &String| word.starts_with("org.apache.zookeeper.server.") && word.ends_with("Main");
@@ -355,7 +355,6 @@ impl Process {
         self.command.get(flag + 1)?.strip_suffix("/run/server.json")
     }
 
-    /// Where it logs.
     pub fn log_dir(&self) -> Option<String> {
         let own = || {
             let flag = self.command.iter().position(|word| word == "--log-dir")?;
@@ -370,7 +369,7 @@ impl Process {
         dir.starts_with('/').then(|| normal(dir))
     }
 
-    /// The greatest heap that the JVM may have, in MB.
+    /// The JVM's maximum heap, in MB.
     pub fn heap_mb(&self) -> Option<u64> {
         let text = self.command.iter().rev().find_map(|word| word.strip_prefix("-Xmx"))?;
         let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -383,7 +382,7 @@ impl Process {
         })
     }
 
-    /// Where the original's zkServer.sh may be: beside what the JVM was given, and where packages put it.
+    /// Candidate paths of zkServer.sh: beside the paths on the JVM's command line, and where packages install it.
     pub fn scripts(&self) -> Vec<String> {
         let mut out = Vec::new();
         let paths = self.command.iter().flat_map(|word| word.split([':', '=']));
@@ -403,7 +402,7 @@ impl Process {
 pub(super) mod tests {
     use super::*;
 
-    /// A process that a host tells of, with these arguments and this zoo.cfg.
+    /// A parsed process with these arguments and this zoo.cfg.
     pub(in super::super) fn process(command: &str, zoo_cfg: &str) -> Process {
         let command = BASE64.encode(command.replace(' ', "\0") + "\0");
         let zoo_cfg = BASE64.encode(zoo_cfg);

@@ -1,4 +1,4 @@
-//! The inventory of an ensemble that was set up by hand. It says what is there, so that `deploy` has nothing to do.
+//! Writes the inventory of an imported ensemble. It describes the current state, so that `deploy` has nothing to do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +16,12 @@ pub struct Login {
     pub sudo: bool,
 }
 
-/// zkctl's own files about nodes that it did not set up.
+/// The base directory for zkctl's own files on imported nodes.
 const BASE: &str = "/var/lib/zkctl";
 const PORTS: [(&str, u16); 3] = [("client_port", 2181), ("quorum_port", 2182), ("election_port", 2183)];
 /// Comments begin in this column, where the line leaves room.
 const COMMENTS: usize = 40;
 
-/// Values by their keys.
 type Map = BTreeMap<String, String>;
 
 /// A node as the inventory has it.
@@ -76,7 +75,7 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
     out
 }
 
-/// Whether an Apache server changes its members by `reconfig`, and lets only some clients do that.
+/// Whether a reconfig must be requested by an authenticated client.
 fn needs_reconfig_auth(server: &Server) -> bool {
     let says = |key: &str, value: &str| server.settings.get(key).is_some_and(|found| found.trim() == value);
     !server.process.engine().profile().takes_admin_commands
@@ -84,7 +83,7 @@ fn needs_reconfig_auth(server: &Server) -> bool {
         && !says("skipACL", "yes")
 }
 
-/// How ssh gets to the hosts: as it just did, else as `deploy` did.
+/// The `ssh` section: the import's own login, else the one recorded by `deploy`.
 fn ssh(imported: &Imported, login: &Login) -> Map {
     let contact = imported.servers().find_map(|(_, server)| server.contact());
     let user = login.user.clone().or_else(|| contact.as_ref()?.user.clone());
@@ -94,7 +93,7 @@ fn ssh(imported: &Imported, login: &Login) -> Map {
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
-/// Whether the inventory holds secrets, which its file may show to its owner only.
+/// Whether the inventory holds secrets, so that only its owner may read the file.
 pub fn has_secrets(imported: &Imported) -> bool {
     imported.servers().any(|(_, server)| server.settings.keys().any(|key| secrets::is_secret(key)))
 }
@@ -122,7 +121,7 @@ fn section(out: &mut String, comment: &str, name: &str, values: &Map) {
     }
 }
 
-/// What is worth knowing about a value.
+/// The end-of-line comment for a value.
 fn remark(key: &str, value: &str) -> &'static str {
     match (key, value) {
         ("base", _) => "zkctl's own files; made with the first change",
@@ -138,7 +137,7 @@ fn remark(key: &str, value: &str) -> &'static str {
     }
 }
 
-/// A value as an inventory reads it back.
+/// A value as a YAML scalar that parses back to the same text.
 fn scalar(value: &str) -> String {
     let is_number = value.len() < 18 && value.parse::<u64>().is_ok_and(|number| number.to_string() == value);
     if is_number || ["true", "false"].contains(&value) { value.to_owned() } else { quoted(value) }
@@ -157,8 +156,8 @@ enum Part {
     Config,
 }
 
-/// Takes what all nodes have in common out of them. In paths of directories and scripts `{name}` stands for the node's name. Nodes of which nothing is
-/// known are taken to be like the others.
+/// Moves the values that all nodes share into the returned map. In paths, `{name}` stands for the node's name. Unknown nodes
+/// are assumed to be like the others.
 fn shared(nodes: &mut [Node<'_>], part: Part) -> Map {
     let Some(first) = nodes.iter().position(|node| node.found.server.is_ok()) else { return Map::new() };
     let mut out = Map::new();
@@ -181,18 +180,18 @@ fn shared(nodes: &mut [Node<'_>], part: Part) -> Map {
     for node in nodes {
         let name = &node.found.name;
         node.part_mut(part).retain(|key, _| !out.contains_key(key));
-        // Only all nodes together can have a base.
+        // `base` exists only at the top level.
         if let Some(base) = node.paths.get("base").filter(|_| part == Part::Paths).cloned() {
             node.paths.remove("base");
             node.paths.insert("dir".into(), format!("{base}/{name}"));
         }
     }
-    // What the inventory means without a line.
+    // Omit default ports.
     out.retain(|key, value| !PORTS.iter().any(|(port, number)| port == key && number.to_string() == *value));
     out
 }
 
-/// Gives nodes of which nothing is known what a known one has of its own, with their id at the end of directories' names.
+/// Gives unknown nodes the paths and service of a known one, with their own id at the end of directory names.
 fn guess(nodes: &mut [Node<'_>]) {
     let Some(known) = nodes.iter().find(|node| node.found.server.is_ok()) else { return };
     let (id, paths, service) = (known.found.member.sid, known.paths.clone(), known.service.clone());
@@ -241,7 +240,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// The node's entry: on one line if it has nothing but a few words. `is_mixed` if other nodes may run Apache's server.
+    /// Writes the node's entry, on one line if it has no nested maps. `is_mixed`: the inventory's default engine is Apache
+    /// ZooKeeper.
     fn write(&self, out: &mut String, is_mixed: bool) {
         let Found { name, host, member, server } = self.found;
         let mut words = vec![("name", quoted(name)), ("id", member.sid.to_string()), ("host", quoted(host))];
@@ -283,7 +283,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// Where its things are. What `deploy` set up is where `deploy` puts it.
+/// The node's `paths`, without those that are `deploy`'s defaults.
 fn paths(name: &str, server: &Server) -> Map {
     let own = server.process.own_dir();
     let base = own.map_or(Some(BASE), |dir| dir.strip_suffix(name)?.strip_suffix('/'));
@@ -308,7 +308,7 @@ fn paths(name: &str, server: &Server) -> Map {
     out
 }
 
-/// What starts it, and as whom.
+/// The node's `service`: what starts the server, and as which user.
 fn service(server: &Server) -> Map {
     let process = &server.process;
     let mut out = Map::new();
@@ -340,7 +340,7 @@ fn service(server: &Server) -> Map {
     out
 }
 
-/// Its settings. Those for which an inventory has defaults of its own are always there.
+/// The node's `config`. Settings for which an inventory has other defaults than ZooKeeper are always written.
 fn config(server: &Server, sid: Sid) -> Map {
     let own_words =
         ["dataDir", "dataLogDir", "clientPort", "clientPortAddress", "peerType", "dynamicConfigFile"];

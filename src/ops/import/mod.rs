@@ -1,12 +1,13 @@
-//! Ensembles that somebody set up by hand: what their hosts say, what is wrong with them, and an inventory that leaves them as
-//! they are. Pure but for the scripts, which only read.
+//! `zkctl import`: reads an ensemble that was set up by hand, reports its problems, and writes an inventory that leaves it
+//! unchanged.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `questions` | the scripts that read a host, and what their answers mean |
-//! | `findings` | what is wrong, and what zkctl would do about it |
-//! | `text` | the inventory |
-//! | here | from hosts to one ensemble |
+//! | `run` | the command; the only file that reaches hosts |
+//! | `host_scripts` | the read-only scripts, and the parsing of their output |
+//! | `findings` | problems and their fixes |
+//! | `inventory_text` | the inventory |
+//! | here | assembling one ensemble from the hosts' reports |
 
 mod findings;
 mod host_scripts;
@@ -39,9 +40,9 @@ pub struct Server {
     pub zoo_cfg: String,
     /// The lines of zoo.cfg.
     pub settings: BTreeMap<String, String>,
-    /// What they mean, together with the properties on the command line.
+    /// The parsed configuration, including the properties on the command line.
     pub config: ServerConfig,
-    /// What is read otherwise than it was probably meant.
+    /// Settings that are probably not read as they were meant.
     pub warnings: Vec<Problem>,
     /// The answer to `srvr`.
     pub answer: Answer,
@@ -52,7 +53,7 @@ fn defines(process: &Process) -> Vec<(String, String)> {
     jvm_settings::of_command(process.command.iter().map(String::as_str))
 }
 
-/// What has to be asked about a process that serves. Fails with what is in the way.
+/// The files to read for a server process. Fails if its zoo.cfg is unreadable or names no dataDir.
 pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     let pid = process.pid;
     let unreadable =
@@ -77,7 +78,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
 }
 
 impl Server {
-    /// Puts together what a host said about one server. Fails with what is wrong with its configuration.
+    /// Combines a host's reports about one server. Fails if its configuration is unreadable or invalid.
     pub fn of(process: Process, wanted: Wanted, files: Files) -> Result<Server, String> {
         if let Some(path) = &files.closed {
             let user = &process.user;
@@ -95,7 +96,7 @@ impl Server {
         Ok(Server { process, files, zoo_cfg: wanted.zoo_cfg, settings, config, warnings, answer })
     }
 
-    /// Its member list. One that serves alone need not have any.
+    /// The member list. For a standalone server without one, a list of itself.
     fn members(&self, host: &str) -> MemberList {
         let mut list = self.config.members.clone();
         if list.members.is_empty() {
@@ -118,25 +119,25 @@ impl Server {
         self.config.my_sid.or_else(|| if self.config.is_standalone() { alone() } else { None })
     }
 
-    /// What `deploy` left beside its zoo.cfg.
+    /// The cluster file, if `deploy` set the server up.
     pub fn deployed(&self) -> Option<ClusterFile> {
         ClusterFile::read(self.files.cluster_file.as_deref()?)
     }
 
-    /// How it is reached and kept, if `deploy` set it up.
+    /// The server's own entry in the cluster file.
     fn contact(&self) -> Option<Contact> {
         self.deployed()?.nodes.remove(&self.sid()?.0)
     }
 }
 
-/// A host that was asked, and its servers, each of which may be unreadable.
+/// A host's report and its servers, each of which may be unreadable.
 #[derive(Clone, Debug)]
 pub struct Seen {
     pub report: HostReport,
     pub servers: Vec<Result<Server, String>>,
 }
 
-/// A host, by the name that ssh was given, and what it said or why it said nothing.
+/// A host, by its ssh name, with its report or the error.
 #[derive(Clone, Debug)]
 pub struct Asked {
     pub host: String,
@@ -148,7 +149,7 @@ impl Asked {
         self.answer.iter().flat_map(|seen| seen.servers.iter().flatten())
     }
 
-    /// Whether an address in a member list means this host.
+    /// Whether an address in a member list refers to this host.
     fn is_at(&self, address: &str) -> bool {
         let known = |seen: &Seen| {
             let short = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
@@ -169,7 +170,7 @@ pub struct Found {
     /// How ssh reaches it.
     pub host: String,
     pub member: Member,
-    /// Its server, or why nothing is known of it.
+    /// The member's server, or why it is unknown.
     pub server: Result<Server, String>,
 }
 
@@ -180,9 +181,9 @@ pub struct Imported {
     pub name: Option<String>,
     /// In the order of their ids.
     pub members: Vec<Found>,
-    /// Servers on these hosts that are of other ensembles: host and client port.
+    /// Servers of other ensembles on these hosts: host and client port.
     pub others: Vec<(String, u16)>,
-    /// What cron runs for ZooKeeper: host and file.
+    /// Cron files that mention ZooKeeper: host and file.
     pub cron: Vec<(String, String)>,
 }
 
@@ -193,12 +194,11 @@ impl Imported {
     }
 }
 
-/// The port on which a server serves clients.
 fn client_port(server: &Server) -> u16 {
     server.config.client.as_ref().map_or(0, |client| client.port)
 }
 
-/// A server with the host that told of it.
+/// A server and its host.
 type Located<'a> = (&'a Asked, &'a Server);
 
 /// The ensemble of the first server that was found, or of the one with this client port. Also returns addresses of members
@@ -224,7 +224,7 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
         files.map(|file| (host.host.clone(), file.clone()))
     });
     let cron = cron.collect();
-    // Where zkctl has reached a node before, it is by that name.
+    // Keep the host name under which zkctl deployed a node.
     for found in &mut members {
         let contact = found.server.as_ref().ok().and_then(Server::contact);
         found.host = contact.map_or_else(|| found.host.clone(), |contact| contact.host);
@@ -233,8 +233,7 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
     Some((Imported { name: deployed.map(|file| file.name), members, others, cron }, unasked))
 }
 
-/// Whether a server is in the ensemble of the first one: both lists have a member in common, or it is where the first one's
-/// list has it.
+/// Whether a server belongs to the ensemble of `first`: their lists share a member, or it runs where `first`'s list says.
 fn is_with((home, first): Located<'_>, (host, server): Located<'_>) -> bool {
     let is_alone = |server: &Server| server.config.members.members.is_empty();
     if is_alone(first) || is_alone(server) {
@@ -265,7 +264,7 @@ fn find(
     let address = &member.address().host;
     let mut mine = ours.iter().filter(|(_, server)| server.sid() == Some(member.sid));
     let there = mine.clone().find(|(host, _)| host.is_at(address)).or_else(|| mine.next());
-    // Its name is given later, when those of all hosts are known.
+    // `name_members` fills in the name once all hosts are known.
     let found =
         |host: &str, server| Found { name: String::new(), host: host.into(), member: member.clone(), server };
     if let Some((host, server)) = there {
@@ -279,7 +278,7 @@ fn find(
     found(address, Err("its host was not asked".to_owned()))
 }
 
-/// Why a host that was asked does not tell of the server with this id.
+/// Why a queried host reported no server with this id.
 fn why_not(host: &Asked, sid: Sid) -> String {
     match &host.answer {
         Err(reason) => reason.clone(),
@@ -293,7 +292,7 @@ fn why_not(host: &Asked, sid: Sid) -> String {
     }
 }
 
-/// Gives each node the name that zkctl has deployed it with, else its host's short name where that is its alone, else `zkN`.
+/// Names each node: as zkctl deployed it, else by its host's short name if that is unique, else `zkN`.
 fn name_members(members: &mut [Found], asked: &[Asked], deployed: Option<&ClusterFile>) {
     let of_host = |found: &Found| {
         let seen =
@@ -319,13 +318,13 @@ fn name_members(members: &mut [Found], asked: &[Asked], deployed: Option<&Cluste
     }
 }
 
-/// A list as text, by which two are compared.
+/// A member list as text, for comparisons.
 fn member_lines(list: &MemberList) -> String {
     let line = |m: &Member| format!("{}={}:{}", m.sid, m.address().host, m.role);
     list.members.iter().map(line).collect::<Vec<_>>().join(", ")
 }
 
-/// The one that most others equal; of several the first.
+/// The item with the most frequent `text`; the first one in a tie.
 fn most_frequent<T>(all: &[T], text: impl Fn(&T) -> String) -> Option<&T> {
     let texts: Vec<String> = all.iter().map(text).collect();
     let count = |text: &String| texts.iter().filter(|other| *other == text).count();
@@ -341,7 +340,7 @@ pub(super) mod tests {
     pub(super) const THREE: &str =
         "server.1=10.0.0.1:2182:2183\nserver.2=10.0.0.2:2182:2183\nserver.3=10.0.0.3:2182:2183\n";
 
-    /// Apache's server `id`, set up as the article tells it, with these further lines in its zoo.cfg.
+    /// Apache ZooKeeper server `id` of a typical manual setup, with `more` appended to its zoo.cfg.
     pub(super) fn apache(id: i64, more: &str) -> Server {
         let dir = format!("/data/server/zk{id}");
         let zoo_cfg = format!(
@@ -417,7 +416,7 @@ pub(super) mod tests {
             host(3, "zk1", vec![apache(3, THREE)]),
         ];
         let (imported, _) = assemble(&asked, None).unwrap();
-        // zk1 is the name that the first node gets for want of a better one.
+        // The third host is called zk1, which is the first node's fallback name.
         assert_eq!(
             summary(&imported),
             [("zk1", "10.0.0.1", true), ("zk2", "10.0.0.2", true), ("zk3", "10.0.0.3", true)]

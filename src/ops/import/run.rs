@@ -1,5 +1,5 @@
-//! `import`: reads an ensemble that somebody set up by hand, from one of its hosts or from all, and writes its inventory. Nothing
-//! on the hosts is changed, and nothing is put there.
+//! `zkctl import`: finds an ensemble from one or more of its hosts, and writes its inventory. Nothing is changed on the hosts
+//! or uploaded.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,10 +19,10 @@ use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
 use crate::transport::{Fleet, Output, Target};
 
-/// Where to look.
+/// Options of `import`.
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
-    /// As ssh reaches them; at least one.
+    /// The ssh hosts; at least one.
     pub hosts: Vec<String>,
     /// The ensemble's name; the one that it was deployed with, else `zookeeper`.
     pub name: Option<String>,
@@ -33,7 +33,7 @@ pub struct ImportOptions {
     pub file: Option<PathBuf>,
 }
 
-/// What came of it.
+/// The result of `import`.
 #[derive(Clone, Debug)]
 pub struct Import {
     pub cluster: String,
@@ -108,7 +108,7 @@ async fn ask_all(fleet: &Arc<Fleet>, hosts: &[String], login: &Login) -> Vec<Ask
     out.into_iter().map(|(_, asked)| asked).collect()
 }
 
-/// Asks a host which servers run there, and then for what lies beside their zoo.cfg.
+/// Asks a host for its running servers, then for their files.
 async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
     let host = target.name();
     let answer = |output: Output| {
@@ -133,7 +133,7 @@ async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
     Ok(Seen { report, servers })
 }
 
-/// Why no server was found: what each host said, and what was looked for.
+/// The failure when no server was found, with the reason for each host.
 fn nothing_found(asked: &[Asked], options: &ImportOptions) -> Failure {
     let mut next = None;
     let mut lines = Vec::new();

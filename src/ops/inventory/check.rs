@@ -1,4 +1,4 @@
-//! What must hold between the nodes of an inventory: nothing is used twice, somebody votes.
+//! Validation across the nodes of an inventory: unique names, ids, ports and directories, and a usable set of voters.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use super::spans::Step;
 use super::walk::At;
 use zkctl_proto::config::{Draft, MyId, SESSION_KEY_MIN, is_loopback, names_members};
 
-/// Checks the nodes against each other; findings go to the document.
+/// Checks the nodes against each other, and records problems in the document.
 pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
     let place = |index: usize, key: &str| At {
         document: top.document,
@@ -66,7 +66,7 @@ pub(crate) const SETTINGS: &[(&str, &str)] = &[
     ("4lw.commands.whitelist", "srvr, stat, ruok, conf, isro, mntr, envi"),
 ];
 
-/// Settings that the server would refuse. Secrets are known only when files are rendered, and are checked then.
+/// Reports settings that the server would refuse. Secrets are checked later, when files are rendered.
 fn settings(top: &At<'_>, ensemble: &Ensemble) {
     let members = ensemble.members().to_dynamic_text();
     let members: String = members
@@ -77,7 +77,7 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
     let is_ours = |(node, _): &(&Node, At<'_>)| node.engine.profile().reads_zkctl_settings;
     for (node, at) in ensemble.nodes.iter().zip(nodes).filter(is_ours) {
         let line = |(key, value): (&String, &String)| match key.as_str() {
-            // Another setting is refused without it.
+            // Other settings are refused without a key, so use a placeholder.
             "zkctl.session.key" => format!("{key}={}\n", "0".repeat(SESSION_KEY_MIN)),
             _ if names_members(key) || is_secret(key) || is_elsewhere(value) => String::new(),
             _ => format!("{key}={}\n", value.replace('\\', "\\\\")),
@@ -89,7 +89,7 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
         let Err(refused) = Draft::read("", &text, &[]).finish(MyId::Unchecked, None) else { continue };
         for problem in refused.errors {
             let Some(key) = problem.key.filter(|key| node.config.contains_key(key)) else { continue };
-            // In the order in which they win.
+            // In order of precedence.
             let places =
                 [at.get("config"), top.get("defaults").and_then(|at| at.get("config")), top.get("config")];
             let Some(place) = places.into_iter().flatten().find_map(|config| config.get(&key)) else {
@@ -122,10 +122,10 @@ fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) 
             ("txlog directory", "paths", &paths.txlog),
             ("logs directory", "paths", &paths.logs),
         ];
-        // Apache's scripts let all servers of a host log in one place.
+        // Apache's scripts let all servers of a host share one log directory.
         let own = if node.is_foreign() { &all[..3] } else { &all[..] };
         for (what, key, path) in own {
-            // `Path` takes no notice of a slash at the end.
+            // `Path` ignores a trailing slash.
             let at = (node.host.as_str(), Path::new(*path));
             let (owner, other) =
                 taken.entry(at).or_insert_with(|| (i, format!("the {what} of {}", node.name)));
@@ -140,7 +140,7 @@ fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) 
     }
 }
 
-/// No port twice at one address of a host, whichever way it is named.
+/// No two listeners of a host may share a port and an address.
 fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     let mut taken: Vec<(&str, u16, Option<IpAddr>, String)> = Vec::new();
     for (i, node) in ensemble.nodes.iter().enumerate() {
@@ -176,7 +176,7 @@ fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     }
 }
 
-/// A loopback address among others reaches nobody.
+/// Other hosts cannot reach a node with a loopback address.
 fn loopback<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     let near = ensemble.nodes.iter().filter(|n| is_loopback(&n.address)).count();
     if near == 0 || near == ensemble.nodes.len() {
@@ -190,7 +190,7 @@ fn loopback<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     }
 }
 
-/// A user's systemd is reached only by commands that run as that user.
+/// User units can only be managed as that user, not through sudo.
 fn sudo_beside_a_user_s_unit<'a>(top: &At<'a>, ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     let both = |n: &Node| n.service.scope == Scope::User && n.ssh.become_root == Become::Sudo;
     let Some(first) = ensemble.nodes.iter().position(both) else { return };
@@ -201,14 +201,14 @@ fn sudo_beside_a_user_s_unit<'a>(top: &At<'a>, ensemble: &Ensemble, place: &impl
     );
 }
 
-/// zkctl operates an Apache ZooKeeper that is there already, or installs one from its archive.
+/// Checks the nodes on which zkctl installs Apache ZooKeeper.
 fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     let writes_zoo_cfg = |node: &Node| {
         node.config.get("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"))
     };
     let installed = || ensemble.nodes.iter().enumerate().filter(|(_, node)| node.needs_archive());
     for (i, node) in installed() {
-        // zkctl believes what is in that directory, also as root.
+        // zkctl trusts the files in `conf`, also as root, so the server's user may not write there.
         if let Some(user) = node.service.user.as_ref().filter(|user| node.ssh.user.as_ref() != Some(user))
             && writes_zoo_cfg(node)
         {

@@ -1,7 +1,6 @@
-//! Changing an inventory's text and nothing else in it: comments, order and layout stay.
+//! Edits an inventory's text and keeps its comments, order and layout.
 //!
-//! Every edit is read back and compared with what it was meant to say; where that does not come out,
-//! nothing is changed and the caller is told what to write by hand.
+//! Every edit is parsed again and compared with the intended result. If they differ, the error says what to write by hand.
 
 use std::ops::Range;
 use std::path::Path;
@@ -19,42 +18,28 @@ use zkctl_proto::ids::Sid;
 /// Why an edit was not made.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum EditError {
-    /// It could not be placed; what to write by hand.
+    /// The edit cannot be made safely in this text.
     #[error("{file} is written in a way that cannot be edited safely; change it by hand: {by_hand}")]
-    Unplaced {
-        /// The inventory.
-        file: String,
-        /// What to write.
-        by_hand: String,
-    },
-    /// The inventory would be wrong with it; places are those after the edit.
+    Unplaced { file: String, by_hand: String },
+    /// The edited inventory would be invalid. Positions refer to the edited text.
     #[error("{file} was not changed, since it would be wrong then:\n{}", .problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
-    Wrong {
-        /// The inventory.
-        file: String,
-        /// What would be wrong.
-        problems: Vec<InventoryProblem>,
-    },
+    Wrong { file: String, problems: Vec<InventoryProblem> },
 }
 
 /// A node to be added.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewNode {
-    /// Its name.
     pub name: String,
-    /// Its id.
     pub sid: Sid,
-    /// How ssh reaches it.
+    /// The ssh host.
     pub host: String,
-    /// How the others reach it, where that differs.
+    /// The address for its peers, if that differs from `host`.
     pub address: Option<String>,
-    /// What it runs.
     pub engine: Engine,
-    /// Whether it votes.
     pub role: Role,
     /// Its client, quorum and election port, where they differ from the defaults.
     pub ports: [Option<u16>; 3],
-    /// When it gets its id.
+    /// When it takes over its id (`Node::joined`).
     pub joined: i64,
 }
 
@@ -79,7 +64,7 @@ pub fn set_role(file: &str, text: &str, base: &Path, name: &str, role: Role) -> 
     (after == wanted).then_some(edited).ok_or_else(refuse)
 }
 
-/// Lets nodes run another server.
+/// Sets the engine of these nodes.
 pub fn set_engine(
     file: &str,
     text: &str,
@@ -103,7 +88,7 @@ pub fn set_engine(
         }
     }
     let after = read(&edited)?;
-    // Servers of zkctl do not share a directory for their logs, and need fewer lines for `tls`.
+    // The engine also determines the log directory and the lines that `tls` adds.
     for (node, after) in wanted.nodes.iter_mut().zip(&after.nodes) {
         node.paths.logs.clone_from(&after.paths.logs);
         node.config.clone_from(&after.config);
@@ -143,7 +128,7 @@ fn place_setting(text: &str, key: &str, value: &str) -> Option<String> {
     }
 }
 
-/// Takes out what only Apache's servers need: what starts them, and a zoo.cfg that somebody else wrote.
+/// Removes the keys of a foreign Apache ZooKeeper: `service.unit`, `service.script` and `paths.zoo_cfg`.
 pub fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, EditError> {
     let by_hand = "remove `unit` and `script` below `service`, and `zoo_cfg` below `paths`".to_owned();
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
@@ -161,8 +146,8 @@ pub fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, Edit
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
-/// Moves a node to another host, where a new server gets its id. Its address follows, unless the inventory gives it one
-/// of its own. Its ports stay where none is given.
+/// Moves a node to another host, where a new server takes over its id. The address follows the host unless one is given, and
+/// ports that are not given stay.
 pub fn set_host(
     file: &str,
     text: &str,
@@ -216,7 +201,7 @@ fn take_node(text: &str, index: usize) -> Option<String> {
     cut(text, &spans, index, *flow)
 }
 
-/// Takes a key out of a mapping, and the mapping with its last key. The text stays as it is if there is no such key.
+/// Removes a key from a mapping, and the mapping with its last key. A missing key is no error.
 fn take_key(text: &str, at: &[Step], key: &str) -> Option<String> {
     let tree = spans::parse(text)?;
     let Some(Kind::Map { pairs, flow }) = tree.at(at).map(|found| &found.kind) else {
@@ -228,18 +213,18 @@ fn take_key(text: &str, at: &[Step], key: &str) -> Option<String> {
     }
     let spans: Vec<Range<usize>> =
         pairs.iter().map(|pair| pair.key_span.start..pair.value.span.end).collect();
-    // Behind a dash stands the first key of a node.
+    // A node's first key shares its line with the dash, and cannot be cut by lines.
     let is_first =
         text[..spans[index].start].rsplit('\n').next().is_some_and(|before| before.trim().is_empty());
     (*flow || is_first).then(|| cut(text, &spans, index, *flow))?
 }
 
-/// Takes one of several neighbours out: with its comma, or with its lines.
+/// Removes one item of a collection: with its comma in flow style, with its lines in block style.
 fn cut(text: &str, all: &[Range<usize>], index: usize, flow: bool) -> Option<String> {
     let one = all.get(index)?;
     let mut out = text.to_owned();
     if flow {
-        // With the comma behind it, or that before it if it is the last.
+        // Include the following comma, or the preceding one for the last item.
         let end = all.get(index + 1).map_or(one.end, |next| next.start);
         let start = if index + 1 == all.len() && index > 0 { all[index - 1].end } else { one.start };
         out.replace_range(start..end, "");
@@ -255,12 +240,12 @@ fn quoted(host: &str) -> String {
     if host.contains(':') { format!("\"{host}\"") } else { host.to_owned() }
 }
 
-/// Gives a key of a node this value, behind its other keys if it has none yet.
+/// Sets a key of a node.
 fn place(text: &str, index: usize, key: &str, value: &str) -> Option<String> {
     place_in(text, &path(&["nodes"], Some(index)), &["address", "host", "id", "name"], key, value)
 }
 
-/// Gives a key of a mapping this value, behind the first of `anchors` that is there if it has none yet.
+/// Sets a key of a mapping. A new key goes after the first of `anchors` that exists.
 fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, value: &str) -> Option<String> {
     let tree = spans::parse(text)?;
     let Kind::Map { pairs, flow } = &tree.at(at)?.kind else { return None };
@@ -274,7 +259,7 @@ fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, value: &str) -
         return Some(out);
     }
     let anchor = anchors.iter().find_map(|k| pairs.iter().find(|p| p.key == *k))?;
-    // In braces, blanks belong to the value before them.
+    // In flow style, a value's span includes trailing blanks.
     let end = text[..anchor.value.span.end].trim_end().len();
     let mut out = text.to_owned();
     if *flow {
@@ -305,7 +290,7 @@ pub fn add_node(file: &str, text: &str, base: &Path, new: &NewNode) -> Result<St
     same.then_some(edited).ok_or_else(refuse)
 }
 
-/// Whether the inventory itself has this value for a key.
+/// Whether a top-level key has this value.
 fn says(text: &str, tree: &Tree, key: &str, value: &str) -> bool {
     tree.at(&[Step::Key(key.into())]).is_some_and(|found| &text[found.span.clone()] == value)
 }
@@ -365,7 +350,7 @@ fn column(text: &str, at: usize) -> usize {
     at - text[..at].rfind('\n').map_or(0, |n| n + 1)
 }
 
-/// Puts a line behind the one that `at` is on.
+/// Inserts a line after the one that contains offset `at`.
 fn insert_line(text: &mut String, at: usize, line: &str) {
     match text[at..].find('\n') {
         Some(end) => text.insert_str(at + end + 1, &format!("{line}\n")),

@@ -11,24 +11,23 @@ use crate::engine::{Engine, Installation};
 use zkctl_proto::config::{Groups, HostPort, Member, MemberList, PeerAddress, Role};
 use zkctl_proto::ids::Sid;
 
-/// Everything an inventory says.
+/// The content of an inventory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ensemble {
-    /// Its name; part of unit names and lock files.
+    /// Part of unit names and lock files.
     pub name: String,
     /// The inventory file.
     pub file: PathBuf,
-    /// How its hosts are reached.
     pub connection: Connection,
     /// In the inventory's order; at least one.
     pub nodes: Vec<Node>,
-    /// Nodes of the inventory that this one takes the place of (`zkctl move`).
+    /// The nodes of the old inventory during `zkctl move`.
     pub leaving: Vec<Node>,
-    /// Nodes that the inventory has named until now. Without a deploy, no host knows how they are reached.
+    /// Nodes that were just removed from the inventory. If they were never deployed, no host knows how to reach them.
     pub removed: Vec<Node>,
-    /// `USER:PASSWORD` of a client that may change the members of Apache's servers by `reconfig`.
+    /// `USER:PASSWORD` of a client that may run `reconfig` on Apache ZooKeeper.
     pub reconfig_auth: Option<String>,
-    /// What `tls` says. Its lines are in each node's `config`, too.
+    /// The `tls` section. The lines it stands for are also in each node's `config`.
     pub tls: Option<Tls>,
 }
 
@@ -44,41 +43,30 @@ pub enum Connection {
 /// One server of an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its name, such as `zk1`.
     pub name: String,
-    /// Its id.
     pub sid: Sid,
-    /// What it runs.
     pub engine: Engine,
-    /// How ssh reaches it.
+    /// The ssh host.
     pub host: String,
-    /// How the other servers reach it.
+    /// The address for its peers.
     pub address: String,
-    /// What the client listener binds; every address when `None`.
+    /// The bind address of the client port; all addresses if `None`.
     pub bind: Option<String>,
-    /// Whether it votes.
     pub role: Role,
-    /// Client port.
     pub client_port: u16,
-    /// Quorum port.
     pub quorum_port: u16,
-    /// Election port.
     pub election_port: u16,
-    /// When it took over its id, as `add` and `replace` write it. Servers that had the id before are kept out.
+    /// When it took over its id, as `add` and `replace` write it. Earlier holders of the id are rejected.
     pub joined: Option<i64>,
-    /// Where things are on its host.
     pub paths: Paths,
-    /// How ssh gets there.
     pub ssh: Ssh,
-    /// How the process is kept.
     pub service: Service,
-    /// The Apache ZooKeeper that zkctl installs.
     pub apache: Apache,
-    /// Further zoo.cfg lines.
+    /// Additional zoo.cfg settings.
     pub config: BTreeMap<String, String>,
 }
 
-/// Where a node's things are on its host; every path absolute.
+/// A node's absolute paths on its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Paths {
     /// The node's own directory.
@@ -87,35 +75,32 @@ pub struct Paths {
     pub data: String,
     /// Txn logs (`dataLogDir`).
     pub txlog: String,
-    /// What the server says.
+    /// The server's log directory.
     pub logs: String,
-    /// A zoo.cfg that somebody else wrote. It stays where it is, and only settings that change are changed in it.
+    /// A zoo.cfg that zkctl did not write. It stays in place, and only changed settings are edited.
     pub zoo_cfg: Option<String>,
 }
 
 impl Paths {
-    /// The directory of zoo.cfg.
     pub fn conf(&self) -> String {
         format!("{}/conf", self.dir)
     }
 
-    /// zoo.cfg.
     pub fn zoo_cfg(&self) -> String {
         self.zoo_cfg.clone().unwrap_or_else(|| format!("{}/conf/zoo.cfg", self.dir))
     }
 
-    /// The id file.
     pub fn my_id(&self) -> String {
         format!("{}/myid", self.data)
     }
 
-    /// The directory that nodes on a host share. zkctl keeps its programs below it.
+    /// The directory that the nodes of a host share. zkctl uploads its releases below it.
     pub fn base(&self) -> String {
         let parent = std::path::Path::new(&self.dir).parent().unwrap_or(std::path::Path::new("/"));
         parent.display().to_string()
     }
 
-    /// The programs on the host, from which the nodes' releases are made.
+    /// The directory of uploaded releases, from which the nodes' copies are installed.
     pub fn programs(&self) -> String {
         format!("{}/.zkctl/programs", self.base())
     }
@@ -125,12 +110,12 @@ impl Paths {
         format!("{}/bin", self.dir)
     }
 
-    /// Everything about the running process.
+    /// The directory of runtime state.
     pub fn run(&self) -> String {
         format!("{}/run", self.dir)
     }
 
-    /// What `serve` writes about itself when it starts.
+    /// The state file that `serve` writes when it starts.
     pub fn started(&self) -> String {
         format!("{}/run/server.json", self.dir)
     }
@@ -141,22 +126,20 @@ impl Paths {
     }
 }
 
-/// The one address on which a socket listens. `None` if that may be any: nothing is said, or a name.
+/// The IP address that a socket binds. `None` if it may be any: absent, a wildcard or a host name.
 pub fn one_address(text: Option<&str>) -> Option<IpAddr> {
     text?.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified())
 }
 
-/// Whether two sockets with the same port on one host may be in each other's way.
+/// Whether two bind addresses on one host may conflict on the same port.
 pub fn may_clash(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
     one.is_none() || other.is_none() || one == other
 }
 
-/// How ssh reaches a host; what is `None` is left to the user's own ssh configuration.
+/// How ssh reaches a host. `None` leaves a value to the user's ssh configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ssh {
-    /// Login name.
     pub user: Option<String>,
-    /// Port.
     pub port: Option<u16>,
     /// Private key file.
     pub key: Option<PathBuf>,
@@ -168,9 +151,8 @@ pub struct Ssh {
     pub host_keys: HostKeys,
     /// Jump hosts, in order.
     pub jump: Vec<String>,
-    /// How commands become root.
     pub become_root: Become,
-    /// Seconds until a host counts as unreachable. `None`: five, and less where a verb must not take long.
+    /// Seconds until a host counts as unreachable. `None`: five, or less for commands that must be quick.
     pub connect_timeout_s: Option<u16>,
 }
 
@@ -189,49 +171,44 @@ pub enum HostKeys {
 /// How commands become root.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Become {
-    /// They do not.
+    /// They run as the ssh user.
     #[default]
     No,
     /// `sudo -n`.
     Sudo,
 }
 
-/// What keeps the process.
+/// What supervises the server's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Manager {
     /// systemd where it is PID 1, else a plain process.
     #[default]
     Auto,
-    /// systemd.
     Systemd,
     /// A detached process with a pid file.
     Process,
 }
 
-/// Whose systemd.
+/// Which systemd instance has the unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
-    /// The machine's.
     #[default]
     System,
-    /// The user's.
     User,
 }
 
-/// How the process is kept.
+/// How the server's process is run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
-    /// By what.
     pub manager: Manager,
-    /// Whose.
     pub scope: Scope,
-    /// The user it runs as; whoever starts it when `None`.
+    /// The user it runs as; `None` for the user that starts it.
     pub user: Option<String>,
-    /// What starts Apache's server, if somebody else installed one.
+    /// How a foreign Apache ZooKeeper is started.
     pub apache: Option<ApacheStart>,
 }
 
-/// What starts Apache's server on a host. zkctl has not made it.
+/// How an Apache ZooKeeper that zkctl did not install is started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ApacheStart {
@@ -242,7 +219,6 @@ pub enum ApacheStart {
 }
 
 impl ApacheStart {
-    /// The unit, if it is one.
     pub fn unit(&self) -> Option<&str> {
         match self {
             ApacheStart::Unit(unit) => Some(unit),
@@ -256,17 +232,16 @@ impl ApacheStart {
 pub struct Apache {
     /// Its -bin archive: an absolute path on the operator's machine, or a URL. The same for all nodes.
     pub archive: Option<String>,
-    /// SHA-512 of the archive, if the inventory says it.
+    /// The directory on the host that holds `bin/java`; searched for if `None`.
     pub sha512: Option<String>,
     /// The Java on the host: the directory that holds `bin/java`. Looked for when `None`.
     pub java: Option<String>,
-    /// The most memory that the server's Java heap takes, in MB.
+    /// The maximum Java heap, in MB.
     pub heap_mb: u32,
 }
 
 impl Apache {
-    /// The files that its servers read beside zoo.cfg: Java's settings, and those of the log. Up to 3.7 they read the last one, from 3.8 on
-    /// the one before.
+    /// The files beside zoo.cfg: JVM settings, and logging for 3.8 and later (logback) and up to 3.7 (log4j).
     pub const FILES: [&str; 3] = ["java.env", "logback.xml", "log4j.properties"];
 }
 
@@ -277,12 +252,10 @@ impl Default for Apache {
 }
 
 impl Ensemble {
-    /// The node of a name.
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|n| n.name == name)
     }
 
-    /// The node of an id.
     pub fn node_of(&self, sid: Sid) -> Option<&Node> {
         self.nodes.iter().find(|n| n.sid == sid)
     }
@@ -296,11 +269,11 @@ impl Ensemble {
         self.nodes.iter().map(place).collect()
     }
 
-    /// The member list that all nodes are to have in the end.
+    /// The desired member list.
     pub fn members(&self) -> MemberList {
         let mut members: Vec<Member> = self.nodes.iter().map(Node::member).collect();
         members.sort_by_key(|m| m.sid);
-        // What is wrong with them is reported when an inventory is read.
+        // Invalid groups were reported when the inventory was parsed.
         let groups = self.groups().ok().flatten();
         MemberList { members, version: 0, groups }
     }
@@ -343,12 +316,12 @@ impl Node {
         }
     }
 
-    /// Where clients connect, as member lists say it.
+    /// The client address as it appears in a member list.
     pub fn client(&self) -> HostPort {
         HostPort { host: self.bind.clone().unwrap_or_else(|| "0.0.0.0".into()), port: self.client_port }
     }
 
-    /// Where Prometheus reads its server's metrics.
+    /// The Prometheus port, if that provider is configured.
     pub fn metrics_port(&self) -> Option<u16> {
         self.config
             .get("metricsProvider.className")
@@ -356,7 +329,7 @@ impl Node {
         Some(self.config.get("metricsProvider.httpPort").and_then(|port| port.parse().ok()).unwrap_or(7000))
     }
 
-    /// Where its admin server answers, if zoo.cfg says so.
+    /// The admin server's port, if it is configured and enabled.
     pub fn admin_port(&self) -> Option<u16> {
         let is_off = self.config.get("admin.enableServer").is_some_and(|on| on == "false");
         self.config.get("admin.serverPort").filter(|_| !is_off)?.parse().ok()
@@ -392,7 +365,7 @@ impl Node {
         self.engine.profile().runs_on_jvm && !self.is_foreign()
     }
 
-    /// Whether Apache's server could run there: installed by somebody else, or by zkctl.
+    /// Whether the inventory says how to run Apache ZooKeeper on this node: a foreign installation, or an archive.
     pub fn has_apache(&self) -> bool {
         if self.paths.zoo_cfg.is_some() {
             self.service.apache.is_some()
@@ -401,12 +374,12 @@ impl Node {
         }
     }
 
-    /// The systemd unit of an Apache ZooKeeper that somebody else installed, whether that is the node's engine now or not.
+    /// The systemd unit of a foreign Apache ZooKeeper, whichever engine the node has now.
     pub fn apache_unit(&self) -> Option<&str> {
         self.service.apache.as_ref().and_then(ApacheStart::unit)
     }
 
-    /// The name of the systemd unit that starts its server. Empty if somebody else installed the server, and it has none.
+    /// The name of the server's systemd unit. Empty for a foreign server without one.
     pub fn unit(&self, ensemble: &str) -> String {
         if self.is_foreign() {
             return self.apache_unit().unwrap_or_default().to_owned();

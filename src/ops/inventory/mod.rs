@@ -1,7 +1,6 @@
-//! Inventories: which one, what it says, what is wrong with it, and changing its text.
+//! Inventories: locating, parsing, validating and editing them.
 //!
-//! serde_yaml makes the value; `spans` knows where it stands. Deliberately absent: anything about
-//! hosts that the file does not say.
+//! serde_yaml parses the values, and `spans` finds their positions in the text. Nothing here contacts a host.
 
 mod check;
 mod deployed;
@@ -43,29 +42,20 @@ use thiserror::Error;
 /// JSON schema of inventories, for editors.
 pub const SCHEMA: &str = include_str!("../../../templates/inventory.schema.json");
 
-/// An inventory as it was read.
+/// A parsed inventory.
 #[derive(Clone, Debug)]
 pub struct Inventory {
-    /// What it says.
     pub ensemble: Ensemble,
     /// Its text, for edits.
     pub text: String,
-    /// What is worth a second look.
     pub warnings: Vec<InventoryProblem>,
 }
 
 /// Why an inventory could not be used.
 #[derive(Debug, Error)]
 pub enum InventoryError {
-    /// The file cannot be read.
     #[error("{file}: {error}")]
-    Unreadable {
-        /// The file.
-        file: String,
-        /// What the system said.
-        error: std::io::Error,
-    },
-    /// Its content is wrong.
+    Unreadable { file: String, error: std::io::Error },
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Invalid(Vec<InventoryProblem>),
 }
@@ -85,7 +75,7 @@ pub fn load(path: &Path) -> Result<Inventory, InventoryError> {
     of_text(path, text, &base)
 }
 
-/// Reads the text that the inventory `path` has or is to have. Relative paths in it count from `base`.
+/// Parses `text` as the inventory `path`. Relative paths in it are resolved against `base`.
 pub fn of_text(path: &Path, text: String, base: &Path) -> Result<Inventory, InventoryError> {
     let parsed = parse(&path.display().to_string(), &text, base);
     let (ensemble, warnings) = parsed.map_err(InventoryError::Invalid)?;

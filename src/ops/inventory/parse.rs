@@ -1,4 +1,4 @@
-//! From YAML to the typed ensemble, defaults filled in; every problem with its place, all at once.
+//! Parses YAML into the typed ensemble and fills in defaults. All problems are reported at once, each with its position.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
-/// What an inventory holds, or everything that is wrong with it.
+/// The ensemble with its warnings, or all errors.
 pub type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem>>;
 
 pub(super) const TOP: &[&str] = &[
@@ -74,12 +74,12 @@ pub(super) const APACHE: &[&str] = &["archive", "sha512", "java", "heap"];
 /// The archive is the same for all nodes.
 pub(super) const NODE_APACHE: &[&str] = &["java", "heap"];
 
-/// What `is_name` and `is_host` accept, for people.
+/// Descriptions of what `is_name` and `is_host` accept, for messages.
 pub(super) const NAME_FORM: &str =
     "letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most 63";
 pub(super) const HOST_FORM: &str = "a name, an ssh alias or an address";
 
-/// Lines of zoo.cfg that the inventory says in its own words.
+/// zoo.cfg keys that are refused in `config`, each with the inventory key to use instead.
 const RESERVED: &[(&str, &str)] = &[
     ("dataDir", "paths: { data: ... }"),
     ("dataLogDir", "paths: { txlog: ... }"),
@@ -89,8 +89,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("dynamicConfigFile", "the list of nodes"),
 ];
 
-/// Reads the text of an inventory. `file` is how the user named it; relative paths count from its directory,
-/// which is `base` when absolute.
+/// Parses an inventory. `file` is its name in messages, and relative paths are resolved against `base`.
 pub fn parse(file: &str, text: &str, base: &Path) -> Parsed {
     let tree = spans::parse(text);
     let document = Document { file, text, tree, problems: RefCell::default(), warnings: RefCell::default() };
@@ -114,7 +113,7 @@ pub fn parse(file: &str, text: &str, base: &Path) -> Parsed {
     }
     let mut problems = document.problems.into_inner();
     problems.sort_by_key(|p| p.place);
-    // What is wrong with a setting of all nodes is found for each of them.
+    // A problem with a shared setting is found once per node.
     problems.dedup();
     match ensemble {
         Some(ensemble) if problems.is_empty() => Ok((ensemble, document.warnings.into_inner())),
@@ -205,7 +204,7 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     Some(Ensemble { name, file, connection, nodes, leaving, removed, reconfig_auth, tls })
 }
 
-/// What `addauth digest` takes, or where it is.
+/// Accepts `USER:PASSWORD`, as for `addauth digest`, or a reference to a secret.
 fn is_auth(at: &At<'_>, text: &str) -> bool {
     let good = text.contains(':');
     if !good {
@@ -215,7 +214,7 @@ fn is_auth(at: &At<'_>, text: &str) -> bool {
     good
 }
 
-/// What every node starts from.
+/// The top-level values that every node inherits.
 struct Shared<'a> {
     connection: Connection,
     engine: Engine,
@@ -291,11 +290,11 @@ fn read_monitoring(at: Option<&At<'_>>, config: &mut BTreeMap<String, String>) {
     }
 }
 
-/// Apache's scripts let all servers of a host log in one place. There, each server of zkctl gets a directory of its own.
+/// Apache's scripts let the servers of a host share a log directory. Servers that zkctl runs get a subdirectory each.
 fn separate_logs(nodes: &mut [Node]) {
     let place = |node: &Node| (node.host.clone(), node.paths.logs.clone());
     let places: Vec<_> = nodes.iter().map(place).collect();
-    // What belongs to one node is no place for all.
+    // A directory inside one node's own does not count as shared.
     let owners: Vec<String> = nodes.iter().map(|node| node.paths.dir.clone()).collect();
     let is_owned = |node: &Node| owners.iter().any(|dir| Path::new(&node.paths.logs).starts_with(dir));
     let is_shared =
@@ -428,7 +427,7 @@ fn read_paths(at: &At<'_>, name: &str, shared: &Shared<'_>) -> Option<Paths> {
     Some(Paths { data: below("data")?, txlog: below("txlog")?, logs: below("logs")?, zoo_cfg, dir })
 }
 
-/// A path without `.`, `..`, doubled or trailing slashes; links are not looked at.
+/// Normalizes a path lexically: no `.`, `..`, doubled or trailing slashes. Symlinks are not resolved.
 pub(crate) fn normal(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {
@@ -501,8 +500,8 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     ssh
 }
 
-/// Files of the operator's own machine that ssh would go on without. One of known hosts may be yet to be made, by the
-/// first connection; not where every host must be known.
+/// Reports missing local files that ssh would silently ignore. The first connection may create `known_hosts`, unless host keys
+/// are strict.
 fn missing_files(at: &At<'_>, base: &Path) {
     let strict = at.text_of("host_keys").is_some_and(|word| word == "strict");
     for (key, needed) in [("key", true), ("config", true), ("known_hosts", strict)] {
@@ -515,7 +514,7 @@ fn missing_files(at: &At<'_>, base: &Path) {
     }
 }
 
-/// A file of the operator's own machine: `~/` is the home, relative counts from the inventory.
+/// Resolves a path on the operator's machine: `~/` against the home directory, a relative one against the inventory's.
 pub(super) fn local(base: &Path, path: &str) -> PathBuf {
     match (path.strip_prefix("~/"), std::env::var_os("HOME")) {
         (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
@@ -579,7 +578,7 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
         service.user = found.text().filter(|user| valid_name(&found, user)).or(service.user);
     }
     if let Some(found) = at.get("unit") {
-        // Of a template: zookeeper@1.service.
+        // Allow an instance of a template unit, such as zookeeper@1.service.
         let unit = found.text().filter(|unit| valid_host(&found, &unit.replacen('@', "-", 1)));
         let named = |unit: String| if unit.contains(".service") { unit } else { unit + ".service" };
         service.apache = unit.map(|unit| ApacheStart::Unit(named(unit))).or(service.apache);

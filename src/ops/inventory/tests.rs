@@ -455,7 +455,7 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
     let back = set_engine("inv.yaml", &all, Path::new("/"), &["a", "b", "d"], Engine::Apache).unwrap();
     assert_eq!(of(&read(&back)), [Engine::Apache; 3]);
 
-    // A new node runs what it is told to.
+    // A new node gets the requested engine.
     let new = NewNode {
         name: "e".into(),
         sid: Sid(4),
@@ -510,7 +510,7 @@ fn an_inventory_forgets_apache() {
     assert_eq!(again, block.replace("9 # fast\n", "\"8\" # fast\n  snapCount: \"7\"\n"));
 }
 
-/// An inventory that was just imported could not be migrated.
+/// A freshly imported inventory must be editable by `migrate`.
 #[test]
 fn servers_of_zkctl_do_not_share_the_log_directory_of_apache_s() {
     let text = "cluster: c\nengine: apache\nservice: {script: /zkServer.sh}\npaths: {zoo_cfg: '/etc/{name}.cfg', data: '/d/{name}', logs: /var/log/zookeeper}\n\
@@ -528,7 +528,7 @@ fn servers_of_zkctl_do_not_share_the_log_directory_of_apache_s() {
     set_engine("inv.yaml", &locked, Path::new("/"), &["a"], Engine::Zkctl).unwrap();
 }
 
-/// It was refused: "there is no key".
+/// This must not be refused with "there is no key".
 #[test]
 fn a_key_that_is_elsewhere_is_a_key() {
     read(
@@ -553,7 +553,7 @@ fn a_port_is_taken_at_its_address_only() {
     assert!(!problems(&text("address: a-name, bind: 10.0.0.2")).is_empty());
 }
 
-/// The message named line 3 of a zoo.cfg that was nowhere.
+/// The message must point into the inventory, not at a line of a zoo.cfg that does not exist.
 #[test]
 fn a_setting_that_the_server_refuses_is_named_with_its_line() {
     let text = |shared: &str, own: &str| {
@@ -571,7 +571,7 @@ fn a_setting_that_the_server_refuses_is_named_with_its_line() {
     }
 }
 
-/// 1500 was refused because of a tickTime of 3000, which no file had.
+/// The check uses the inventory's default tickTime, not the server's 3000, with which 1500 would be refused.
 #[test]
 fn settings_are_checked_beside_those_that_every_zoo_cfg_gets() {
     let text = |ms: u32| {
@@ -583,7 +583,7 @@ fn settings_are_checked_beside_those_that_every_zoo_cfg_gets() {
     assert!(problems(&text(1400))[0].contains("three quarters of tickTime=2000"));
 }
 
-/// The second server did not start: its port was taken.
+/// With its port taken, the second server would not start.
 #[test]
 fn servers_of_one_host_do_not_share_a_port_for_clients_with_tls() {
     let text = |second: &str| {

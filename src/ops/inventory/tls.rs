@@ -1,4 +1,5 @@
-//! `tls` in an inventory: who makes the certificates, and which connections must be encrypted. It stands for lines of zoo.cfg.
+//! The `tls` section of an inventory: who issues the certificates, and which connections must be encrypted. It expands to lines
+//! of zoo.cfg.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,20 +11,19 @@ use super::spans::Step;
 use super::walk::At;
 use serde_yaml::Value;
 
-/// What `tls` says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
     pub certificates: Certificates,
-    /// Whether clients must use TLS, too. Else they may.
+    /// Whether TLS is required for clients, not just accepted.
     pub clients_must: bool,
 }
 
 /// Where certificates come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Certificates {
-    /// zkctl makes them. Its authority's key is in this file, or where `env:NAME` or `cmd:COMMAND` says.
+    /// zkctl issues them. `authority` locates the CA key: `file:PATH`, `env:NAME` or `cmd:COMMAND`.
     Made { authority: String },
-    /// The operator has them, in files on the operator's machine. `{name}` in a path stands for the node's name.
+    /// The operator provides them as local files. `{name}` in a path stands for the node's name.
     Given { cert: String, key: String, ca: String },
 }
 
@@ -38,7 +38,7 @@ impl Node {
         self.config.get("secureClientPort").is_some_and(|port| *port == self.client_port.to_string())
     }
 
-    /// A port of its own for clients with TLS.
+    /// The TLS client port, if it is a separate one.
     pub(super) fn secure_client_port(&self) -> Option<u16> {
         let port = self.config.get("secureClientPort")?.parse().ok()?;
         Some(port).filter(|port| *port > 0 && *port != self.client_port)
@@ -51,26 +51,26 @@ impl Paths {
         format!("{}/tls/node.pem", self.conf())
     }
 
-    /// The certificate of the authority that the node trusts.
+    /// The CA certificate that the node trusts.
     pub fn authority(&self) -> String {
         format!("{}/tls/ca.pem", self.conf())
     }
 }
 
 impl Ensemble {
-    /// Whether zkctl makes the certificates.
+    /// Whether zkctl issues the certificates.
     pub fn makes_certificates(&self) -> bool {
         matches!(&self.tls, Some(Tls { certificates: Certificates::Made { .. }, .. }))
     }
 
-    /// How many days before its end it is told that a certificate was not renewed. Those that others make may be valid for a month.
+    /// How many days before expiry a certificate is reported. Shorter for provided certificates, which may be valid for only a
+    /// month.
     pub fn renewal_due_days(&self) -> i64 {
         if self.makes_certificates() { 60 } else { 14 }
     }
 }
 
-/// Reads `tls`, and adds the lines that it stands for to the nodes' settings. `cluster` names the authority's file if nothing else
-/// does.
+/// Parses `tls`, and adds the lines it stands for to the nodes' settings. `cluster` gives the default name of the CA file.
 pub(super) fn read(top: &At<'_>, cluster: &str, nodes: &mut [Node]) -> Option<Tls> {
     let tls = said(top, cluster)?;
     let of_nodes = top.get("nodes").map(|nodes| nodes.items()).unwrap_or_default();
@@ -128,7 +128,7 @@ fn refuse_lines(config: &At<'_>) {
     }
 }
 
-/// Adds the lines that `tls` stands for to a node's settings. Its own ones win.
+/// Adds the lines that `tls` stands for. The node's own settings take precedence.
 fn add_lines(tls: &Tls, node: &mut Node) {
     let mut lines: BTreeMap<String, String> = BTreeMap::new();
     let mut add = |key: &str, value: String| drop(lines.insert(key.to_owned(), value));
@@ -146,12 +146,12 @@ fn add_lines(tls: &Tls, node: &mut Node) {
     node.config = lines;
 }
 
-/// Where the key of a cluster's authority is if the inventory does not say it.
+/// The default location of a cluster's CA key.
 pub fn own_authority(cluster: &str) -> String {
     format!("file:{cluster}-authority.pem")
 }
 
-/// A path on the operator's machine for a node.
+/// Resolves a local path, with `{name}` replaced by the node's name.
 pub fn for_node(path: &str, node: &str, base: &Path) -> PathBuf {
     local(base, &path.replace("{name}", node))
 }

@@ -1,5 +1,5 @@
-//! Apache ZooKeeper's archive on the operator's machine: downloaded if the inventory names a URL, compared with its SHA-512, and refused if
-//! no server is in it.
+//! Apache ZooKeeper's archive on the operator's machine: downloaded if the inventory names a URL, verified by SHA-512, and
+//! refused if it holds no server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
     })
 }
 
-/// Where a download is kept.
+/// The cache path of a download.
 fn cached(url: &str) -> PathBuf {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
@@ -82,7 +82,7 @@ fn cached(url: &str) -> PathBuf {
     cache.unwrap_or_else(home).join("zkctl").join(name)
 }
 
-/// Whether a file was downloaded before, and is the one that is meant.
+/// Whether the cached file exists and has the expected checksum.
 fn is_known(file: &Path, apache: &Apache) -> bool {
     let expected = apache.sha512.clone().or_else(|| sum_beside(file));
     fs::read(file).is_ok_and(|bytes| Some(hex::encode(Sha512::digest(bytes))) == expected)
@@ -94,7 +94,8 @@ fn beside(file: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The SHA-512 in the file beside an archive: digits, in groups or not, before or after the archive's name.
+/// The checksum in the `.sha512` file beside an archive. Its digits may be grouped, and come before or after the archive's
+/// name.
 fn sum_beside(file: &Path) -> Option<String> {
     let text = fs::read_to_string(beside(file)).ok()?;
     let is_sum = |word: &&str| word.chars().all(|c| c.is_ascii_hexdigit());
@@ -102,7 +103,7 @@ fn sum_beside(file: &Path) -> Option<String> {
     (sum.len() == 128).then(|| sum.to_lowercase())
 }
 
-/// Downloads an archive with curl, which knows the operator's proxies and certificates; and its SHA-512 if that is asked for.
+/// Downloads an archive, and optionally its `.sha512`, with curl, which knows the operator's proxies and certificates.
 fn download(url: &str, to: &Path, with_sum: bool) -> Result<(), ArchiveError> {
     let fix = "download it by hand, and name the file as `apache: { archive: ... }` in the inventory";
     let failed = |why: String| refused(format!("downloading {url} failed: {why}"), fix);
@@ -157,7 +158,7 @@ fn version(archive: &[u8]) -> Result<String, NoServer> {
     }
 }
 
-/// Writes an archive that looks like one of this version into a directory, and its SHA-512 beside it.
+/// Writes a fake archive of this version, and its `.sha512`, into a directory.
 #[cfg(test)]
 pub(crate) fn example(directory: &Path, version: &str) -> PathBuf {
     let file = directory.join(format!("apache-zookeeper-{version}-bin.tar.gz"));

@@ -10,14 +10,14 @@ use crate::inventory::Node;
 use crate::plan::Plan;
 use crate::transport::by_host;
 
-/// The entry of the verb that runs, and the nodes on whose hosts it is.
+/// The audit entry of the running command, and the nodes whose hosts have it.
 pub(super) struct OpenEntry {
     entry: Entry,
     nodes: Vec<Node>,
 }
 
 impl Job<'_> {
-    /// Notes that a verb begins to change these nodes.
+    /// Records that the command begins to change these nodes.
     pub(crate) async fn note_begin(&self, nodes: Vec<Node>, plan: &Plan) {
         let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, plan);
         let noted = OpenEntry { entry: Entry { begun: utc_now(), ..entry }, nodes };
@@ -25,7 +25,7 @@ impl Job<'_> {
         *self.noted.lock().await = Some(noted);
     }
 
-    /// Notes what came of it, if it changed anything, and ends all connections.
+    /// Records the result, if a beginning was recorded, and closes all connections.
     pub(crate) async fn end<T>(&self, outcome: Result<T, Failure>) -> Result<T, Failure> {
         if let Some(OpenEntry { entry, nodes }) = self.noted.lock().await.take() {
             let place = |(node, _): &(String, String)| format!("{node}: ");

@@ -11,7 +11,7 @@ use crate::plan::converge::{AllowedChanges, Goal};
 use crate::render::{RenderError, Renderer};
 use crate::transport::Program;
 
-/// Templates and secrets, read once and checked for every node.
+/// Loads templates and secrets, and checks that every node's files render.
 pub(crate) fn renderer(
     ensemble: &mut Ensemble,
     templates: Option<&std::path::Path>,
@@ -25,7 +25,7 @@ pub(crate) fn renderer(
     Ok(renderer)
 }
 
-/// The cluster's id, as its nodes have it.
+/// The id that most nodes have, or a new one.
 fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     facts::cluster_files(ensemble, views)
@@ -34,7 +34,7 @@ fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
     counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
 }
 
-/// What is to be true of the job's ensemble, of which `views` are the facts.
+/// The goal for the job's ensemble, without archive and certificates.
 pub(crate) fn goal(
     job: &Job<'_>,
     renderer: Renderer,
@@ -64,7 +64,7 @@ pub(crate) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<A
     Ok(Some(Arc::new(program)))
 }
 
-/// The program in `file`, or the one that runs now.
+/// The binary in `file`, or the running one.
 pub(crate) fn program(file: Option<&std::path::Path>) -> Result<Arc<Program>, Failure> {
     let program = match file {
         Some(file) => Program::of(Some(file)).map(Arc::new),

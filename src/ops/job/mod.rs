@@ -22,22 +22,21 @@ use super::transport::{Fleet, HostLock, LockError, Patience, Program, Transport}
 use zkctl_proto::config::nearest;
 use zkctl_proto::time::rfc3339;
 
-/// What every verb works with.
+/// The environment of a command.
 #[derive(Clone)]
 pub struct Context {
-    /// The directory the operator is in.
+    /// The operator's working directory.
     pub directory: PathBuf,
     /// The inventory named on the command line.
     pub argument: Option<PathBuf>,
     /// `ZKCTL_INVENTORY`.
     pub environment: Option<PathBuf>,
-    /// How hosts are reached.
     pub transport: Arc<dyn Transport>,
-    /// Who is told.
+    /// Receives progress and warnings.
     pub reporter: Arc<dyn Reporter>,
-    /// Who is asked.
+    /// Asks for consent.
     pub approver: Arc<dyn Approver>,
-    /// Set when the operator wants to stop: the step under way is finished, no other begins.
+    /// Set when the operator interrupts: the current step finishes, and no other begins.
     pub interrupted: Arc<AtomicBool>,
     /// Whether anything may have been changed yet.
     pub changes: Arc<AtomicBool>,
@@ -45,15 +44,14 @@ pub struct Context {
     pub command: String,
 }
 
-/// What came of it.
+/// The result of a command that changes an ensemble.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     pub plan: Plan,
-    /// Whether it was carried out.
+    /// Whether the plan was executed.
     pub done: bool,
-    /// How things are now; absent after `--dry-run` and refusals.
+    /// The status afterwards; absent after `--dry-run` and refusals.
     pub status: Option<Status>,
-    /// Why it was not carried out.
     pub refused: Option<Failure>,
 }
 
@@ -64,14 +62,13 @@ impl Outcome {
     }
 }
 
-/// What came from one node, or from the host of several.
+/// The result from one node, or from the host of several.
 #[derive(Clone, Debug)]
 pub struct Said<T> {
     pub node: String,
     pub result: Result<T, String>,
 }
 
-/// Reads an inventory.
 pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
     inventory::load(path).map_err(|e| {
         let code = match e {
@@ -89,11 +86,11 @@ pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
     })
 }
 
-/// What an operator is told who interrupts a verb early.
+/// The message when the operator interrupts before the first change.
 pub const NOT_BEGUN: &str = "interrupted; nothing was changed";
 
 impl Context {
-    /// Finds and reads the inventory, and says which one it is.
+    /// Locates and reads the inventory, and reports which one it is.
     pub fn load(&self) -> Result<(PathBuf, Inventory), Failure> {
         let (path, why) = locate(&self.directory, self.argument.as_deref(), self.environment.as_deref())
             .map_err(|e| Failure::new(exit::USAGE, e.to_string()))?;
@@ -103,13 +100,12 @@ impl Context {
         Ok((full, inventory))
     }
 
-    /// This context, from now on with the inventory that `load` finds now. Another one may be deployed while a view is open.
+    /// This context, pinned to the inventory that `load` finds now. Another may be deployed while a live view is open.
     pub fn settled(&self) -> Result<Context, Failure> {
         let (file, _) = self.load()?;
         Ok(Context { argument: Some(file), ..self.clone() })
     }
 
-    /// Reports what in an inventory is worth a second look.
     pub(crate) fn warn(&self, warnings: &[InventoryProblem]) {
         self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
     }
@@ -153,12 +149,11 @@ impl Context {
     }
 }
 
-/// What a verb needs to plan for an ensemble and to act on it.
+/// One run of a command on an ensemble: its connections, locks and audit entry.
 pub(crate) struct Job<'a> {
     pub(crate) context: &'a Context,
     pub(crate) ensemble: Arc<Ensemble>,
     pub(crate) fleet: Arc<Fleet>,
-    /// What the audit log has of this verb so far.
     noted: tokio::sync::Mutex<Option<audit_log::OpenEntry>>,
 }
 
@@ -185,14 +180,14 @@ impl Job<'_> {
         Outcome { plan, done, status: Some(status(&self.ensemble, views)), refused: None }
     }
 
-    /// The facts, once the servers that run have found their leader or have had some seconds for it.
+    /// The facts, after waiting some seconds for a running election.
     pub(crate) async fn settled_facts(&self) -> Vec<NodeView> {
         let interrupted = || self.context.interrupted.load(Ordering::Relaxed);
         let tell = |text| self.context.reporter.report(&Event::Note(text));
         facts::gather_settled(&self.fleet, &self.ensemble, interrupted, tell).await
     }
 
-    /// `program` is for servers that get a program; this one unless named.
+    /// `program` is the binary for servers; the running one if `None`.
     pub(crate) fn executor(
         &self,
         planner: Planner,
@@ -213,8 +208,7 @@ impl Job<'_> {
         })
     }
 
-    /// The locks of every node whose host can be reached: what is done to one node concerns the others. Changes begin
-    /// with them.
+    /// Locks every reachable node, since a change to one affects the others, and records the command in the audit log.
     pub(crate) async fn lock(
         &self,
         views: &[NodeView],
@@ -249,8 +243,8 @@ pub(crate) fn chosen(ensemble: &Ensemble, names: &[String]) -> Result<Vec<Node>,
     Ok(ensemble.nodes.iter().filter(named).cloned().collect())
 }
 
-/// A node that the inventory does not have: those it has, and the one that was probably meant. Names that
-/// differ in their number only are no slip: whoever types zk4 does not mean zk1.
+/// The failure for an unknown node, with a suggestion. A name that differs only in its number is not suggested: zk4 is no typo
+/// of zk1.
 pub(crate) fn no_such_node(ensemble: &Ensemble, name: &str) -> Failure {
     let names: Vec<&str> = ensemble.nodes.iter().map(|n| n.name.as_str()).collect();
     let near = nearest(name, names.iter().copied().filter(|n| stem(n) != stem(name)));
@@ -263,25 +257,24 @@ pub(crate) fn stem(name: &str) -> &str {
     name.trim_end_matches(|c: char| c.is_ascii_digit())
 }
 
-/// Facts gathered after the locks were taken lead to other steps than the operator has agreed to.
+/// The failure when the facts gathered under the locks lead to other steps than were agreed to.
 pub(crate) fn changed_since() -> Failure {
     let what = "something changed on the hosts since the plan was made; nothing was done";
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
 }
 
-/// Who holds a lock, for the operator who finds it taken.
+/// Describes this lock holder to an operator who finds the lock taken.
 fn holder(verb: &str) -> String {
     format!("{}, process {}, `zkctl {verb}` since {}", operator_here(), std::process::id(), utc_now())
 }
 
-/// Who runs this verb, on which machine.
+/// The operator and this machine, as `USER@HOST`.
 fn operator_here() -> String {
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     format!("{}@{machine}", operator(|name| std::env::var(name).ok()))
 }
 
-/// The person or the CI job that runs this verb. `SUDO_USER` names the person where `USER` is root; cron sets only
-/// `LOGNAME`.
+/// The person or CI job that runs this command. `SUDO_USER` names the person where `USER` is root; cron sets only `LOGNAME`.
 fn operator(variable: impl Fn(&str) -> Option<String>) -> String {
     let first = |names: &[&str]| names.iter().find_map(|name| variable(name).filter(|text| !text.is_empty()));
     let account = || {
@@ -297,7 +290,7 @@ fn operator(variable: impl Fn(&str) -> Option<String>) -> String {
     }
 }
 
-/// This moment as RFC 3339.
+/// The current time (RFC 3339).
 pub(crate) fn utc_now() -> String {
     rfc3339(crate::clock::unix_seconds())
 }

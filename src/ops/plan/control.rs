@@ -14,7 +14,7 @@ use crate::facts::{NodeView, Service};
 use crate::failure::exit;
 use crate::inventory::{Ensemble, Node};
 
-/// What is done to the nodes.
+/// The operation on the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verb {
@@ -28,7 +28,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// As it is typed.
+    /// The command's name.
     pub fn word(self) -> &'static str {
         match self {
             Verb::Start => "start",
@@ -40,7 +40,7 @@ impl Verb {
     }
 }
 
-/// What is to be done to which nodes.
+/// An operation and the nodes it applies to.
 #[derive(Clone, Debug)]
 pub struct Control {
     pub ensemble: Ensemble,
@@ -48,7 +48,7 @@ pub struct Control {
     pub nodes: BTreeSet<String>,
     /// Stop nodes even if the others lose their majority.
     pub force: bool,
-    /// Process ids of the nodes that ran when the restart was agreed to. One with another process has been restarted.
+    /// The pids at the time the restart was agreed to. A node with another pid has been restarted since.
     pub before: Option<BTreeMap<String, i32>>,
     /// The release that each node gets with an upgrade.
     pub releases: BTreeMap<String, String>,
@@ -67,19 +67,19 @@ impl Control {
         }
     }
 
-    /// The processes that run now.
+    /// The pids of the running servers, by node.
     pub fn processes(views: &[NodeView]) -> BTreeMap<String, i32> {
         views.iter().filter_map(|view| Some((view.node.name.clone(), view.process()?.pid))).collect()
     }
 
-    /// Whether a host has no agent, or lacks the program of the release that its node gets.
+    /// Whether the node's host lacks the agent, or the release that the node gets.
     fn lacks_program(&self, view: &NodeView) -> bool {
         let lacks = |release: &String| !view.has_program(release);
         view.facts.is_ok()
             && (view.host.agent.is_none() || self.releases.get(&view.node.name).is_some_and(lacks))
     }
 
-    /// Whether a node's turn is yet to come.
+    /// Whether the operation is still pending for a node.
     fn is_due(&self, view: &NodeView) -> bool {
         let process = view.process();
         let wanted = self.nodes.contains(&view.node.name) && view.facts.is_ok();
@@ -104,7 +104,7 @@ impl Control {
     }
 }
 
-/// Makes the plan.
+/// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
     let mut plan = Plan::default();
     let chosen = || views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
@@ -134,7 +134,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         Verb::Upgrade => upgrade(wanted, &seen, views, due, &mut plan),
         Verb::Lead => lead(&seen, views, due, &mut plan),
     }
-    // The present leader is asked to hand over.
+    // A leadership transfer is requested from the current leader.
     let concerned = |view: &&NodeView| match wanted.verb {
         Verb::Lead => leads(view),
         _ => wanted.nodes.contains(&view.node.name),
@@ -146,7 +146,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
     plan
 }
 
-/// Its database may be half the old one.
+/// A server must not start while its restore is incomplete.
 fn half_restored(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     (view.is_half_restored() && wanted.verb != Verb::Stop).then(|| {
         let fix = "run the same `zkctl restore` again, which completes it";
@@ -154,13 +154,13 @@ fn half_restored(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     })
 }
 
-/// Its server would not run again, or not with its data.
+/// A problem that would keep the server from starting again, or lose its data.
 fn cannot_start(view: &NodeView) -> Option<Obstacle> {
     let facts = view.facts.as_ref().ok()?;
     facts.problem.as_ref().map(|what| Obstacle::new(&view.node.name, what.clone(), &facts.problem_fix))
 }
 
-/// A node that was never deployed, or not as the inventory says now: what is stopped must be what can be started.
+/// Refuses a node that was never deployed, or deployed differently from the inventory: it could be stopped but not started.
 fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     let facts = view.facts.as_ref().ok()?;
     let refuse = |what: &str, fix: &str| Some(Obstacle::new(&view.node.name, what.to_owned(), fix));
@@ -198,7 +198,7 @@ fn start(seen: &ObservedEnsemble, views: &[NodeView], due: Set) -> Step {
     Step { serves, ..Step::new(Action::Start, seen.names(views, due)) }
 }
 
-/// Observers, then followers, then the leader. Some nodes are stopped only if the others keep their majority.
+/// Stops observers, then followers, then the leader. A partial stop needs `--force` if it loses the quorum.
 fn stop(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
     let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
@@ -227,7 +227,7 @@ fn stop(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set,
     }
 }
 
-/// What stopping these nodes does where too few voters are left.
+/// The message for a stop that leaves too few voters.
 fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     let left = if up == 1 { "1 voter is".to_owned() } else { format!("{up} voters are") };
     let why = match needed {
@@ -237,7 +237,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     format!("writes stop without {}: {left} left, {why}", names.join(", "))
 }
 
-/// One at a time, the leader last, where writes are served; all at once where they are not.
+/// A rolling restart with the leader last. If no writes are served, all nodes restart at once.
 fn restart(seen: &ObservedEnsemble, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
@@ -281,7 +281,7 @@ fn lead(seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) 
     plan.refusals.push(Refusal { exit: exit::QUORUM, message });
 }
 
-/// One after the other, as with a restart. Nodes that are down are started too.
+/// A rolling restart with new releases. Nodes that are down are started too.
 fn upgrade(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
     restart(seen, views, due, plan);
     for step in &mut plan.steps {
@@ -331,8 +331,8 @@ fn foreign(view: &NodeView) -> Option<Obstacle> {
     Some(Obstacle::new(&view.node.name, what, "stop it first"))
 }
 
-/// The plan that puts a backup in the place of every database. `wanted` starts all nodes. A host that cannot be reached is left out if the
-/// others are a quorum: its server then takes their database when it is back.
+/// Plans a restore; `wanted` starts all nodes. An unreachable host is skipped if the others form a quorum: its server syncs
+/// from them when it returns.
 pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
     let name = &wanted.ensemble.name;
     let mut plan = Plan { refusals: refuse_other_clusters(name, views), ..Plan::default() };
@@ -378,7 +378,7 @@ pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
     plan
 }
 
-/// The plan that stops one server for good, as far as its host can be reached and the others keep their majority.
+/// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
 pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     let refusals = refuse_other_clusters(cluster, views.iter().filter(|view| view.node.name == name));
     let mut plan = Plan { refusals, ..Plan::default() };

@@ -1,4 +1,4 @@
-//! The plan that makes every node what the inventory says.
+//! The plan of `deploy`: brings every node to the state that the inventory describes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -25,12 +25,12 @@ use crate::transport::Program;
 use zkctl_proto::config::{Member, MemberList, Properties, names_members, without};
 use zkctl_proto::ids::Sid;
 
-/// What is to be true in the end.
+/// The desired state of the ensemble.
 #[derive(Clone)]
 pub struct Goal {
     pub ensemble: Ensemble,
     pub renderer: Arc<Renderer>,
-    /// The program for nodes that have none.
+    /// The binary for nodes that have none.
     pub program: Arc<Program>,
     /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
     pub archive: Option<Arc<Program>>,
@@ -39,16 +39,15 @@ pub struct Goal {
     pub cluster_id: String,
     /// Keys and certificates that nodes get.
     pub certificates: BTreeMap<Sid, Certificate>,
-    /// How the nodes connect with each other after the next step (`at`).
+    /// The TLS and authentication stage of each node after the next step (`at`).
     pub adopted: BTreeMap<Sid, Adopted>,
 }
 
-/// A node's certificate and its authority's, as PEM.
+/// A node's certificate and its CA certificate, as PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
-    /// The authority's.
     pub authority: String,
-    /// Key and certificate, and why the node needs new ones. `None` if those that it has are good.
+    /// The new key and certificate, and why the node needs them. `None` if its current ones are valid.
     pub new: Option<(String, String)>,
 }
 
@@ -57,16 +56,16 @@ pub struct Certificate {
 pub struct AllowedChanges {
     /// Nodes whose address, directory or cluster may change.
     pub moves: BTreeSet<String>,
-    /// Members whose hosts are gone for good.
+    /// Members whose hosts are permanently lost.
     pub gone: BTreeSet<Sid>,
     /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
     pub forget: BTreeSet<Sid>,
-    /// Servers that leave go on serving clients, without a vote.
+    /// Servers that leave keep serving clients, without a vote.
     pub keep_old: bool,
 }
 
 impl Goal {
-    /// The ensemble with what its servers know of it.
+    /// The ensemble, with the `joined` times that its servers know.
     pub fn known(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
         let mut known = ensemble.clone();
         for node in &mut known.nodes {
@@ -76,12 +75,12 @@ impl Goal {
         known
     }
 
-    /// The goal of the next step from here: TLS and logins between servers are introduced in several.
+    /// The goal of the next step. TLS and authentication between servers are enabled in several stages.
     pub fn at(&self, views: &[NodeView]) -> Goal {
         Goal { adopted: Progress::new(self, views).next(), ..self.clone() }
     }
 
-    /// The files of a node's certificates that are not there yet: path, text and mode; and why they are needed.
+    /// The certificate files that the node lacks (path, text, mode), and why it needs them.
     pub fn certificate_files(&self, view: &NodeView) -> (Vec<(String, &str, u32)>, Option<&str>) {
         let (Some(wanted), Ok(facts)) = (self.certificates.get(&view.node.sid), &view.facts) else {
             return (Vec::new(), None);
@@ -95,7 +94,7 @@ impl Goal {
         (files.collect(), new.map(|(_, why)| why.as_str()))
     }
 
-    /// A node's files with a member list.
+    /// Renders a node's files with a member list.
     pub fn files(&self, view: &NodeView, members: &MemberList) -> Result<Rendered, RenderError> {
         let mut node = view.node.clone();
         if let Some(java) = &view.host.java {
@@ -106,12 +105,12 @@ impl Goal {
             connections::set(&mut node, *adopted, found);
         }
         let files = self.renderer.render(&self.ensemble, &node, members)?;
-        // Apache's servers write zoo.cfg themselves if they may change their members.
+        // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
         let is_dynamic = |found: &&str| {
             node.engine.profile().rewrites_zoo_cfg && reconfig_obstacles::has_dynamic_file(found)
         };
         Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
-            // An Apache server that joins goes by the others' list, which lacks it. It could not start with that again.
+            // A joining Apache ZooKeeper adopts the others' list, which lacks it, and could not restart with that list.
             Some(found) if reconfig_obstacles::must_rejoin(view, found) => {
                 Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
             }
@@ -120,7 +119,7 @@ impl Goal {
         })
     }
 
-    /// A server that leaves is in it until it is stopped, or gone for good, and no other server lists it.
+    /// The cluster file. It keeps a leaving server until that is stopped or declared lost, and no other server lists it.
     pub fn cluster_file(&self, views: &[NodeView]) -> ClusterFile {
         let listed = |sid: Sid| {
             let mut lists = views.iter().filter(|view| view.node.sid != sid).filter_map(NodeView::members);
@@ -136,7 +135,8 @@ impl Goal {
         ClusterFile { secrets, ..file }
     }
 
-    /// The release that a node runs in the end. `deploy` leaves it as it is. None for servers that somebody else installed.
+    /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign
+    /// server.
     pub fn release_of<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {
         let present = view.facts.as_ref().ok().and_then(|facts| facts.release.as_deref());
         let present = present.filter(|release| Engine::of_release(release) == view.node.engine);
@@ -152,7 +152,7 @@ impl Goal {
         }
     }
 
-    /// A file's text without the secrets in it, as the node's host and the inventory know them.
+    /// Masks the secrets in a file's text: those of the inventory, and those that the node's cluster file names.
     pub(super) fn mask(&self, facts: &NodeFacts, text: &str) -> String {
         let noted = facts.cluster_file.as_deref().and_then(ClusterFile::read).map(|file| file.secrets);
         let known = self.renderer.secrets().cloned();
@@ -160,7 +160,7 @@ impl Goal {
     }
 }
 
-/// Makes the plan.
+/// Plans a deploy.
 pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let goal = &goal.at(views);
     let mut refusals = super::refusals(identity::obstacles(goal, views), exit::FAILED);
@@ -201,14 +201,14 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let may_lose_writes = seen.change.gives_up_a_majority();
     refusals.extend((may_lose_writes && forgotten != 0).then(refuse_minority));
     let mut plan = Plan { nodes, refusals, initialize, may_lose_writes, leaderless, ..Plan::default() };
-    // The list that all go by, where it changes while they run.
+    // The common member list, if it changes by reconfig.
     let common = last.values().next().filter(|_| seen.change.live);
     plan.steps = before_the_moves(goal, views, &plan, &steps, common);
     let leaves = !steps.is_empty() && views.iter().any(|view| !view.in_inventory);
     let reconfigures = steps.iter().any(|step| step.action == Action::Reconfigure);
     plan.steps.extend(steps);
     if leaves || reconfigures {
-        // The nodes note who the members are now, and that a server has left.
+        // Record the new members, and that a server has left, in the remaining nodes' files.
         let stay = views.iter().filter(|view| known(view) || is_kept(view));
         let stay = stay.map(|view| view.node.name.clone()).collect();
         plan.steps.push(Step { members: common.cloned(), ..Step::new(Action::Configure, stay) });
@@ -239,7 +239,7 @@ fn refuse_minority() -> Refusal {
     Refusal { exit: exit::QUORUM, message: message.into() }
 }
 
-/// Whether this is the first start of a new ensemble, and what is in its way.
+/// Whether this deploy founds a new ensemble, and the refusals that apply then.
 fn begins(goal: &Goal, views: &[NodeView]) -> (bool, Vec<Refusal>) {
     let any_data = views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data));
     let named = views.iter().filter(|view| view.in_inventory);
@@ -258,7 +258,7 @@ fn begins(goal: &Goal, views: &[NodeView]) -> (bool, Vec<Refusal>) {
     (initialize, super::refusals(unseen.filter(|_| is_unsure).map(not_begun), exit::PARTIAL))
 }
 
-/// Adds the restarts by which TLS and logins between servers go on to begin, or to end, after the others.
+/// Appends the further rolling restarts that enable or disable TLS and authentication between servers.
 fn add_security_restarts(
     goal: &Goal,
     views: &[NodeView],
@@ -281,7 +281,7 @@ fn add_security_restarts(
         if behind.is_empty() {
             break;
         }
-        // The first of them changes what the others can do.
+        // Plan one restart at a time: each changes what the others may do.
         let (steps, _) = plan_for(&behind, &end);
         let Some(next) = steps.first() else { break };
         let sids: Vec<Sid> = next.nodes.iter().filter_map(sid).collect();
@@ -304,7 +304,7 @@ fn refuse_two_leaders(views: &[NodeView]) -> Option<Refusal> {
     Some(Refusal { exit: exit::FAILED, message })
 }
 
-/// Why an ensemble cannot leave its old servers behind as it is asked to.
+/// Refuses `--keep-old` for servers that cannot reconfig.
 fn refuse_move(goal: &Goal, live: bool) -> Option<Refusal> {
     let message =
         "servers of this release cannot serve on without a vote; upgrade them first, or leave out --keep-old";
@@ -312,8 +312,7 @@ fn refuse_move(goal: &Goal, live: bool) -> Option<Refusal> {
     (goal.allowed.keep_old && !live).then_some(refusal)
 }
 
-/// Everything that a deploy would be refused for on hosts that can be reached, whether it would change their nodes now or
-/// not.
+/// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
 pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let named = views.iter().filter(|view| view.in_inventory);
     let unfit = named.flat_map(|view| unfit(goal, view, needs_program(goal, view)));
@@ -322,7 +321,7 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     identity::obstacles(goal, views).into_iter().chain(unfit).chain(of_apache).chain(of_connections).collect()
 }
 
-/// A unit is on the host's own disk, so it is there even if the disk with the node's directory is not mounted.
+/// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
 fn missing_disk(view: &NodeView) -> Option<Obstacle> {
     let facts = view.facts.as_ref().ok()?;
     let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
@@ -349,7 +348,7 @@ fn lists(registry: &Registry, change: &Change) -> BTreeMap<Sid, MemberList> {
     each(change.model.configured()).map(list).collect()
 }
 
-/// Programs are copied and files written before the first server is restarted.
+/// The steps before the first restart: uploads, and files that need no restart.
 fn before_the_moves(
     goal: &Goal,
     views: &[NodeView],
@@ -360,12 +359,12 @@ fn before_the_moves(
     let moved: BTreeSet<&str> = moves.iter().flat_map(|step| step.nodes.iter().map(String::as_str)).collect();
     let quiet =
         plan.nodes.iter().filter(|node| node.need == Need::Files && !moved.contains(node.node.as_str()));
-    // A server must not find members in its zoo.cfg before the ensemble has decided on them. So the files come last then.
+    // A server must not find members in zoo.cfg before the ensemble has committed them, so with a reconfig the files come last.
     let waits = moves.iter().any(|step| matches!(step.action, Action::Reconfigure | Action::Retire));
     let comes_last = waits && members.is_some();
     let quiet: Vec<String> = quiet.filter(|_| !comes_last).map(|node| node.node.clone()).collect();
     let changes = |name: &str| moved.contains(name) || quiet.iter().any(|node| node == name);
-    // The files of all nodes are written then, and one of them leads and is told the new members.
+    // In that case every host needs the agent: all files are written, and any node may be the leader that runs the reconfig.
     let changes = |view: &NodeView| changes(&view.node.name) || comes_last;
     let upload = views.iter().filter(|view| changes(view) && needs_program(goal, view));
     let upload = first_on_each_host(upload);
@@ -374,14 +373,14 @@ fn before_the_moves(
     step(Action::Upload, upload).into_iter().chain(configure).collect()
 }
 
-/// Whether a host lacks the agent, or the program of the release that its node gets.
+/// Whether a host lacks the agent, or the release that its node gets.
 fn needs_program(goal: &Goal, view: &NodeView) -> bool {
     let lacks = |release| !view.has_program(release);
     let lacks_release = view.in_inventory && goal.release_of(view).is_some_and(lacks);
     view.facts.is_ok() && (view.host.agent.is_none() || lacks_release)
 }
 
-/// What is known to fail on a host before it is tried. `uploads`: whether the host gets the program.
+/// Preflight checks of one node. `uploads`: whether a binary will be uploaded to its host.
 fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
     let Ok(facts) = &view.facts else { return Vec::new() };
     let (name, host) = (&view.node.name, &view.node.host);
@@ -432,7 +431,7 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
             refuse(what, &fix);
         }
     }
-    // Ports that the running server itself holds are not among them. One that it is to move to may be.
+    // The running server's own ports are not listed, but a port that it is to move to may be.
     for taken in facts.taken_ports.iter().filter(|_| apache.is_none()) {
         let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
         let what = format!("port {} on {host} is taken{by}", taken.port);
@@ -449,7 +448,7 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
     out
 }
 
-/// That a node has less free space than it needs, in bytes.
+/// The message for a node with less free space than it needs (both in bytes).
 pub fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
     let paths = &view.node.paths;
     let mut dirs = vec![paths.dir.as_str()];
@@ -462,7 +461,7 @@ pub fn lacks_room(view: &NodeView, free: u64, needed: u64) -> String {
     format!("only {} MB are free on {host} for {dirs}, {} MB are needed", free >> 20, (needed >> 20) + 1)
 }
 
-/// The version of the server that answers in the place of a node's own, if it is Apache's.
+/// The version of an Apache ZooKeeper that answers on the node's port but is not the node's server.
 fn apache_server(facts: &NodeFacts) -> Option<&str> {
     match &facts.answer {
         Answer::Serving(srvr) if facts.process.is_none() && !srvr.version.contains("zkctl") => {
@@ -472,7 +471,7 @@ fn apache_server(facts: &NodeFacts) -> Option<&str> {
     }
 }
 
-/// The free space without which a deploy of this node is refused now.
+/// The free space that a deploy of this node requires now.
 pub fn bytes_for_deploy(goal: &Goal, view: &NodeView) -> u64 {
     bytes_needed(goal, view, needs_program(goal, view))
 }
@@ -484,7 +483,7 @@ fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
     let has_data = view.facts.as_ref().is_ok_and(|facts| facts.has_data && goes_on);
     let archive =
         goal.archive.as_ref().filter(|_| view.node.needs_archive()).map_or(0, |archive| archive.bytes);
-    // An archive is unpacked, too.
+    // An archive needs room to be unpacked too.
     let program = if uploads { goal.program.bytes + archive * 3 } else { 0 };
     program + if has_data { 0 } else { FIRST_LOG_BYTES }
 }
@@ -492,7 +491,7 @@ fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
 /// The first log segment, which is preallocated, and a little for everything else.
 pub const FIRST_LOG_BYTES: u64 = 80 << 20;
 
-/// The host's C library and the one that the program needs, if the host's is older.
+/// The host's glibc version and the one that the binary needs, if the host's is older.
 fn too_old(view: &NodeView, program: &Program) -> Option<(String, String)> {
     let number = |text: &str| -> Option<(u32, u32)> {
         let (major, minor) = text.split_once('.')?;
@@ -502,7 +501,7 @@ fn too_old(view: &NodeView, program: &Program) -> Option<(String, String)> {
     (number(&has)? < number(&needs)?).then_some((has, needs))
 }
 
-/// Why zkctl's program could not run on a host, and the way out.
+/// Why zkctl's binary cannot run on a host, and the fix.
 fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, &'static str)> {
     let (host, machine, built) = (&view.node.host, &view.host.arch, &goal.program.arch);
     if !machine.is_empty() && machine != built {
@@ -514,7 +513,7 @@ fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, &'static str
     Some((what, "`make dist` builds a zkctl for older hosts; name it with --binary"))
 }
 
-/// Why Apache's server could not start on a host where zkctl installs it, and the way out.
+/// Why the host's Java cannot run Apache ZooKeeper, and the fix.
 fn lacks_java(view: &NodeView) -> Option<(String, &'static str)> {
     let host = &view.node.host;
     if !view.node.needs_java() {
@@ -535,7 +534,7 @@ fn lacks_java(view: &NodeView) -> Option<(String, &'static str)> {
     Some((what, fix))
 }
 
-/// What only root can do, where commands do not run as root; and the way out.
+/// What needs root on a host where commands do not run as root, and the fix.
 pub fn needs_root(view: &NodeView) -> Option<(String, String)> {
     let (node, service) = (&view.node, &view.node.service);
     if view.host.uid == 0 {
@@ -554,7 +553,7 @@ pub fn needs_root(view: &NodeView) -> Option<(String, String)> {
     Some((what, format!("set ssh.become: sudo, or {otherwise}")))
 }
 
-/// What is wanted and has to wait, and why. `end` is how things are after the plan.
+/// Records the changes that must wait, and why. `end` is the state after the plan.
 fn later(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
     for view in views {
         let (name, is_gone) = (&view.node.name, goal.allowed.gone.contains(&view.node.sid));
@@ -577,8 +576,9 @@ fn later(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
     }
 }
 
-/// What clients have changed by reconfig since the last deploy, and what to write into the inventory to keep it. Then the servers
-/// have written dynamic files, and zoo.cfg names one. `deploy` leaves those of Apache's servers as they are, so they show nothing.
+/// A note on membership changes that clients made by reconfig since the last deploy, with the inventory lines that would keep
+/// them. The sign is a zoo.cfg that names a dynamic file; a foreign zoo.cfg proves nothing, since `deploy` leaves that line in
+/// it.
 fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Option<String> {
     let is_ours = |view: &&NodeView| view.node.paths.zoo_cfg.is_none();
     let has_dynamic_file = |view: &NodeView| {
@@ -614,7 +614,7 @@ fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Opt
     })
 }
 
-/// What a node's entry in the inventory needs to say the same as a member list.
+/// The inventory keys that a node needs to match its entry in the member list.
 fn changed_node(node: &Node, member: &Member) -> Option<String> {
     let at = member.address();
     let client = member.client.as_ref().map_or(node.client_port, |client| client.port);
@@ -630,7 +630,7 @@ fn changed_node(node: &Node, member: &Member) -> Option<String> {
     (!changed.is_empty()).then(|| format!("`{}` for {}", changed.join(", "), node.name))
 }
 
-/// Says which clients are still connected to servers that the ensemble was, or is, moved away from, and that stop now.
+/// Counts and reports the clients that are still connected to servers which a move stops.
 fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
     let live = live_members(views).unwrap_or_default();
     let is_old = |view: &&NodeView| {
@@ -660,7 +660,7 @@ fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
     }
 }
 
-/// Which clients lose their connection and cannot come back, since the client ports take others from now on.
+/// A note on the clients that can no longer connect once TLS becomes required, or is disabled.
 fn shut_out(views: &[NodeView]) -> Option<String> {
     let is_on = |value: Option<&str>| value.is_some_and(|value| !matches!(value, "false" | "0" | ""));
     let takes_tls = |value: &dyn Fn(&str) -> Option<String>| {
@@ -711,7 +711,7 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
             );
         }
     }
-    // Later runs of the same move find the new nodes as they are to be.
+    // On a repeated run of a move the new nodes are deployed already, and the differences were shown.
     if views.iter().any(|view| view.in_inventory && !view.is_deployed()) {
         plan.notes.extend(differences::of_move(goal));
     }

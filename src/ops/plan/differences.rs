@@ -48,8 +48,8 @@ pub struct NodePlan {
     pub files: Vec<FileChange>,
 }
 
-/// What differs on a node when it has this member list in the end. `None` if nothing is known of it. `live`: the servers change
-/// their members while they run.
+/// What differs on a node from its final state with this member list. `None` if its facts are unknown. `live`: members change
+/// by reconfig.
 pub(super) fn of(
     goal: &Goal,
     view: &NodeView,
@@ -100,7 +100,8 @@ pub(super) fn of(
     Some(NodePlan { node: view.node.name.clone(), need, why, release, replaces, files: changes })
 }
 
-/// What a server that goes on outside the ensemble needs: from its host, too, the others are found if they are to be given up again.
+/// The plan for a server that `--keep-old` leaves running. It gets the new cluster file, so that the new nodes can be found
+/// from its host if the move is reverted.
 pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.zoo_cfg.is_some())?;
     let is_old = facts.cluster_file.as_deref() != Some(cluster_file);
@@ -118,12 +119,12 @@ pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
 /// Why a running server has to be restarted, whatever its member list.
 pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts) -> Vec<String> {
     let (Some(process), Some(list)) = (&facts.process, view.members()) else { return Vec::new() };
-    // A new server goes by the list of the ensemble, which does not name it yet.
+    // A new server uses the ensemble's list, which does not name it yet.
     let list = if list.get(view.node.sid).is_some() { list } else { goal.ensemble.members() };
     let mut why = Vec::new();
     let same_but_for_members = |files: &Rendered| match &process.settings_sha256 {
         Some(settings) => settings_sha256(&files.zoo_cfg) == *settings,
-        // With its own member list the file must be the one that it started with.
+        // Rendered with the server's own member list, the file must equal the one that it started with.
         None => sha256(files.zoo_cfg.as_bytes()) == process.config_sha256,
     };
     if process.config_sha256.is_empty() {
@@ -162,7 +163,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     why
 }
 
-/// What the new nodes of a move do in another way than the old ones. Each line says what, how it was and how it will be.
+/// The settings that differ between the old and the new nodes of a move, one line each.
 pub(super) fn of_move(goal: &Goal) -> Vec<String> {
     let (old, new) = (&goal.ensemble.leaving, &goal.ensemble.nodes);
     if old.is_empty() {
@@ -249,10 +250,10 @@ fn file_changes(
         out.extend(change(goal, facts, &path, facts.unit.as_deref(), &files.unit));
     }
     if out.is_empty() && paths.zoo_cfg.is_some() && facts.node_file.is_none() {
-        // An ensemble that zkctl has changed nothing of stays as it was found.
+        // An imported ensemble that needs no other change does not get zkctl's files either.
         return out;
     }
-    // These two are zkctl's own. Their text would tell the operator nothing.
+    // zkctl's own two files are listed without a diff, which would not help the operator.
     let node_file = spec.to_node_file(view.under_systemd());
     for (path, old, new) in [
         (spec.node_file(), &facts.node_file, node_file),

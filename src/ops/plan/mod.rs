@@ -1,18 +1,18 @@
-//! From facts and a goal to literal steps. Pure: nothing is asked or done here.
+//! Turns facts and a goal into steps. Pure: nothing here reaches a host.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `model` | what a restart or a stop does to an ensemble whose servers count by lists of their own |
-//! | `membership` | the safe order of changes, one move after the other |
-//! | `converge` | the plan that makes every node what the inventory says |
-//! | `control` | the plans of `start`, `stop` and `restart` |
-//! | `differences` | what differs on a node, as file differences and reasons |
-//! | `connections` | the steps by which TLS and logins between servers begin and end |
-//! | `apache` | what keeps the members of Apache's servers from changing |
+//! | `model` | the effect of a restart or stop on servers that each have their own member list |
+//! | `membership` | the safe order of membership changes |
+//! | `converge` | the plan of `deploy` |
+//! | `control` | the plans of `start`, `stop`, `restart`, `upgrade`, `destroy` and `restore` |
+//! | `differences` | what differs on a node: file diffs and reasons to restart |
+//! | `connections` | the stages that enable or disable TLS and authentication between servers |
+//! | `reconfig_obstacles` | what blocks a membership change of Apache ZooKeeper |
 //! | `identity` | what must not change by mistake: ids, addresses, data directories, clusters |
-//! | here | steps and plans |
+//! | `zoo_cfg_edit` | edits of a zoo.cfg that zkctl did not write |
 //!
-//! A plan can be made anew after each of its steps. What comes out is the rest of it, as long as nothing else has changed.
+//! Planning again after a step yields the rest of the plan, unless something else has changed.
 
 pub mod connections;
 pub mod control;
@@ -45,9 +45,8 @@ use zkctl_proto::ids::Sid;
 /// Why a plan must not run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Refusal {
-    /// The exit code that belongs to it.
     pub exit: u8,
-    /// What is in the way, and the way out.
+    /// The problem and its fix.
     pub message: String,
 }
 
@@ -62,7 +61,7 @@ impl Failure {
     }
 }
 
-/// What keeps a node from becoming what the inventory says, and the way out.
+/// A problem that blocks a node's deployment, and its fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     /// Absent if it is about a member that the inventory does not name.
@@ -77,7 +76,8 @@ impl Obstacle {
     }
 }
 
-/// Says what is in the way: once for nodes that have it in common, with a way out that several share after the last of them.
+/// Turns obstacles into refusals. Nodes with the same obstacle share one message, and consecutive messages with the same fix
+/// state it once.
 pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Obstacle>, exit: u8) -> Vec<Refusal> {
     let mut found: Vec<(Vec<String>, Obstacle)> = Vec::new();
     for obstacle in obstacles {
@@ -107,42 +107,42 @@ pub enum Action {
     Configure,
     Start,
     Restart,
-    /// Another server leads from now on.
+    /// Transfers leadership.
     Lead,
-    /// The ensemble changes its members while it runs.
+    /// Changes the members by a reconfig.
     Reconfigure,
     Stop,
-    /// Stops a server for good: it leaves the ensemble.
+    /// Stops a server permanently, as it leaves the ensemble.
     Retire,
     /// Removes what deploy made, but not the data.
     Destroy,
     /// Removes everything.
     DestroyData,
-    /// Copies a backup beside the nodes' databases. `verbs::restore` does this and the next one itself.
+    /// Copies a backup beside the nodes' databases. `backup::restore` executes this and `Restore` itself.
     CopyBackup,
-    /// Puts it in their place.
+    /// Replaces the databases with the copied backup.
     Restore,
 }
 
-/// One step: what is shown is what is carried out.
+/// One step of a plan, executed exactly as shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
     pub action: Action,
-    /// All at once.
+    /// These are handled concurrently.
     pub nodes: Vec<String>,
     /// The member list that the nodes' files get; absent if their files stay as they are.
     #[serde(skip)]
     pub members: Option<MemberList>,
-    /// The number of voters by which the nodes count from now on, if that changes.
+    /// The new number of voters in the nodes' list, if it changes.
     #[serde(skip)]
     pub voters: Option<usize>,
-    /// What a reconfig does to the nodes.
+    /// A description of a reconfig.
     #[serde(skip)]
     pub change: String,
-    /// The release that the nodes get, if this step changes their program.
+    /// The release that the nodes get, if it changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
-    /// What it does to writes.
+    /// The effect on writes.
     pub writes: Effect,
     /// Whether the nodes serve clients after it. If not, it is done when they run.
     #[serde(skip)]
@@ -164,7 +164,7 @@ impl Step {
         }
     }
 
-    /// The step in words.
+    /// The step's description for the operator.
     pub fn title(&self) -> String {
         let nodes = self.nodes.join(", ");
         let at_once = if self.nodes.len() > 1 { " at once" } else { "" };
@@ -199,7 +199,7 @@ impl Step {
         format!("{what} {nodes}{at_once}{}{effect}", self.role())
     }
 
-    /// What the nodes have from now on: a release, or a number of voters by which they count.
+    /// The title's suffix: the new release or number of voters.
     fn role(&self) -> String {
         match (&self.release, self.voters) {
             (Some(release), _) if self.action == Action::Configure => format!(" release {release}"),
@@ -218,19 +218,19 @@ pub(super) fn voters(count: usize) -> String {
 /// What will be done, why, and what it does to the ensemble.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Plan {
-    /// What differs, by node; empty for verbs that change no files.
+    /// What differs, by node; empty for commands that change no files.
     pub nodes: Vec<NodePlan>,
     pub steps: Vec<Step>,
     /// What the operator should know before agreeing.
     pub notes: Vec<String>,
-    /// What is wanted and cannot be done now.
+    /// Changes that cannot be made now, each with the reason.
     pub later: Vec<String>,
     pub refusals: Vec<Refusal>,
     /// Whether this is the first start of a new ensemble.
     pub initialize: bool,
-    /// Whether acknowledged writes may be lost, since a majority of the voters is gone for good.
+    /// Whether acknowledged writes may be lost, because the quorum is permanently lost.
     pub may_lose_writes: bool,
-    /// Client connections of servers that stop for good and were moved away from: the clients may know no other addresses.
+    /// Client connections to the old servers that a move stops. These clients may know no other addresses.
     #[serde(skip)]
     pub stranded_clients: u64,
     /// Whether no server leads before the first step.
@@ -243,18 +243,18 @@ impl Plan {
         self.steps.is_empty()
     }
 
-    /// The worst that any step does to writes.
+    /// The worst effect of any step on writes.
     pub fn worst(&self) -> Effect {
         self.steps.iter().map(|step| step.writes).max().unwrap_or_default()
     }
 
-    /// The nodes that are touched.
+    /// The nodes that have a step.
     pub fn touched(&self) -> BTreeSet<&str> {
         self.steps.iter().flat_map(|step| step.nodes.iter().map(String::as_str)).collect()
     }
 
-    /// Whether everything in a plan that was made later was in this one, too. Meanwhile some nodes may have become what they are to be:
-    /// an interrupted run leaves hosts that complete their step.
+    /// Whether a later plan contains nothing that this one lacks. Nodes may have converged meanwhile, since hosts complete the
+    /// step of an interrupted run.
     pub fn covers(&self, later: &Plan) -> bool {
         let is_known = |(then, now): (&NodePlan, &NodePlan)| {
             now == then || (now.node == then.node && now.need == Need::Nothing)
@@ -264,8 +264,8 @@ impl Plan {
             && self.nodes.iter().zip(&later.nodes).all(is_known)
     }
 
-    /// Whether a step, found by planning anew, is one that was agreed to with this plan. Which server leads may have
-    /// changed, and with it the order of restarts.
+    /// Whether consent to this plan covers a step of a later one. The leader may have changed, and with it the order of
+    /// restarts.
     pub fn allows(&self, step: &Step) -> bool {
         let restarts = matches!(step.action, Action::Start | Action::Restart);
         let touched = self.touched();
@@ -274,7 +274,7 @@ impl Plan {
             planned.action == step.action
                 || (restarts && matches!(planned.action, Action::Start | Action::Restart))
         });
-        // Any restart can cost an election, if the server has become leader meanwhile. A gap is a gap, whatever its length.
+        // Any restart can cause an election, if the server has become leader meanwhile. Consent to a gap covers any length.
         let agreed = if self.worst() >= Effect::Gap { Effect::LongGap } else { Effect::Election };
         known && same_kind && step.writes <= agreed
     }
@@ -284,7 +284,7 @@ impl Plan {
 struct ObservedEnsemble {
     registry: Registry,
     change: Change,
-    /// The list that the servers go by, where they change it while they run.
+    /// The common member list, if the servers can reconfig.
     live: Option<MemberList>,
 }
 
@@ -294,13 +294,14 @@ impl ObservedEnsemble {
         ObservedEnsemble::new(views, &MemberList::default(), &BTreeSet::new())
     }
 
-    /// `goal` is the list that all are to have in the end.
+    /// `goal` is the desired member list.
     fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> ObservedEnsemble {
         let mut lists: Vec<(Sid, MemberList)> =
             views.iter().filter_map(|view| Some((view.node.sid, view.members()?))).collect();
         let live = live_list(views, &lists);
         if let Some(live) = &live {
-            // Who lacks it learns it from the others. Of one version, hosts may be written in several ways.
+            // A server with an older list learns this one from the others. Lists of one version may spell hosts differently, so
+            // keep those.
             let older =
                 lists.iter_mut().filter(|(_, list)| list.version != live.version || !list.is_from_reconfig());
             older.for_each(|(_, list)| list.clone_from(live));
@@ -320,11 +321,11 @@ impl ObservedEnsemble {
         let missing = registry.sids.iter().enumerate().filter(|(_, sid)| !seen(sid));
         let unreachable = missing.fold(0, |set, (i, _)| set | bit(i));
         assume_leader(&mut model, &registry, views);
-        // One that has not found the leader until now will not do so when others stop.
+        // A server that has not found the leader so far will not find it when others stop.
         let is_lost = |view: &NodeView| view.is_running() && view.service() == Service::No;
         let silent = views.iter().filter(|view| view.is_silent() || is_lost(view));
         model.doubt(silent.filter_map(|view| registry.index(view.node.sid)).fold(0, |set, i| set | bit(i)));
-        // A host that answers and has nothing of its node was set up anew: what its server had is as lost.
+        // A reachable host without the node's files was reinstalled, so it may be declared lost too.
         let gone = set_of(gone.iter().filter_map(|sid| registry.index(*sid))) & !model.configured();
         let alone = views.iter().any(|view| view.service() == Service::As(Mode::Standalone));
         let apache = views.iter().any(|view| view.runs(|engine| !engine.counts_joining_observers));
@@ -345,7 +346,7 @@ impl ObservedEnsemble {
         each(set).map(|i| name(self.registry.sids[i])).collect()
     }
 
-    /// The moves from here as steps, and how things are after them.
+    /// The remaining moves as steps, and the state after them.
     fn steps(&self, views: &[NodeView]) -> (Vec<Step>, Change) {
         let mut change = self.change.clone();
         let mut steps = Vec::new();
@@ -361,7 +362,7 @@ impl ObservedEnsemble {
         (steps, change)
     }
 
-    /// What a reconfig does to each server, and the list as the ensemble gets it.
+    /// Fills in a reconfig step: its description, and the client addresses in its member list.
     fn describe(&self, views: &[NodeView], before: &Change, next: &Move, step: &mut Step) {
         let Some(now) = before.model.leader().and_then(|leader| before.model.list(leader)) else { return };
         let (old, new) = (now.members(), next.list.members());
@@ -416,8 +417,7 @@ impl ObservedEnsemble {
     }
 }
 
-/// The member list of servers that can change it while they run: the newest that a reconfig has made, else the one that all
-/// started with.
+/// The common member list, if all servers can reconfig: the newest from a reconfig, else the one that all started with.
 fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberList> {
     if views.iter().filter_map(NodeView::process).any(|process| process.settings_sha256.is_none()) {
         return None;
@@ -426,7 +426,7 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
     if let Some(newest) = decided.max_by_key(|list| list.version) {
         return Some(newest.clone());
     }
-    // A new server observes by a list of its own. Where no voter is left, that is the only one there is.
+    // A new server starts as an observer with its own list, which counts only if no voter is left.
     let votes = |(sid, list): &&(Sid, MemberList)| list.get(*sid).is_some_and(Member::votes);
     let any_votes = lists.iter().any(|own| votes(&own));
     let mut counted = lists.iter().filter(|own| !any_votes || votes(own)).map(|(_, list)| list);
@@ -434,12 +434,12 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
     counted.all(|list| list.members == first.members).then(|| first.clone())
 }
 
-/// Whether these servers change their members while they run.
+/// Whether these servers can reconfig.
 fn change_live(views: &[NodeView]) -> bool {
     ObservedEnsemble::of(views).change.live
 }
 
-/// If servers run that do not say what they do, and no other leads, one of them may lead.
+/// If no server reports that it leads, assumes that an unresponsive voter does.
 fn assume_leader(model: &mut Model, registry: &Registry, views: &[NodeView]) {
     let silent = views.iter().filter(|view| view.is_running() && view.service() == Service::Unknown);
     let mut silent = silent.filter_map(|view| registry.index(view.node.sid));
@@ -450,7 +450,7 @@ fn assume_leader(model: &mut Model, registry: &Registry, views: &[NodeView]) {
     }
 }
 
-/// The first node of each host among these: a host needs a program only once.
+/// The first of these nodes on each host: a host needs one upload only.
 fn first_on_each_host<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Vec<String> {
     let mut hosts = Vec::new();
     let mut out = Vec::new();
@@ -464,8 +464,8 @@ fn first_on_each_host<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Vec<
     out
 }
 
-/// What a server does, as far as it says. One that runs and does not say counts as serving: nothing may be concluded
-/// from silence that would stop all servers at once.
+/// A server's state in the model. An unresponsive one counts as serving: otherwise silence could lead to stopping all servers
+/// at once.
 fn life(view: &NodeView) -> Life {
     match view.service() {
         _ if !view.is_running() => Life::Down,
@@ -498,7 +498,7 @@ pub fn arithmetic(list: &MemberList) -> String {
     format!("{}{observing}: {quorum}, {failures}", voters(list.voters().count()))
 }
 
-/// Says so if several servers lead.
+/// A message if more than one server reports that it leads.
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {
     let leaders = views.iter().filter(|view| view.says_it_leads());
     let leaders: Vec<&str> = leaders.map(|view| view.node.name.as_str()).collect();

@@ -1,7 +1,7 @@
-//! What keeps the members of an ensemble from changing while Apache's servers are among them, and the way out.
+//! Conditions that block a membership change while Apache ZooKeeper servers are members, each with its fix.
 //!
-//! With static lists these servers are restarted one by one, as those of zkctl's earlier releases are. With `reconfigEnabled=true` they
-//! keep their members in dynamic files, which only a reconfig may change.
+//! With static member lists these servers get a rolling restart, like those of earlier zkctl releases. With
+//! `reconfigEnabled=true` they keep their members in dynamic files, which only a reconfig may change.
 
 use super::Obstacle;
 use super::converge::Goal;
@@ -10,7 +10,7 @@ use crate::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{MemberList, Properties};
 
-/// Everything that is in the way. `loses_writes`: most voters are gone for good, and the others are to go on without them.
+/// All obstacles. `loses_writes`: the quorum is permanently lost, and the remaining voters are to continue alone.
 pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Obstacle> {
     let wanted = goal.ensemble.members();
     let Some(now) = live_members(views).filter(|_| views.iter().any(uses_dynamic_files)) else {
@@ -47,14 +47,14 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
     out
 }
 
-/// Whether an Apache server with this zoo.cfg has to be told all members again to join: its dynamic file lacks it.
+/// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it.
 pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str) -> bool {
     let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some());
     let serves = matches!(view.service(), Service::As(_));
     view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
 }
 
-/// Whether Apache's server runs there, or would be started.
+/// Whether the engine that runs on the node, or would be started there, keeps its members in dynamic files.
 fn uses_dynamic_files(view: &NodeView) -> bool {
     let would_start = !view.is_running() && view.is_deployed();
     view.runs(|engine| engine.rewrites_zoo_cfg)
@@ -74,13 +74,13 @@ fn allows(node: &Node) -> bool {
     says(node, "reconfigEnabled", "true")
 }
 
-/// Whether a server checks no ACL. One that is not known has no say.
+/// Whether a server skips ACL checks. A server that is not known to run does not count against it.
 fn skips_acl(view: &NodeView) -> bool {
     let has = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
     !view.is_running() || has.get("skipACL").is_some_and(|entry| entry.value.trim() == "yes")
 }
 
-/// A server that would go on counting votes by the old list.
+/// A server that would ignore a reconfig, and keep counting votes by the old list.
 fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
     let (what, fix) = if !allows(&view.node) {
         ("the inventory does not have `reconfigEnabled: true` for it", "write that into `config:`")
@@ -97,7 +97,8 @@ fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
     ))
 }
 
-/// Apache's servers with static lists, where others go by a list that a reconfig has made and do not start with another one.
+/// Apache ZooKeeper servers with static lists, beside servers that have a list from a reconfig and refuse to start with
+/// another.
 fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
     let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
     let any = views.iter().any(decided);
@@ -108,7 +109,7 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstac
     })
 }
 
-/// Nodes whose client port the member list says, and the inventory says otherwise.
+/// Nodes whose client port in the member list differs from the inventory's.
 fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
     views.iter().filter(|view| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg)).filter_map(
         |view| {

@@ -1,4 +1,4 @@
-//! Facts on one side, steps on the other.
+//! The steps that are planned for given facts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -242,7 +242,7 @@ fn what_several_nodes_have_in_common_is_said_once() {
     assert!(text.starts_with(expected), "{text}");
 }
 
-/// The inventory has lost the line that said so.
+/// The inventory no longer has the line that marked the secret.
 #[test]
 fn a_secret_stays_one_when_it_leaves_the_inventory() {
     let goal = goal(PROD);
@@ -346,7 +346,7 @@ fn one_slow_session_is_no_reason_to_restart_all_at_once() {
     views.iter_mut().for_each(|v| v.facts.as_mut().unwrap().session = Some(Err("slow".into())));
     let plan = control(&wanted(Verb::Restart, &goal, &ALL), &views);
     assert_eq!(shown(&plan), ["restart zk2", "restart zk3", "restart zk1"]);
-    // Nor to stop what the others need.
+    // Nor is a server stopped that the quorum needs.
     assert_eq!(control(&wanted(Verb::Stop, &goal, &ALL[..2]), &views).refusals[0].exit, 5);
     cut_off(&mut views);
     assert_eq!(shown(&control(&wanted(Verb::Restart, &goal, &ALL), &views)), ["restart zk1 zk2 zk3"]);
@@ -462,7 +462,7 @@ fn carry_out(goal: &Goal, views: &mut [NodeView], step: &Step) {
     }
 }
 
-/// Settings with which servers log in at each other.
+/// Settings for authentication between servers.
 const LOGINS: &str = "  quorum.auth.enableSasl: true\n  quorum.auth.learnerRequireSasl: true\n  \
     quorum.auth.serverRequireSasl: true\n  java.security.auth.login.config: /etc/jaas.conf\n";
 
@@ -470,7 +470,7 @@ fn with_logins() -> String {
     PROD.replace("config:\n", &format!("config:\n{LOGINS}"))
 }
 
-/// Three servers at any steps begin to encrypt their connections or to log in, or give it up. Any two of them can always connect.
+/// Three servers at any stages enable or disable TLS or authentication. Any two of them can always connect.
 #[test]
 fn tls_and_logins_between_servers_begin_and_end_while_they_serve() {
     let (plain, locked) = (goal(PROD), goal(&format!("{PROD}tls: auto\n")));
@@ -506,12 +506,12 @@ fn tls_and_logins_between_servers_begin_and_end_while_they_serve() {
                 files.iter().all(|text| !text.contains("enableSasl=true") || text.contains("/etc/jaas.conf"))
             );
         }
-        // One that comes last in its round can go two steps.
+        // The last server of a round can advance two stages.
         assert_eq!((done, agreed.steps.len()), (7, 7));
     }
 }
 
-/// The plan showed the first of three changes of zoo.cfg as if it were all.
+/// A plan must not show the first of three changes of zoo.cfg as if it were the only one.
 #[test]
 fn a_plan_says_what_comes_after_the_first_restart() {
     let (plain, locked) = (goal(PROD), goal(&format!("{PROD}tls: auto\n")));
@@ -526,7 +526,7 @@ fn a_plan_says_what_comes_after_the_first_restart() {
     assert_eq!(converge(&locked, &fresh(&locked)).notes, [""; 0]);
 }
 
-/// Certificates that lie on the hosts, and other ones that zkctl makes. The first server that was restarted lost the others.
+/// The hosts have certificates of one CA, and zkctl issues others. The first restarted server would lose its peers.
 #[test]
 fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
     let by_hand = |key: &str, authority: &str| {
@@ -555,7 +555,7 @@ fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
     assert_eq!(refused(&converge(&made, &views)), "");
 }
 
-/// A server that cannot be asked may return as it was. The others stay where it finds them.
+/// An unreachable server may return at its old stage, so the others stay compatible with that.
 #[test]
 fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
     let (plain, locked) = (goal(PROD), goal(&format!("{PROD}tls: auto\n")));
@@ -568,13 +568,13 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
         let files = locked.at(&views).files(view, &locked.ensemble.members()).unwrap();
         assert!(!files.zoo_cfg.contains("sslQuorum") && files.zoo_cfg.contains("client.portUnification"));
     }
-    // It may also be gone for good.
+    // It may also be permanently lost.
     let gone = AllowedChanges { gone: BTreeSet::from([Sid(1)]), ..AllowedChanges::default() };
     let without = Goal { allowed: gone, ..locked };
     assert!(without.at(&views).adopted.values().all(|[tls, _]| *tls > connections::Adoption::Off));
 }
 
-/// zk1 runs and does not find the leader. It was counted as a voter, and the other two were stopped one after the other.
+/// zk1 runs but does not find the leader. It must not count towards the quorum while the other two restart.
 #[test]
 fn a_voter_that_does_not_find_the_leader_is_not_counted() {
     let goal = goal(PROD);

@@ -118,7 +118,7 @@ fn without_command(said: &str) -> String {
     parts.unwrap_or_else(|| said.to_owned())
 }
 
-/// Runs a script on this machine, without waiting for its disks.
+/// Runs a script on this machine, with `sync` disabled.
 #[cfg(test)]
 pub(crate) fn run_here(command: &Command) -> Output {
     let [program, flag, script, values @ ..] = command.words.as_slice() else { panic!("no script") };

@@ -1,4 +1,5 @@
-//! All hosts of an ensemble: connected in parallel, asked in parallel, each failure kept with its host.
+//! The connections to all hosts of an ensemble. Hosts are connected and queried in parallel, and each failure stays with its
+//! host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,29 +17,28 @@ use super::{Command, Host, Output, Transport};
 use crate::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
 use crate::inventory::{Ensemble, Node};
 
-/// How many hosts are logged in to at once, for each core of this machine. Logging in keeps it busy too: of fifty at
-/// once, many would not be done in time.
+/// Concurrent ssh logins per local core. A login costs CPU here too: of fifty at once, many would time out.
 const LOGINS_PER_CORE: usize = 4;
 /// After connecting, a server has at least this long to answer.
 const ANSWER_MIN: Duration = Duration::from_secs(1);
-/// What a command takes on its way there and back.
+/// Allowance for a command's round trip.
 const COMMAND: Duration = Duration::from_millis(300);
-/// The longest time a lock may take.
+/// Timeout for taking a host's locks.
 const LOCK: Duration = Duration::from_secs(20);
 
 type Connected = Result<Arc<dyn Host>, String>;
 
-/// How long facts may take.
+/// The time limit for gathering facts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
-    /// Connecting and answering together.
+    /// For connecting and answering together.
     InAll(Duration),
-    /// Each answer. Connecting may take as long as the inventory says.
+    /// For each answer. Connecting has the inventory's own timeout.
     ForAnswers(Duration),
 }
 
 impl Patience {
-    /// What is left for an answer when connecting took this long, in tenths of a second.
+    /// The time left for an answer after connecting took `gone`, rounded down to 100 ms.
     fn left(self, gone: Duration) -> Duration {
         match self {
             Patience::ForAnswers(within) => within,
@@ -54,15 +54,15 @@ fn logins_at_once() -> usize {
     LOGINS_PER_CORE * std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// What each host says of its nodes, or why it says nothing.
+/// Each host's facts, or why there are none.
 pub type Found = BTreeMap<Target, Result<HostFacts, NoFacts>>;
 
-/// Why a host says nothing of its nodes.
+/// Why a host gave no facts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NoFacts {
     /// There is no connection.
     Unreachable(String),
-    /// It is connected, and the question failed or took too long.
+    /// The host is connected, but the query failed or timed out.
     Unanswered(String),
 }
 
@@ -71,7 +71,7 @@ pub struct Fleet {
     transport: Arc<dyn Transport>,
     connecting: Semaphore,
     hosts: Mutex<BTreeMap<Target, Connected>>,
-    /// The agent on each host, as its last facts named it.
+    /// The path of each host's agent, from its last facts.
     agents: Mutex<BTreeMap<Target, String>>,
     /// The locks that were taken, as long as the caller keeps them.
     locks: Mutex<BTreeMap<Target, Weak<HostLock>>>,
@@ -84,12 +84,12 @@ impl Fleet {
         Fleet { transport, connecting, hosts, agents, locks }
     }
 
-    /// The host of a target, connected if it is not. A host that could not be reached is not tried again.
+    /// Returns the connection to a host, connecting if needed. An unreachable host is not tried again.
     async fn host(&self, target: &Target, within: Option<Duration>) -> Connected {
         self.host_and_time(target, within).await.0
     }
 
-    /// Like `host`. Also returns how long connecting took, without the wait until fewer hosts were being connected.
+    /// Like `host`, and also returns how long connecting took, excluding the wait for a login slot.
     async fn host_and_time(&self, target: &Target, within: Option<Duration>) -> (Connected, Duration) {
         let known = self.hosts.lock().unwrap_or_else(PoisonError::into_inner).get(target).cloned();
         match known {
@@ -199,7 +199,7 @@ impl Fleet {
         }
     }
 
-    /// Copies a program to a node's host. If the host has no agent yet, this becomes it.
+    /// Uploads a binary or archive to a node's host. The operator's own binary becomes the host's agent.
     pub async fn upload(&self, ensemble: &Ensemble, node: &Node, program: &Program) -> Result<(), String> {
         let target = Target::of(ensemble, node);
         let base = node.paths.base();
@@ -241,7 +241,7 @@ impl Fleet {
         tasks.join_all().await;
     }
 
-    /// Takes the locks of these nodes, host by host in their order; all or none. A failure comes with its node's name.
+    /// Locks these nodes host by host, all or none. An error comes with its node's name.
     pub async fn lock(
         &self,
         ensemble: &Ensemble,
@@ -265,7 +265,7 @@ impl Fleet {
         Ok(locks)
     }
 
-    /// The hosts of these nodes that have dropped a lock which the caller still keeps. Somebody else may operate there now.
+    /// The hosts that have released a lock which the caller still holds. Another operator may be working there.
     pub async fn lost_locks(&self, ensemble: &Ensemble, nodes: &[Node]) -> Vec<String> {
         let mut tasks = JoinSet::new();
         for (target, _) in by_host(ensemble, nodes) {
@@ -324,8 +324,8 @@ mod tests {
         }
     }
 
-    /// A first deploy to fifty hosts was refused: logging in to all at once took longer than a host has to answer. And the
-    /// last of them had less time for its answer, because it had waited for the others.
+    /// Logging in to fifty hosts at once would exceed their timeouts. Waiting for a login slot must not shorten a host's time
+    /// to answer.
     #[tokio::test(start_paused = true)]
     async fn many_hosts_are_connected_some_at_a_time() {
         let transport = Arc::new(Counting::default());

@@ -1,8 +1,6 @@
-//! Reaching hosts: gather facts, send the agent a request, copy a program, hold a lock. Over the user's own ssh, on this
-//! machine, or simulated in tests.
+//! Reaches hosts over the user's own ssh, or locally: gathers facts, calls the agent, uploads binaries and holds locks.
 //!
-//! Every argument is quoted by the transport. Scripts are constant and take values as positional parameters.
-//! Deliberately absent: what to run when.
+//! The transport quotes every argument. Scripts are constants, and take values as positional parameters.
 
 mod audit_log;
 mod command;
@@ -31,12 +29,12 @@ pub use upload::{Program, ProgramError};
 
 use super::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
 
-/// What a host answers, some time later.
+/// A boxed future, which keeps `Host` and `Transport` usable as trait objects.
 pub type Reply<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A host that has been reached.
+/// A connected host.
 pub trait Host: Send + Sync {
-    /// Gathers facts. Works without an agent too, and says less then.
+    /// Gathers facts. Without an agent it returns fewer.
     fn survey<'a>(&'a self, base: &'a str, request: &'a ProbeRequest)
     -> Reply<'a, Result<HostFacts, String>>;
 
@@ -48,7 +46,7 @@ pub trait Host: Send + Sync {
         within: Duration,
     ) -> Reply<'a, Result<Response, String>>;
 
-    /// Puts a program below `base`, where the agent and the servers' programs come from.
+    /// Uploads a binary or archive below `base`.
     fn upload<'a>(&'a self, base: &'a str, program: &'a Program) -> Reply<'a, Result<(), String>>;
 
     /// Locks the directories of nodes, all or none. A failure comes with the index of its directory.
@@ -64,10 +62,10 @@ pub trait Host: Send + Sync {
     /// The host's audit log. Empty if there is none.
     fn notes<'a>(&'a self, base: &'a str) -> Reply<'a, Result<String, String>>;
 
-    /// Runs a command of the operator's.
+    /// Runs a command.
     fn run(&self, command: Command) -> Reply<'_, Result<Output, String>>;
 
-    /// Whether there is still a connection. ssh ends one that was not used for some time.
+    /// Whether the connection is still open. ssh closes idle ones.
     fn is_connected(&self) -> Reply<'_, bool>;
 
     /// Ends the connection, unless something still uses it.
@@ -76,13 +74,13 @@ pub trait Host: Send + Sync {
 
 /// Connects to hosts.
 pub trait Transport: Send + Sync {
-    /// `within` bounds all of it; without it the time that the inventory allows counts.
+    /// `within` overrides the inventory's connect timeout.
     fn connect<'a>(
         &'a self,
         target: &'a Target,
         within: Option<Duration>,
     ) -> Reply<'a, Result<Arc<dyn Host>, String>>;
 
-    /// Asks a server for `srvr` from here, without its host.
+    /// Sends `srvr` to a server directly from this machine.
     fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer>;
 }

@@ -1,5 +1,5 @@
-//! Gathering the facts of one host, with one command. The agent answers if there is one that understands the request.
-//! Without one a plain sh script says what must be known before the first change.
+//! Gathers one host's facts with a single command. A compatible agent answers if there is one. Otherwise a plain sh script
+//! reports what must be known before the first change.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,10 +20,10 @@ use crate::agent::{
 use crate::engine::Installation;
 use crate::jvm_settings;
 
-/// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to look up, `$5` whether to open sessions, `$6` where
-/// to look for Java, or `no`; then nine values for each node: name, directory, data, txlog, user, unit, a zoo.cfg that somebody else
-/// wrote, client address and port. The operator's program answers if it is there, else one that servers run, else the newest, which
-/// may have proved to be broken.
+/// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
+/// sessions, `$6` where to look for Java, or `no`; then nine values per node: name, directory, data, txlog, user, unit,
+/// external zoo.cfg, client address and port. The agent is the operator's release if present, else one that servers run, else
+/// the newest, which may be a broken one.
 const SCRIPT: &str = r#"
 base=$1 programs="$1/.zkctl/programs" request=$2 own=$3 names=$4 sessions=$5 given_java=$6
 shift 6
@@ -155,8 +155,8 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let text = String::from_utf8(output.stdout).map_err(|_| "the facts are not text")?;
     let mut host = read(&text, &request.nodes)?;
-    // Servers of zkctl bring their agent along with each upgrade. Apache's do not, so the operator's own is copied there. It is
-    // also needed where an older one may not know what is asked.
+    // An upgrade of zkctl's servers brings a new agent, one of Apache ZooKeeper does not; and an older agent does not report
+    // certificates. In both cases only the operator's own release counts as an agent.
     if request.certificates
         || request.nodes.iter().any(|node| node.engine.profile().installation != Installation::Binary)
     {
@@ -166,7 +166,7 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
 }
 
 fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
-    // What the host's login scripts print comes first.
+    // Skip the output of login scripts.
     let agent = text.strip_prefix("agent ").or_else(|| Some(text.split_once("\nagent ")?.1));
     if let Some(rest) = agent
         && let Some((agent, facts)) = rest.split_once("\nfacts ")
@@ -208,10 +208,10 @@ fn decode(value: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()
 }
 
-/// What a node's later lines are read with.
+/// State for parsing the script's lines about one node.
 #[derive(Default)]
 struct NodeReader {
-    /// What its server wrote about itself.
+    /// The server's state file.
     state: Option<State>,
     /// The path and the text of its dynamic file.
     dynamic: Option<(String, String)>,
@@ -268,11 +268,10 @@ impl NodeReader {
     }
 }
 
-/// Adds the ports that others have taken, and leaves out units that zkctl has not written.
+/// Adds the ports that other processes have taken, and drops the units of foreign servers.
 fn without_agent(all: &mut [NodeFacts], nodes: &[NodeSpec], listening: &[(u16, Option<IpAddr>)]) {
     for facts in all {
         let Some(spec) = nodes.iter().find(|n| n.name == facts.name) else { continue };
-        // zkctl has not written that one, and compares it with nothing.
         facts.unit = facts.unit.take().filter(|_| !spec.is_foreign());
         if facts.process.is_some() {
             continue;
@@ -283,7 +282,7 @@ fn without_agent(all: &mut [NodeFacts], nodes: &[NodeSpec], listening: &[(u16, O
     }
 }
 
-/// Apache's server, from its process id, how long it has run, the age of its zoo.cfg, and the unit that it is in.
+/// Parses the script's `apache` line: pid, uptime, age of zoo.cfg, and unit.
 fn apache(text: &str, zoo_cfg: &str, dynamic: Option<(&str, &str)>) -> Option<ProcessFacts> {
     let mut words = text.split(' ');
     let pid = words.next()?.parse().ok()?;
@@ -293,8 +292,8 @@ fn apache(text: &str, zoo_cfg: &str, dynamic: Option<(&str, &str)>) -> Option<Pr
     Some(apache_process_facts(times, unit, zoo_cfg, dynamic))
 }
 
-/// How long it took to open a session: the first bytes of the server's answer, then the time. An answer without a timeout refuses
-/// the session.
+/// Parses the script's `session` line: the first 12 bytes of the response, then the milliseconds taken. A session timeout of 0
+/// means that the session was refused.
 fn session(text: &str) -> Result<u64, String> {
     let numbers: Vec<u64> = text.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
     match numbers[..] {

@@ -1,8 +1,8 @@
-//! A program on its way to a host: named by version and content, checked by SHA-256, tried on the host, and only then
-//! renamed into place.
+//! Uploads a binary or archive to a host. It is named by version and checksum, verified by SHA-256, test-run if it is zkctl,
+//! and only then renamed into place.
 //!
-//! Each host has one copy of a program, in `BASE/.zkctl/programs/RELEASE`. The nodes' releases are made from it, and the
-//! operator's side calls it as its agent.
+//! Each host has one copy, in `BASE/.zkctl/programs/RELEASE`. The nodes' releases are installed from it, and it serves as the
+//! agent.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -18,25 +18,24 @@ use super::command::{Command, Input};
 use super::ssh::Remote;
 use crate::inventory::Engine;
 
-/// A program to be deployed.
+/// A zkctl binary or an Apache ZooKeeper archive to deploy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// Version and the first digits of the checksum: the release's directory.
+    /// The release's name: version and checksum prefix.
     pub release: String,
     /// The file on this machine.
     pub file: PathBuf,
-    /// Its content's SHA-256.
     pub sha256: String,
     pub bytes: u64,
-    /// The machine it is built for, as `uname -m` says it; that of this program if the file does not tell. Empty for Apache's archive.
+    /// The architecture as `uname -m` prints it, or this binary's if the file does not say. Empty for an archive.
     pub arch: String,
     /// The GNU C library that it needs at least, such as `2.34`.
     pub glibc: Option<String>,
-    /// Whether it is the program that runs now, which understands the agent's requests.
+    /// Whether it is the running binary, which is sure to understand this release's agent requests.
     pub is_own: bool,
 }
 
-/// Why a program could not be read.
+/// Why a binary could not be read.
 #[derive(Debug, Error)]
 #[error("{program}: {error}")]
 pub struct ProgramError {
@@ -45,7 +44,7 @@ pub struct ProgramError {
 }
 
 impl Program {
-    /// A small program for usual hosts, for tests.
+    /// A fake x86_64 binary.
     #[cfg(test)]
     pub(crate) fn example() -> Program {
         Program {
@@ -59,7 +58,7 @@ impl Program {
         }
     }
 
-    /// The program that runs now. Its file is read once.
+    /// The running binary. Its file is read once.
     pub fn own() -> Result<Arc<Program>, ProgramError> {
         static OWN: OnceLock<Arc<Program>> = OnceLock::new();
         if let Some(own) = OWN.get() {
@@ -69,7 +68,7 @@ impl Program {
         Ok(Arc::clone(OWN.get_or_init(|| own)))
     }
 
-    /// From a file; the program that runs now when none is named.
+    /// Reads a zkctl binary; the running one if none is named.
     pub fn of(program: Option<&Path>) -> Result<Program, ProgramError> {
         let named = match program {
             Some(path) => path.to_owned(),
@@ -87,7 +86,7 @@ impl Program {
             if n == 0 {
                 break;
             }
-            // The mark may lie on the border of two parts.
+            // The marker may span two reads.
             tail.extend(&buffer[..n.min(MARK.len())]);
             is_zkctl |= [&tail, &buffer[..n]].iter().any(|part| memmem::find(part, MARK).is_some());
             tail = buffer[n.saturating_sub(MARK.len())..n].to_vec();
@@ -117,7 +116,7 @@ impl Program {
         })
     }
 
-    /// Where the program is on a host.
+    /// The binary's path on a host.
     pub fn path_below(&self, base: &str) -> String {
         format!("{base}/.zkctl/programs/{}/zkctl", self.release)
     }
@@ -133,8 +132,7 @@ impl Program {
     }
 }
 
-/// The newest version of the GNU C library whose symbols a program names, as in `GLIBC_2.34`. The names are in its first
-/// sections.
+/// The newest glibc version among a binary's symbol names, such as `GLIBC_2.34`.
 fn glibc(head: &[u8]) -> Option<String> {
     const NAME: &[u8] = b"GLIBC_2.";
     let found = head.windows(NAME.len()).enumerate().filter(|(_, word)| *word == NAME);
@@ -145,7 +143,7 @@ fn glibc(head: &[u8]) -> Option<String> {
     found.map(|(at, _)| minor(at)).max().map(|minor| format!("2.{minor}"))
 }
 
-/// What a program says of its version, if it runs on this machine.
+/// The version that a binary prints, if it runs on this machine.
 fn version_of(program: &Path) -> Option<String> {
     let output = std::process::Command::new(program).arg("--version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
@@ -154,15 +152,15 @@ fn version_of(program: &Path) -> Option<String> {
     (!version.is_empty() && version.chars().all(plain)).then(|| version.to_owned())
 }
 
-/// Every zkctl has this text in it.
+/// A string that every zkctl binary contains.
 const MARK: &[u8] = b"/conf/zkctl-node.json";
 
-/// As much of a program's file as holds its header and the names of the libraries' symbols.
+/// How much of a binary is searched for its ELF header and symbol names.
 const HEAD: usize = 1 << 20;
-/// An ELF header as far as the machine.
+/// The `e_machine` field of an ELF header.
 const MACHINE: std::ops::Range<usize> = 18..20;
 
-/// The machine that a program is built for, from the beginning of its file.
+/// The architecture in an ELF header.
 fn machine(head: &[u8]) -> Option<&'static str> {
     let (magic, rest) = head.split_first_chunk::<4>()?;
     let field: [u8; 2] = head.get(MACHINE)?.try_into().ok()?;
@@ -182,8 +180,8 @@ fn machine(head: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// `$1` the base directory, `$2` the release, `$3` its SHA-256, `$4` the file's name; the program on standard input. Three programs of
-/// zkctl stay, and three archives of Apache ZooKeeper.
+/// `$1` the base directory, `$2` the release, `$3` its SHA-256, `$4` the file's name; the content on standard input. Keeps the
+/// three newest binaries and the three newest archives.
 const SCRIPT: &str = r#"
 umask 022
 programs="$1/.zkctl/programs"

@@ -7,8 +7,8 @@ use crate::failure::Failure;
 use crate::job::{Context, Job, Said};
 use crate::transport::by_host;
 
-/// The audit log of the cluster, oldest first: what the hosts of these nodes have, or else all hosts and this project. Then the
-/// hosts that did not tell theirs.
+/// The cluster's audit log, oldest first, from the hosts of these nodes, or else from all hosts and the local project. Also
+/// returns the hosts that failed.
 pub async fn audit(context: &Context, names: &[String]) -> Result<(Vec<Entry>, Vec<Said<()>>), Failure> {
     let (job, nodes) = Job::open(context, names)?;
     let mut tasks = JoinSet::new();

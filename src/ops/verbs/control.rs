@@ -11,18 +11,18 @@ use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::plan::model::Effect;
 
-/// How.
+/// Options of `control`.
 #[derive(Clone, Debug, Default)]
 pub struct ControlOptions {
     /// The nodes; all when empty.
     pub nodes: Vec<String>,
     /// Stop nodes even if the others lose their majority.
     pub force: bool,
-    /// Only say what would be done.
+    /// Only show the plan.
     pub dry_run: bool,
 }
 
-/// Does it; answers how things are then.
+/// Starts, stops or restarts nodes, or transfers leadership.
 pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) -> Result<Outcome, Failure> {
     let (job, nodes) = Job::open(context, &options.nodes)?;
     let wanted = Control { force: options.force, ..Control::new(&job.ensemble, verb, &nodes) };
@@ -52,7 +52,7 @@ async fn carry_out(job: &Job<'_>, mut wanted: Control, dry_run: bool) -> Result<
             job.context.reporter.report(&Event::Plan(&plan));
             job.context.agree_to(&question)?;
         }
-        // Each step is told when it begins.
+        // Without a question no plan is shown; each step is reported when it begins.
         None => job.context.report_all(plan.notes.iter().cloned(), Event::Warning),
     }
     let locks = job.lock(&views, wanted.verb.word(), &plan).await?;
@@ -71,7 +71,7 @@ async fn carry_out(job: &Job<'_>, mut wanted: Control, dry_run: bool) -> Result<
     Ok(job.outcome(plan, true, &views))
 }
 
-/// The same restart again would begin from the start. Names the nodes that are left.
+/// Names the nodes that are left in the failure's advice, since repeating the command would restart all again.
 async fn with_rest(job: &Job<'_>, wanted: &Control, mut failure: Failure) -> Failure {
     let views = job.settled_facts().await;
     let plan = plan_for(wanted, &views);
@@ -84,7 +84,7 @@ async fn with_rest(job: &Job<'_>, wanted: &Control, mut failure: Failure) -> Fai
     failure
 }
 
-/// What the operator is asked. Starting is never asked for, nor a restart that leaves writes alone.
+/// The confirmation to ask for. A start needs none, nor does a restart that does not interrupt writes.
 fn question(wanted: &Control, plan: &Plan, views: &[NodeView]) -> Option<Question> {
     let cluster = &wanted.ensemble.name;
     let running = || views.iter().filter(|view| view.in_inventory && view.is_running());
@@ -105,7 +105,7 @@ fn question(wanted: &Control, plan: &Plan, views: &[NodeView]) -> Option<Questio
     }
 }
 
-/// The exit code of hosts that could not be reached, if any was in the way of its node.
+/// A failure for the changes that the plan had to postpone, such as those on unreachable hosts.
 pub fn left_over(plan: &Plan) -> Option<Failure> {
     let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
     (!plan.later.is_empty()).then(|| failure.next("run the same command again when that has changed"))

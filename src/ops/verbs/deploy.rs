@@ -1,4 +1,4 @@
-//! `deploy`, and all other verbs that make nodes what the inventory says.
+//! `deploy`, and the part that all commands share which edit the inventory and then apply it.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,32 +18,32 @@ use crate::inventory::{Inventory, refuse_second, remember, remember_nodes};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal};
 
-/// How to converge.
+/// Options of `deploy` and the commands built on it.
 #[derive(Clone, Debug, Default)]
 pub struct ConvergeOptions {
     /// Only show the plan.
     pub dry_run: bool,
-    /// The program for nodes that have none; this one when absent.
+    /// The binary for nodes that have none; the running one if absent.
     pub binary: Option<PathBuf>,
     /// Templates to use instead of the embedded ones.
     pub template_dir: Option<PathBuf>,
     pub allowed: AllowedChanges,
 }
 
-/// What is to be made true.
+/// An inventory to apply, and what the calling command adds to a plain `deploy`.
 pub(super) struct Deployment<'a> {
     pub(super) verb: &'static str,
     pub(super) path: PathBuf,
     pub(super) inventory: Inventory,
-    /// The inventory's text as it was read, if the inventory itself changes once the operator has agreed.
+    /// The inventory's original text, if the file is to be rewritten after consent.
     pub(super) before: Option<String>,
     pub(super) question: Option<String>,
-    /// A node that is only now put on its host: without that host nothing is begun.
+    /// A node that is new on its host. Nothing begins unless that host is reachable.
     pub(super) new_node: Option<String>,
     pub(super) leaving: Option<Leaving<'a>>,
-    /// Settings of the nodes that leave whose values are not shown.
+    /// Secret settings of the leaving nodes.
     pub(super) secrets: BTreeSet<String>,
-    /// The cluster's new certificate authority, which is kept once the operator has agreed.
+    /// A new CA, which is saved after consent.
     pub(super) authority: Option<NewAuthority>,
 }
 
@@ -82,7 +82,7 @@ pub(super) async fn converge(
     job.end(outcome).await
 }
 
-/// What the operator is asked. To agree to a loss, the cluster's name is typed.
+/// The confirmation to ask for. A possible loss requires typing the cluster's name.
 fn question(cluster: &str, deployment: &Deployment<'_>, plan: &Plan) -> Question {
     let question =
         deployment.question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
@@ -153,7 +153,7 @@ async fn carry_out(
     Ok(job.outcome(plan, true, &views))
 }
 
-/// Writes the inventory, and stops a server that a new one takes the place of. Returns the facts after that.
+/// Writes the inventory, and stops a server that is being replaced. Returns the facts after that.
 async fn begin(
     job: &Job<'_>,
     deployment: &Deployment<'_>,
@@ -184,13 +184,13 @@ impl Deployment<'_> {
         }
     }
 
-    /// Writes the inventory's new text. From here on it says what is wanted, so any later run completes it.
+    /// Writes the inventory's new text. From here on, any later `deploy` completes the change.
     fn save_text(&self) -> Result<(), Failure> {
         let Some(before) = &self.before else { return Ok(()) };
         replace_file(&self.path, before, &self.inventory.text)
     }
 
-    /// From here on verbs act on this inventory unless told otherwise.
+    /// Makes this inventory the default for later commands.
     fn remember(&self, context: &Context) {
         let remembered = remember(&context.directory, &self.path)
             .and_then(|()| remember_nodes(&context.directory, &self.inventory.ensemble));
@@ -203,7 +203,7 @@ impl Deployment<'_> {
     }
 }
 
-/// Gives an inventory its new text, unless somebody has changed it since `before` was read. A link stays one.
+/// Atomically replaces an inventory's text, unless the file has changed since `before` was read. Symlinks are kept.
 fn replace_file(path: &Path, before: &str, text: &str) -> Result<(), Failure> {
     let failed = |e: std::io::Error| {
         Failure::new(exit::FAILED, format!("{} could not be written: {e}", path.display()))
@@ -240,7 +240,7 @@ mod tests {
         replace_file(&link, "a", "b").unwrap();
         assert!(link.is_symlink() && !file.is_symlink());
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "b");
-        // Twice the same is no change by somebody else.
+        // Repeating the same edit is no conflict.
         replace_file(&link, "a", "b").unwrap();
         std::fs::write(&file, "b and mine").unwrap();
         let refused = replace_file(&link, "b", "c").unwrap_err();

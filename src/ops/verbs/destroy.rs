@@ -10,7 +10,7 @@ use crate::inventory::forget_nodes;
 use crate::job::{Context, Job, Outcome, changed_since};
 use crate::plan::control::destroy as plan_for;
 
-/// Removes programs, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
+/// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
 pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Outcome, Failure> {
     let (job, _) = Job::open(context, &[])?;
     let outcome = carry_out(&job, data, dry_run).await;
@@ -21,7 +21,7 @@ async fn carry_out(job: &Job<'_>, data: bool, dry_run: bool) -> Result<Outcome, 
     let views = job.settled_facts().await;
     let plan = plan_for(&job.ensemble.name, data, &views);
     if dry_run || plan.is_empty() {
-        // An earlier run may have ended before it was certain that all is gone.
+        // An earlier run may have been interrupted after it removed everything.
         if !dry_run && plan.refusals.is_empty() && plan.later.is_empty() {
             forget_nodes(&job.context.directory, &job.ensemble.name);
         }
@@ -31,7 +31,7 @@ async fn carry_out(job: &Job<'_>, data: bool, dry_run: bool) -> Result<Outcome, 
     let name = &job.ensemble.name;
     let kept = if data { " and all its data" } else { "; its data stay on the hosts" };
     job.context.agree_to(&Question::certain(format!("This removes cluster {name}{kept}."), name))?;
-    // The locks are files below the directories that go; another operator finds nothing to do.
+    // The lock files are removed with their directories; another operator then finds nothing to do.
     let locks = job.lock(&views, "destroy", &plan).await?;
     // Servers may have been started since the plan was made.
     let views = job.settled_facts().await;

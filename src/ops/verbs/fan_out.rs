@@ -1,4 +1,4 @@
-//! Verbs that ask every node at once: `exec`, `words`, `logs`, `log-level`, `snapshot take`.
+//! Commands that are sent to many nodes at once: `exec`, `words`, `logs`, `log-level`, `snapshot take`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{self, Word};
 use zkctl_web_assets::sessions::{self, Connection};
 
-/// How long a command of the operator's may run.
+/// Timeout of an `exec` command.
 const COMMAND: Duration = Duration::from_secs(3600);
-/// How long an answer may take.
+/// Timeout of an agent request.
 const ASK: Duration = Duration::from_secs(10);
 /// After this long, the operator is told which servers have not answered yet.
 const SLOW: Duration = Duration::from_secs(3);
@@ -56,7 +56,7 @@ pub async fn exec(
 
 /// Asks servers for a four-letter word: those with these names, or all.
 pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Vec<Said<String>>, Failure> {
-    // A server waits for more after what it does not know, since it could be the beginning of a client's request.
+    // A server takes an unknown word for the start of a client request, and waits for more.
     let Some(known) = words::ALL.iter().copied().find(|known| known.text() == word) else {
         let near = nearest(word, words::ALL.iter().map(|known| known.text()));
         let near = near.map(|near| format!("did you mean {near}? ")).unwrap_or_default();
@@ -96,7 +96,7 @@ pub async fn connections(context: &Context) -> Result<Vec<Said<Vec<Connection>>>
     Ok(told.into_iter().map(read).collect())
 }
 
-/// The servers answer only words that their configuration names.
+/// The failure for a word that is not in the servers' whitelist.
 fn not_allowed(node: &Node, word: &str) -> Failure {
     const KEY: &str = "4lw.commands.whitelist";
     let allowed = settings(node).find(|(key, _)| *key == KEY).map_or("", |(_, words)| words);
@@ -106,8 +106,8 @@ fn not_allowed(node: &Node, word: &str) -> Failure {
     ))
 }
 
-/// Gives running servers an order: those with these names, or all. `told` gets each answer as it comes. Servers that take
-/// long are named.
+/// Sends an admin command to the named servers, or to all. `told` gets each reply as it arrives. Slow servers are reported by
+/// name.
 pub async fn order(
     context: &Context,
     names: &[String],
@@ -118,7 +118,7 @@ pub async fn order(
     bring_agents(context, &job.fleet, &job.ensemble).await;
     job.note_begin(nodes.clone(), &Plan::default()).await;
     let request = |node| Request::Order { node, order: order.to_string() };
-    // The agent knows better whether the time is over.
+    // Let the agent's own timeout, which has the better message, expire first.
     let within = time_for(order) + ASK;
     let mut tasks = ask_all(&job.fleet, &job.ensemble, &nodes, &request, text_of, within);
     let mut awaited: Vec<String> = nodes.into_iter().map(|node| node.name).collect();
@@ -143,9 +143,8 @@ pub async fn order(
     job.end(Ok(())).await
 }
 
-/// Fleet learns from the facts where the agents are.
-///
-/// Where Apache's servers were installed by somebody else, there may be none yet, and `deploy` has nothing to do.
+/// Gathers facts so that `fleet` learns where the agents are, and uploads one to foreign installations that lack it: `deploy`
+/// has nothing to do there.
 pub async fn bring_agents(context: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>) {
     let views = facts::gather(fleet, ensemble, false, Patience::ForAnswers(ANSWER)).await;
     let lacks = |view: &&NodeView| view.facts.is_ok() && view.host.agent.is_none() && view.node.is_foreign();
@@ -179,7 +178,7 @@ async fn in_order<T: Send + 'static>(tasks: JoinSet<(usize, Said<T>)>) -> Vec<Sa
     out.into_iter().map(|(_, said)| said).collect()
 }
 
-/// Asks all nodes at once. Each task returns the index of its node and what that said.
+/// Sends a request to all nodes at once. Each task returns its node's index and result.
 fn ask_all<T: Send + 'static>(
     fleet: &Arc<Fleet>,
     ensemble: &Arc<Ensemble>,
@@ -211,8 +210,8 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Shows the logs of all nodes, merged by time: the last `lines` of each, those before `since` left out. With `follow` it
-/// goes on until the operator ends it.
+/// Shows the nodes' logs merged by time: the last `lines` of each, none before `since`. With `follow` it continues until
+/// interrupted.
 pub async fn logs(
     context: &Context,
     names: &[String],
@@ -258,7 +257,7 @@ pub async fn logs(
     Ok(failed)
 }
 
-/// Lines in the order of their times. A line without a time belongs to the one before.
+/// Sorts lines by timestamp. A line without one stays behind its predecessor.
 fn merged(parts: &[Said<LogPart>]) -> Vec<LogLine> {
     let mut out = Vec::new();
     for said in parts {

@@ -1,4 +1,4 @@
-//! Verbs that change nothing: `status`, `render`, `lint` of inventories.
+//! Commands that change nothing: `status`, `render`, and `lint` of inventories.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::render::Renderer;
 use crate::status::{Status, status};
 use crate::transport::{Fleet, Patience};
 
-/// A dead host, or a server that does not answer, may cost two seconds, starting and showing included.
+/// Time limit for the facts, so that `status` ends within two seconds even with a dead host or a hung server.
 const SURVEY: Duration = Duration::from_millis(1800);
 
 /// `status`: everything is asked in parallel.
@@ -55,7 +55,7 @@ pub async fn show_through(
     Ok(status)
 }
 
-/// Asks the servers themselves: a host that ssh does not reach may hold one that serves.
+/// Queries the client ports directly: a server may serve on a host that ssh does not reach.
 async fn ask_from_here(context: &Context, ensemble: &Ensemble) -> BTreeMap<String, Srvr> {
     if ensemble.connection == Connection::Local {
         return BTreeMap::new();
@@ -76,7 +76,7 @@ async fn ask_from_here(context: &Context, ensemble: &Ensemble) -> BTreeMap<Strin
     answers.filter_map(serving).collect()
 }
 
-/// What is wrong with an inventory, and what is worth a second look.
+/// The errors and warnings of an inventory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Linted {
     pub errors: Vec<String>,
@@ -125,7 +125,7 @@ pub fn render(
     for node in &ensemble.nodes {
         let files = renderer.render(&ensemble, node, &ensemble.members()).map_err(invalid)?;
         let unit = node.unit(&ensemble.name);
-        // What starts a server that somebody else installed is not zkctl's.
+        // zkctl does not write the unit of a foreign server.
         let unit = Some((unit.as_str(), files.unit)).filter(|_| !node.is_foreign());
         let files =
             [("zoo.cfg", files.zoo_cfg), ("myid", files.my_id)].into_iter().chain(unit).chain(files.apache);

@@ -1,4 +1,5 @@
-//! Whether a server is gone for good. `replace` and `--gone` take its place or its vote: if it still ran, two servers would have one id.
+//! Checks that a server is really gone before `replace` or `--gone` takes its id or vote. If it still ran, two servers would
+//! have one id.
 
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use crate::inventory::Node;
 use crate::job::Job;
 use crate::transport::by_host;
 
-/// Refuses to take a server for gone that runs, or that can be started. Where ssh does not reach its host, the other hosts try
-/// its ports. If none of them can, the server is not taken for gone.
+/// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
+/// can, that fails too.
 pub(super) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &Node) -> Result<(), Failure> {
     let here =
         views.iter().find(|view| view.node.sid == gone.sid && (view.is_running() || view.is_deployed()));
@@ -52,8 +53,8 @@ pub(super) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     Err(failure.next("`zkctl check` says what the other hosts lack"))
 }
 
-/// What comes of connections from the hosts of these nodes to the ports of `to`, each with the name of the node that it came from; and
-/// why others could not try.
+/// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not
+/// probe.
 async fn dials(job: &Job<'_>, from: &[Node], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
     let mut tasks = JoinSet::new();
     for (_, here) in by_host(&job.ensemble, from) {

@@ -1,5 +1,4 @@
-//! Verbs that change the members: `add`, `remove`, `replace`, `add-observer`, `promote`. Each edits the inventory and then
-//! makes the nodes what it says.
+//! Membership changes: `add`, `remove`, `replace`, `add-observer`, `promote`. Each edits the inventory and then deploys it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,21 +19,21 @@ use crate::status::NodeState;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
-/// A node that joins, as far as the operator says.
+/// A node to add, as the operator specified it.
 #[derive(Clone, Debug, Default)]
 pub struct NewMember {
     pub name: String,
     pub host: String,
     /// Its address for the other servers, where that differs from `host`.
     pub address: Option<String>,
-    /// That of the other nodes when absent, if zkctl installs it.
+    /// If absent, Apache ZooKeeper if zkctl installs it on other nodes, else zkctl.
     pub engine: Option<Engine>,
     /// The next free id when absent.
     pub id: Option<i64>,
     pub ports: Ports,
 }
 
-/// Client, quorum and election port of a node that comes to a host, as far as the operator says.
+/// Client, quorum and election port, each if the operator specified it.
 pub type Ports = [Option<u16>; 3];
 
 /// A change of members.
@@ -49,12 +48,12 @@ pub enum MemberChange {
         name: String,
         role: Role,
     },
-    /// `gone`: its host is gone for good.
+    /// `gone`: its host is permanently lost.
     Remove {
         name: String,
         gone: bool,
     },
-    /// The node goes on on another host, with its id.
+    /// Moves the node, with its id, to another host.
     Replace {
         name: String,
         host: String,
@@ -89,7 +88,7 @@ pub async fn change_members(
     let inventory = match edited.text {
         None => inventory,
         Some(text) => {
-            // The plan tells what the change does to the majority. The warnings would repeat it.
+            // Skip the inventory's warnings: the plan already says what the change does to the quorum.
             of_text(&path, text, &base).map_err(|e| Failure::new(exit::INVALID, e.to_string()))?
         }
     };
@@ -125,7 +124,7 @@ pub async fn change_members(
     Ok(outcome)
 }
 
-/// An earlier run has taken the node out of the inventory, and ended before its server had left.
+/// Resumes a removal that was interrupted after the inventory was edited.
 async fn resume_removal(
     context: &Context,
     options: &ConvergeOptions,
@@ -253,14 +252,13 @@ fn new_node(ensemble: &Ensemble, wanted: &NewMember, role: Role) -> Result<NewNo
     }
     let NewMember { name, host, address, engine, ports, .. } = wanted.clone();
     let ports = ports_on(ensemble, &host, &name, ports);
-    // Where somebody else installed Apache's servers, a new one is zkctl's.
+    // Beside a foreign Apache ZooKeeper, a new node runs zkctl.
     let from_archive = ensemble.nodes.iter().find(|node| node.needs_archive());
     let engine = engine.or(from_archive.map(|node| node.engine)).unwrap_or_default();
     Ok(NewNode { name, sid: Sid(id), host, address, engine, role, ports, joined: now(ensemble) })
 }
 
-/// The ports of a node that comes to this host: those that the operator names. Where other nodes are there, the rest is beside
-/// them.
+/// The ports of a node that comes to this host. Unspecified ones follow those of the host's other nodes, if it has any.
 fn ports_on(ensemble: &Ensemble, host: &str, name: &str, named: Ports) -> Ports {
     let is_local = ensemble.connection == Connection::Local;
     let there = ensemble.nodes.iter().filter(|node| node.name != name && (is_local || node.host == host));
@@ -272,15 +270,15 @@ fn ports_on(ensemble: &Ensemble, host: &str, name: &str, named: Ports) -> Ports 
     [0, 1, 2].map(or_beside)
 }
 
-/// The time in UTC, as digits; later than any that the inventory holds, whatever this machine's clock says.
+/// The `joined` time for a new server: now in UTC, but later than any in the inventory, whatever this machine's clock says.
 fn now(ensemble: &Ensemble) -> i64 {
     let digits = jiff::Timestamp::now().strftime("%Y%m%d%H%M%S").to_string();
     let latest = ensemble.nodes.iter().filter_map(|node| node.joined).max();
     digits.parse().unwrap_or(0).max(latest.map_or(0, |latest| latest + 1))
 }
 
-/// The ensemble with a node on the host where the others know it. An earlier run, or somebody with an editor, may have written its next
-/// host into the inventory, while its server still runs. `None` if the others know no other host.
+/// The ensemble with a node on the host where the others know it. An earlier run or a manual edit may have changed its host in
+/// the inventory while its old server still runs. `None` if the others know no other host.
 async fn before_edit(context: &Context, ensemble: &Ensemble, name: &str) -> Option<Ensemble> {
     let views = facts_of(context, ensemble).await;
     let known = known_elsewhere(ensemble, &views, name)?;
@@ -289,8 +287,8 @@ async fn before_edit(context: &Context, ensemble: &Ensemble, name: &str) -> Opti
     Some(ensemble)
 }
 
-/// The inventory's text with a new time for a node that `known` has on another host. Without it, the server there could return and vote
-/// again. `None` if an earlier run has written one.
+/// The inventory's text with a new `joined` time for a node that `known` has on another host. Without it, the old server could
+/// return and vote again. `None` if an earlier run has written one.
 fn with_new_time(
     inventory: &Inventory,
     known: &Node,
@@ -307,7 +305,8 @@ fn with_new_time(
     text.map(Some).map_err(|e| Failure::new(exit::INVALID, e.to_string()))
 }
 
-/// The server that is to be replaced, if it can be stopped: no two servers may have one id.
+/// The old server to stop before its replacement starts, since no two servers may have one id. `None` if there is nothing to
+/// stop.
 async fn leaving<'a>(
     context: &'a Context,
     ensemble: &Ensemble,
@@ -339,7 +338,7 @@ async fn leaving<'a>(
     Ok(Some(Leaving { job, node, plan }))
 }
 
-/// Refuses to remove one server where others are missing too, and the rest is no majority.
+/// Refuses to remove one server if others are missing too, and the rest has no quorum.
 async fn refuse_without_majority(context: &Context, ensemble: &Ensemble, gone: &str) -> Result<(), Failure> {
     let views = facts_of(context, ensemble).await;
     let others_are_missing = views.iter().any(|view| view.facts.is_err() && view.node.name != gone);
@@ -349,7 +348,7 @@ async fn refuse_without_majority(context: &Context, ensemble: &Ensemble, gone: &
     Ok(())
 }
 
-/// Members change by a majority, and a new server takes its database from one. `so` is what cannot be done.
+/// The failure when a membership change has no quorum to commit it or to sync from. `so` says what cannot be done.
 fn no_majority(views: &[NodeView], so: &str) -> Failure {
     let (gone, left): (Vec<_>, Vec<_>) = views.iter().partition(|view| view.facts.is_err());
     let names = |views: &[&NodeView]| -> String {
@@ -368,7 +367,7 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     ))
 }
 
-/// A server that is stopped for good before the rest of a change begins.
+/// A server that is stopped permanently before the rest of a change begins.
 pub(super) struct Leaving<'a> {
     job: Job<'a>,
     node: Node,
@@ -389,7 +388,7 @@ impl Leaving<'_> {
     }
 }
 
-/// When a conversion leaves no tolerance at all, the better way is said before anything is asked.
+/// Suggests adding a new observer if converting a voter leaves no failure tolerance.
 fn offer_new_node(context: &Context, ensemble: &Ensemble) {
     let list = ensemble.members();
     if list.tolerated_failures() > 0 {
@@ -400,7 +399,7 @@ fn offer_new_node(context: &Context, ensemble: &Ensemble) {
     context.note(text);
 }
 
-/// What was asked for must be so: by the server's own word for what it is, and with writes acknowledged.
+/// Checks that the node reports the requested role and acknowledges writes.
 fn verify(outcome: &Outcome, change: &MemberChange) -> Result<(), Failure> {
     let (name, role) = match change {
         MemberChange::Add { new, role } => (&new.name, Some(*role)),

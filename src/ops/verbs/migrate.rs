@@ -1,5 +1,5 @@
-//! `migrate`: zkctl's server takes the place of Apache's on the same data, or the other way round, one node after the other. And
-//! the end of a migration, after which Apache ZooKeeper can be removed from the hosts.
+//! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart. After
+//! `--finish`, Apache ZooKeeper can be removed from the hosts.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::job::{Context, Job, Outcome, chosen};
 /// The data directory of Debian's package.
 const DEBIAN: &str = "/var/lib/zookeeper";
 
-/// Lets these nodes, or all, run `engine`.
+/// Switches these nodes, or all, to `engine`.
 pub async fn migrate(
     context: &Context,
     options: &ConvergeOptions,
@@ -63,8 +63,8 @@ pub async fn migrate(
     converge(context, options, deployment).await
 }
 
-/// The inventory in which every other node has the engine that it runs. An interrupted migration of all nodes has written the new one
-/// for each.
+/// The inventory with every other node set to the engine that it runs. An interrupted migration of all nodes has already
+/// written the new engine for each.
 async fn with_running_engines(
     context: &Context,
     path: &Path,
@@ -85,7 +85,7 @@ async fn with_running_engines(
     Ok(inventory)
 }
 
-/// What the other engine cannot do that these nodes need.
+/// Refuses a migration to Apache ZooKeeper for nodes that have none.
 fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
     if engine == Engine::Zkctl {
         // Settings that zkctl does not have are found when the files are rendered.
@@ -106,8 +106,8 @@ fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Ends a migration to zkctl. Its servers no longer use anything that belongs to Apache's, and sessions get passwords that only
-/// servers with the cluster's key can make.
+/// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and session passwords are derived from the
+/// cluster's key.
 pub async fn finish_migration(
     context: &Context,
     options: &ConvergeOptions,

@@ -1,4 +1,4 @@
-//! `move`: an ensemble goes to the nodes of another inventory, while it serves.
+//! `move`: moves a serving ensemble to the nodes of another inventory.
 
 use std::path::Path;
 
@@ -42,7 +42,7 @@ pub async fn move_ensemble(
     converge(context, options, deployment).await
 }
 
-/// The old nodes that are not among the new ones. Fails with what is wrong with the new ones, and the way out.
+/// The old nodes that are not among the new ones. Fails with a problem of the new inventory and its fix.
 fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, (String, String)> {
     if old.name != new.name {
         let what = format!("it is for cluster `{}`, and the old nodes belong to `{}`", new.name, old.name);
@@ -76,7 +76,7 @@ fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, (String, String)
     Ok(leaving)
 }
 
-/// A name and an id that no node has, for a node that is called `like`.
+/// Suggests an unused name, similar to `like`, and an unused id.
 fn free_name(like: &str, old: &Ensemble, new: &Ensemble) -> String {
     let nodes = || old.nodes.iter().chain(&new.nodes);
     let above = nodes().map(|node| node.sid.0).max().unwrap_or(0) + 1;

@@ -1,7 +1,7 @@
-//! How the key of a cluster comes into use, and out of it. From it servers make session passwords.
+//! Enables and disables the cluster's session key, from which servers derive session passwords.
 //!
-//! Both go by steps, each of which restarts the servers one after the other. All servers have taken one step before the next one
-//! begins: else a client could come to a server that refuses the password of another one.
+//! Both take several rolling restarts. Each finishes on all servers before the next begins; otherwise a client could reach a
+//! server that refuses the password from another.
 
 use std::fs;
 use std::io::Write as _;
@@ -17,9 +17,9 @@ use crate::job::{Context, Outcome, utc_now};
 
 /// The secret from which passwords are made.
 const KEY: &str = "zkctl.session.key";
-/// Which sessions have such passwords.
+/// The time from which new sessions get such passwords.
 const KEY_FROM: &str = "zkctl.session.keyFrom";
-/// Whether the original's passwords are accepted, too.
+/// Whether Apache ZooKeeper's passwords are accepted too.
 const KEY_OPTIONAL: &str = "zkctl.session.keyOptional";
 
 /// What every step works with.
@@ -31,7 +31,7 @@ pub(super) struct KeyRollout<'a> {
 }
 
 impl KeyRollout<'_> {
-    /// Makes all servers what a new inventory says. `before` is its present text.
+    /// Deploys a new inventory. `before` is the file's current text.
     async fn take(&self, context: &Context, before: &str, new: Inventory) -> Result<Outcome, Failure> {
         let before = (before != new.text).then(|| before.to_owned());
         converge(
@@ -42,7 +42,7 @@ impl KeyRollout<'_> {
         .await
     }
 
-    /// The next step, to which the operator has agreed with the first one.
+    /// Deploys further settings, under the consent given for the first step.
     async fn next(&self, settings: &[(&str, &str)]) -> Result<Outcome, Failure> {
         let approver = Arc::new(AlreadyApproved(Arc::clone(&self.context.approver)));
         let context = Context { approver, ..self.context.clone() };
@@ -51,7 +51,7 @@ impl KeyRollout<'_> {
         self.take(&context, &inventory.text, new).await
     }
 
-    /// Says why a step that not all servers have taken is the last one for now.
+    /// Tells the operator that the next step waits for servers that missed this one.
     fn wait(&self, outcome: &Outcome) {
         if outcome.refused.is_none() && !self.options.dry_run {
             self.context.note("not every server has taken this step, and the next one waits for them. Run the command again then");
@@ -60,13 +60,13 @@ impl KeyRollout<'_> {
 }
 
 impl Outcome {
-    /// Whether all servers are now what the inventory says.
+    /// Whether the plan was applied on all servers.
     pub(super) fn is_complete(&self, options: &ConvergeOptions) -> bool {
         self.refused.is_none() && !options.dry_run && self.plan.later.is_empty()
     }
 }
 
-/// An operator who has agreed to the first of several steps.
+/// Approves the later steps of a rollout, except questions that need a typed answer.
 struct AlreadyApproved(Arc<dyn Approver>);
 
 impl Approver for AlreadyApproved {
@@ -75,17 +75,17 @@ impl Approver for AlreadyApproved {
     }
 }
 
-/// Whether the servers of a node know a key.
+/// Whether a node has a session key.
 pub(super) fn has_key(node: &Node) -> bool {
     [KEY, "zkctl.session.keyFile"].iter().any(|key| node.config.contains_key(*key))
 }
 
-/// Whether a node says this for a setting.
+/// Whether all nodes have this value for a setting.
 fn says(inventory: &Inventory, key: &str, value: &str) -> bool {
     inventory.ensemble.nodes.iter().all(|node| node.config.get(key).is_some_and(|own| own == value))
 }
 
-/// Lets new sessions have passwords that need the key. `new` is the inventory that the servers get with it.
+/// Makes new sessions use passwords derived from the key. `new` is the inventory to deploy with it.
 pub(super) async fn enable_key(
     steps: &KeyRollout<'_>,
     before: &str,
@@ -96,7 +96,7 @@ pub(super) async fn enable_key(
     let mut made = false;
     let first = if lacks_key {
         let value = if steps.options.dry_run && !file.exists() {
-            // Nobody sees it, and nothing is written.
+            // A dry run needs a value, which is neither shown nor written.
             random_digits().map_err(|e| unwritten(&file, &e))?
         } else {
             made = make_key(&file)?;
@@ -134,7 +134,7 @@ pub(super) async fn enable_key(
     Ok(outcome)
 }
 
-/// Lets new sessions have the original's passwords again. `None` if they have had them already.
+/// Makes new sessions use Apache ZooKeeper's passwords again. `None` if they already do.
 pub(super) async fn disable_key(
     steps: &KeyRollout<'_>,
     inventory: &Inventory,
@@ -150,7 +150,7 @@ pub(super) async fn disable_key(
         outcome = steps.next(&[(KEY_FROM, "never")]).await?;
     }
     if !outcome.is_complete(steps.options) {
-        // What a dry run shows is the first step.
+        // A dry run shows only the first step.
         steps.wait(&outcome);
         let goes_on =
             is_last && steps.options.dry_run && outcome.plan.is_empty() && outcome.plan.later.is_empty();
@@ -164,7 +164,7 @@ pub(super) async fn disable_key(
     Err(Failure::new(exit::PARTIAL, what).next(next))
 }
 
-/// The inventory with another text.
+/// Applies an edit to the inventory's text, and parses the result.
 pub(super) fn edited(
     path: &Path,
     inventory: &Inventory,

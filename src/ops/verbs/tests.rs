@@ -1,5 +1,4 @@
-//! Every verb on simulated hosts: in fair weather, and with a fault at each of its calls in turn, after which the same verb
-//! is run again.
+//! Every command on simulated hosts: without faults, and with a fault at each of its calls in turn, followed by a rerun.
 
 mod apache;
 mod audit;
@@ -24,7 +23,7 @@ use crate::transport::Program;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 
-/// Agrees to everything, and keeps what the operator is told and asked.
+/// Approves every question, and records all messages and questions.
 #[derive(Default)]
 struct Transcript {
     texts: Mutex<Vec<String>>,
@@ -147,7 +146,7 @@ impl World {
     }
 }
 
-/// A verb with its arguments.
+/// A command with its arguments.
 enum Invocation {
     Deploy,
     /// With `--gone`.
@@ -155,7 +154,7 @@ enum Invocation {
     Destroy,
     Members(MemberChange),
     Control(Verb, &'static [&'static str]),
-    /// To the program in this file, or to what the operator has.
+    /// To the binary in this file, or to the running one.
     Upgrade(Option<PathBuf>),
     Rollback,
     /// From the nodes of `old.yaml`, with or without `--keep-old`.
@@ -198,8 +197,8 @@ fn add(name: &str, id: i64, role: Role) -> Invocation {
     Invocation::Members(MemberChange::Add { new, role })
 }
 
-/// Runs a verb with a fault at each of its calls, each time in a new world, and then again until it is done. Both with servers
-/// that change their members while they run and with those of earlier releases.
+/// Runs a command with a fault at each of its calls, each time in a new world, and repeats it until it is done. Covers servers
+/// that can reconfig and those of earlier releases.
 fn with_every_fault(name: &str, prepare: impl Fn(&World), verb: &Invocation, expected: &str) {
     let mut faults = 0;
     let with_both = |fault| [(fault, false), (fault, true)];
@@ -296,7 +295,7 @@ fn servers_are_restarted_after_any_fault() {
     with_every_fault("start", stopped, &Invocation::Control(Verb::Start, &[]), "zk1/3 zk2/3 zk3/3");
 }
 
-/// An Apache ZooKeeper that somebody else installed.
+/// A foreign Apache ZooKeeper.
 const INSTALLED: &str = "service: { unit: zookeeper }\npaths: { zoo_cfg: \"/etc/{name}/zoo.cfg\" }\n";
 
 #[test]
@@ -315,7 +314,7 @@ fn engines_are_exchanged_after_any_fault() {
     with_every_fault("apache-restarts", there, &Invocation::Control(Verb::Restart, &[]), apache);
 }
 
-/// A file that counts as another program.
+/// A file that counts as another zkctl binary.
 fn other_program(place: &Path) -> PathBuf {
     let file = place.join("other-zkctl");
     std::fs::write(&file, "another program, with /conf/zkctl-node.json in it").unwrap();
@@ -335,7 +334,7 @@ fn servers_get_another_program_after_any_fault() {
     world.run(&upgrade).unwrap();
     let new = release("zk1");
     assert!(["zk1", "zk2", "zk3"].iter().all(|name| release(name) == new && new != old));
-    // `deploy` leaves the program alone.
+    // `deploy` does not change the release.
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
     world.run(&Invocation::Rollback).unwrap();
     assert!(["zk1", "zk2", "zk3"].iter().all(|name| release(name) == old));
@@ -385,7 +384,7 @@ fn members_change_and_no_server_is_restarted() {
         ("zk1 zk2 zk4", "zk1/3 zk2/3 zk4/3"),
     ] {
         world.write(&inventory(nodes, ""));
-        // Whoever operates next has another zkctl.
+        // The next operator has another release.
         world.hosts.lose_agents();
         world.run(&Invocation::Deploy).unwrap();
         assert_eq!(world.shown(), shown);
@@ -395,7 +394,7 @@ fn members_change_and_no_server_is_restarted() {
     let replace = replace("zk4", "10.0.0.9");
     world.run(&replace).unwrap();
     assert_eq!(["zk1", "zk2"].map(process), before);
-    // Stopped and started, all go by what was decided.
+    // After a full restart, all use the committed list.
     world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
     assert_eq!(world.run(&Invocation::Deploy).unwrap().plan.steps, Vec::new());
 }
@@ -413,7 +412,7 @@ fn a_dead_host_is_left_out_and_the_rest_is_done() {
     for name in ["zk1", "zk2", "zk4"] {
         assert!(world.hosts.node(name).unwrap().zoo_cfg.unwrap().contains("syncLimit=7"), "{name}");
     }
-    // Gone for good, it is replaced under its id.
+    // Once it is permanently lost, it is replaced under its id.
     let replace = replace("zk3", "10.0.0.9");
     world.run(&replace).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3 zk4o/3");
@@ -446,7 +445,7 @@ fn a_directory_of_another_cluster_is_refused() {
     let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
     assert_eq!(world.hosts.node("zk1"), before);
-    // Verbs that take servers as they are took them for their own.
+    // Commands that change no configuration must check the cluster too.
     for verb in [Verb::Stop, Verb::Start, Verb::Restart] {
         let failure = world.run(&Invocation::Control(verb, &[])).unwrap_err();
         assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
@@ -456,7 +455,7 @@ fn a_directory_of_another_cluster_is_refused() {
     assert_eq!(world.hosts.node("zk1"), before);
 }
 
-/// The new node file of another cluster's unit once started an empty server in place of one with data.
+/// Overwriting another cluster's unit would start an empty server in place of one with data.
 #[test]
 fn a_unit_that_runs_a_server_in_another_directory_is_refused() {
     let world = World::new("unit", "zk1 zk2 zk3");
@@ -484,7 +483,7 @@ fn a_removal_that_was_interrupted_goes_on_with_the_same_command() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
-/// A leader keeps out a server that has its id since an earlier time than the leader knows.
+/// A leader rejects a server whose `joined` time is earlier than the one that the leader knows.
 #[test]
 fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
     let world = World::new("joined", "zk1 zk2 zk3");
@@ -510,7 +509,7 @@ fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
-/// A rollback that was run again led forward to the release that was being left.
+/// A repeated rollback must not return to the release that is being abandoned.
 #[test]
 fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
     let world = World::new("rollback-again", "zk1 zk2 zk3");
@@ -525,11 +524,11 @@ fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
     });
     world.run(&Invocation::Rollback).unwrap();
     assert_eq!(["zk1", "zk2", "zk3"].map(release), [old.clone(), old.clone(), old.clone()]);
-    // There is nothing before the release that was gone back to.
+    // A rollback cannot be rolled back.
     assert!(world.run(&Invocation::Rollback).is_err());
 }
 
-/// What two of three servers had acknowledged may be lost with them, so the operator has to say that they are gone.
+/// Writes that two of three servers acknowledged may be lost with them, so the operator must declare them gone.
 #[test]
 fn the_last_server_goes_on_alone_when_the_others_are_gone_for_good() {
     let world = World::new("last", "zk1 zk2 zk3");
@@ -545,7 +544,7 @@ fn the_last_server_goes_on_alone_when_the_others_are_gone_for_good() {
 }
 
 impl World {
-    /// These hosts are gone for good, with their servers.
+    /// These hosts and their servers are permanently lost.
     fn lose(&self, ids: impl IntoIterator<Item = i64>) {
         for id in ids {
             self.hosts.cut(&format!("10.0.0.{id}"));
@@ -554,7 +553,7 @@ impl World {
     }
 }
 
-/// All voters are gone for good. Their observers have the data, and no vote.
+/// All voters are permanently lost. Their observers have the data, but no vote.
 #[test]
 fn observers_go_on_when_all_voters_are_gone_for_good() {
     let world = World::new("observers", "zk1 zk2 zk3 zk4o zk5o");
@@ -568,7 +567,7 @@ fn observers_go_on_when_all_voters_are_gone_for_good() {
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
 
-/// The new machines fail before the old ones are given up, which go on serving without a vote.
+/// The new machines fail while the old ones still serve without a vote.
 #[test]
 fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     let world = World::new("moved-back", "zk1 zk2 zk3");
@@ -578,7 +577,7 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     world.write(&inventory("zk4 zk5 zk6", ""));
     world.run(&Invocation::Move(true)).unwrap();
     world.write(&old);
-    // They are alive, so they only have to hand back.
+    // The new servers still run, so a move back is enough.
     let failure = world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap_err();
     assert!(failure.what.contains("zk4 is not gone: 10.0.0.4 answers, and its server runs"), "{failure}");
     world.lose(4..=6);
@@ -587,7 +586,7 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
 }
 
-/// Two machines are installed anew while their third server waits. Together, the empty ones would be a majority.
+/// Two machines are reinstalled while the third server waits. The two empty servers must not form a majority.
 #[test]
 fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
     let world = World::new("anew", "zk1 zk2 zk3");
@@ -690,7 +689,7 @@ fn a_check_asks_every_host_once_and_changes_none() {
     assert!(["zk1", "zk2", "zk3", "zk4"].iter().all(|name| world.hosts.node(name).is_none()));
 }
 
-/// The new inventory was written anew, and lacked what had been set in the old one over the years.
+/// A newly written inventory may lack settings that the old one gathered over the years.
 #[test]
 fn a_move_says_which_settings_the_new_nodes_lack() {
     let world = World::new("move", "zk1 zk2 zk3");
@@ -715,7 +714,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
         "syncLimit is `7` on the old nodes, and `5` on the new ones",
     ];
     assert_eq!(lines, expected);
-    // The same command goes on from there, and has nothing new to say.
+    // A rerun resumes, and does not repeat the notes.
     world.run(&Invocation::Move(false)).unwrap();
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
     let told = world.told();
@@ -723,7 +722,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
     assert!(told.contains("Move cluster prod to zk4, zk5, zk6, and stop zk1, zk2, zk3 for good?"), "{told}");
 }
 
-/// Days after the move somebody deploys the new inventory for another reason.
+/// Days after the move, the new inventory is deployed for another reason.
 #[test]
 fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
     let world = World::new("stranded", "zk1 zk2 zk3");
@@ -741,7 +740,7 @@ fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
 }
 
-/// zk1 has most of the weight, so it is a quorum alone, and the others are none.
+/// zk1 has most of the weight, so it is a quorum alone, and the others together are not.
 #[test]
 fn weights_decide_which_servers_may_stop_join_and_leave() {
     let config = "config: { group.1: '1:2:3:4', weight.1: 5 }\n";
@@ -772,7 +771,7 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
 }
 
-/// ssh had logged in, and the advice was to make ssh work.
+/// The ssh login succeeds, so the advice must not be to fix ssh.
 #[test]
 fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
     use crate::transport::{Command, Output};
@@ -790,7 +789,7 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
     assert!(slow.is_some_and(|finding| finding.fix.contains("ssh 10.0.0.2 uptime")), "{found:#?}");
 }
 
-/// ssh had logged in here, too.
+/// The ssh login succeeds here too.
 #[test]
 fn a_host_that_answers_nothing_is_not_called_unreachable() {
     use crate::transport::{Command, Output};
@@ -810,7 +809,7 @@ fn a_host_that_answers_nothing_is_not_called_unreachable() {
     assert_eq!(failure.what, "zk2: its host does not say how it is: nothing came back");
 }
 
-/// The new node had the ports of the other one, and the operator had to write the inventory by hand.
+/// A new node must not get the ports of the host's other node.
 #[test]
 fn a_second_node_of_a_host_gets_ports_of_its_own() {
     let world = World::new("beside", "zk1 zk2 zk3");
@@ -833,7 +832,7 @@ fn a_second_node_of_a_host_gets_ports_of_its_own() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3 zk4o/3 zk5o/3");
 }
 
-/// The inventory lost the node, and the advice was the command that had just failed.
+/// A refused removal must keep the node in the inventory, and must not advise the command that just failed.
 #[test]
 fn a_gone_server_is_removed_only_where_that_is_enough() {
     let remove = |name: &str| Invocation::Members(MemberChange::Remove { name: name.into(), gone: true });
@@ -852,7 +851,7 @@ fn a_gone_server_is_removed_only_where_that_is_enough() {
     assert_eq!(failure.exit, exit::QUORUM);
     assert!(failure.next.as_ref().unwrap().contains("`zkctl deploy --gone 2 --gone 3`"), "{failure}");
     assert_eq!(std::fs::read_to_string(world.file()).unwrap(), before);
-    // Without any host, the trouble is here.
+    // If no host is reachable, the problem is on the operator's machine.
     world.hosts.cut("10.0.0.1");
     let failure = world.run(&remove("zk3")).unwrap_err();
     assert!(failure.what.starts_with("no host can be reached"), "{failure}");
@@ -861,7 +860,6 @@ fn a_gone_server_is_removed_only_where_that_is_enough() {
     assert_eq!(world.shown(), "zk1/1");
 }
 
-/// That two voters tolerate no failure was said three times before the question.
 #[test]
 fn a_change_of_members_tells_its_arithmetic_once() {
     let world = World::new("arithmetic", "zk1 zk2 zk3");
@@ -874,7 +872,7 @@ fn a_change_of_members_tells_its_arithmetic_once() {
     assert!(told.contains("zkctl add-observer zk4 --host HOST"), "{told}");
 }
 
-/// The example in the advice was the name and the id that were taken.
+/// The advice must not suggest the name and id that are taken.
 #[test]
 fn a_move_to_a_name_that_is_taken_names_a_free_one() {
     let world = World::new("move-taken", "zk4 zk5 zk6");
@@ -884,7 +882,7 @@ fn a_move_to_a_name_that_is_taken_names_a_free_one() {
     assert!(failure.next.as_ref().unwrap().ends_with("such as zk9 with id 9"), "{failure}");
 }
 
-/// For a minute nothing was shown, not even what the others had answered.
+/// The other servers' replies must be shown while one hangs.
 #[test]
 fn a_server_that_hangs_is_named_and_keeps_no_answer_back() {
     use zkctl_proto::wire::order::Order;
@@ -911,7 +909,7 @@ fn a_server_that_hangs_is_named_and_keeps_no_answer_back() {
     assert!(seconds < 20, "{seconds}");
 }
 
-/// `zkctl ui` showed the state of one cluster beside the tree of another.
+/// `zkctl ui` must not show the status of one cluster beside the tree of another.
 #[test]
 fn an_open_view_stays_with_its_inventory() {
     let world = World::new("settled", "zk1");
@@ -937,7 +935,7 @@ fn a_node_that_has_left_is_not_started() {
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
 
-/// The new server had the directory of the old one, and waited for the lock that its own command held.
+/// The new server would have the old one's directory, and wait for the lock that its own command holds.
 #[test]
 fn a_local_node_cannot_go_to_another_host() {
     let world = World::new("local", "zk1 zk2 zk3");
@@ -948,7 +946,7 @@ fn a_local_node_cannot_go_to_another_host() {
     assert!(failure.what.contains("zk3 cannot go to another host"), "{failure}");
 }
 
-/// After the first of them had stopped, the command waited for writes that nobody could acknowledge.
+/// After the first stop, the command must not wait for writes that cannot be acknowledged.
 #[test]
 fn servers_without_a_quorum_are_stopped_one_after_the_other() {
     let world = World::new("rest", "zk1 zk2 zk3 zk4 zk5");
@@ -960,7 +958,7 @@ fn servers_without_a_quorum_are_stopped_one_after_the_other() {
     assert_eq!(world.shown(), "");
 }
 
-/// An interrupted run had told its host to start it.
+/// An interrupted run has asked the host to start the server.
 #[test]
 fn a_server_that_starts_while_the_operator_is_asked_hinders_nothing() {
     struct Starting(Hosts, Option<ProcessFacts>);

@@ -1,4 +1,4 @@
-//! `upgrade` and `rollback`: another program for the servers, or another Apache ZooKeeper, one at a time. The configuration stays as it is.
+//! `upgrade` and `rollback`: a rolling change of the servers' release. The configuration stays as it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,8 +17,8 @@ use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::transport::Program;
 
-/// Gives nodes this program, and those of Apache ZooKeeper the inventory's archive; all nodes when none is named. With `file`, only nodes
-/// of zkctl change, and get that program.
+/// Upgrades the named nodes, or all: zkctl's servers to the running binary, Apache ZooKeeper to the inventory's archive. With
+/// `file`, only zkctl's servers change, to that binary.
 pub async fn upgrade(
     context: &Context,
     file: Option<&Path>,
@@ -47,10 +47,10 @@ pub async fn upgrade(
 pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Result<Outcome, Failure> {
     let to = |views: &[NodeView], view: &NodeView| {
         let facts = view.facts.as_ref().ok()?;
-        // If an upgrade ended half-way, this node still has what the others go back to.
+        // After an interrupted upgrade, this node may still have the release that the others roll back to.
         let goes_here = |other: &NodeFacts| other.release != facts.release && other.previous == facts.release;
         let stays = views.iter().filter_map(|other| other.facts.as_ref().ok()).any(goes_here);
-        // Before a migration it was that of the other engine.
+        // After a migration, the previous release is the other engine's.
         let is_same = |release: &String| Engine::of_release(release) == view.node.engine;
         facts.previous.clone().filter(|previous| !stays && is_same(previous))
     };
@@ -58,7 +58,7 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
     change(context, inventory.ensemble, nodes, dry_run, Programs::default(), &to).await
 }
 
-/// What hosts get that lack it.
+/// The files to upload to hosts that lack them.
 #[derive(Clone, Default)]
 struct Programs {
     program: Option<Arc<Program>>,
@@ -140,8 +140,8 @@ async fn run(
     Executor { archive: programs.archive, interrupted, ..executor }.run(plan, views).await
 }
 
-/// A server that did not come back gets the program that it had, also if the operator has interrupted the upgrade meanwhile. The other
-/// nodes stay as they are.
+/// Reverts a server that did not come back to its previous release, even if the operator has interrupted. The other nodes stay
+/// as they are.
 async fn revert_node(
     job: &Job<'_>,
     wanted: &Control,
@@ -160,7 +160,7 @@ async fn revert_node(
     let wanted = Control { nodes: BTreeSet::from([node.clone()]), releases, ..wanted.clone() };
     let views = job.settled_facts().await;
     let plan = plan_for(&wanted, &views);
-    // It runs with the program that it had, or its host does not answer.
+    // It still runs its previous release, or its host does not respond.
     if plan.is_empty() {
         return failure;
     }

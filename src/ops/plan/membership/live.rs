@@ -1,7 +1,7 @@
-//! From the present member list to the wanted one where servers change their members while they run: by reconfigs.
+//! Plans a membership change by reconfigs, for servers that support them.
 //!
-//! A reconfig is decided by majorities of the old voters and of the new ones. So it may change any number of them at once,
-//! and servers that are away learn of it when they return. Nothing is restarted for it.
+//! A reconfig commits with majorities of both the old and the new voters. So it can change any number of voters at once, absent
+//! servers learn of it when they return, and nothing restarts.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl Change {
             let effect = if next.voters & bit(leader) == 0 { Effect::Election } else { Effect::None };
             return Some(Move { act: Act::Reconfigure, servers, list: Arc::new(next), effect });
         }
-        // What is left are settings.
+        // Only restarts for changed settings remain.
         let same_members = now.voters == self.goal.voters && now.members() == self.goal.members();
         let list = if same_members { &self.goal } else { &now };
         let is_old = |i: &usize| self.outdated & bit(*i) != 0 || self.model.list(*i) != Some(list);
@@ -46,19 +46,19 @@ impl Change {
         self.first_of(old, list).or_else(|| self.retire_all(now.members() | self.goal.members()))
     }
 
-    /// Stops all servers but these for good. No list names them.
+    /// Retires all servers except `others` and the kept ones.
     fn retire_all(&self, others: Set) -> Option<Move> {
         self.stop_for_good(self.model.configured() & self.reachable() & !others & !self.kept)
     }
 
-    /// Members that go on on another host. A server may run there already, of an earlier life: it does not serve.
+    /// Members that move to another host. A stale server may already run there, but it does not serve.
     fn moved(&self, now: &List) -> Set {
         let both = now.members() & self.goal.members() & self.reachable() & !self.model.serving();
         set_of(each(both).filter(|i| now.places[*i] != self.goal.places[*i]))
     }
 
-    /// The list to go on with: the goal, as soon as all its voters serve. Before that, voters that are gone or moved lose their
-    /// votes, and the others keep them.
+    /// The next list: the goal, once all its voters serve. Until then, lost or moved voters lose their votes and the others
+    /// keep theirs.
     fn next_list(&self, now: &List, moved: Set) -> List {
         let here = (now.members() & !moved) | self.model.serving();
         let ready = now.voters | self.model.serving();
@@ -69,7 +69,7 @@ impl Change {
         let members = voters | (self.goal.members() & here);
         let place = |i: usize| match members & bit(i) != 0 {
             false => 0,
-            // A voter may stay until the others are all there.
+            // A leaving voter stays until all new ones serve.
             true if self.goal.places[i] == 0 => now.places[i],
             true => self.goal.places[i],
         };
@@ -77,12 +77,12 @@ impl Change {
         List { voters, places: (0..now.places.len()).map(place).collect(), votes }
     }
 
-    /// Whether a quorum of these voters serves, without which no leader proposes them.
+    /// Whether a quorum of `next` serves. A leader proposes no list without one.
     fn is_joined(&self, now: &List, next: &List) -> bool {
         next.is_quorum(self.model.serving() & if self.apache { now.voters } else { Set::MAX })
     }
 
-    /// The list `now` with one of the voters that `next` adds. So Apache's servers can exchange all voters, one by one.
+    /// `now` plus one of the voters that `next` adds. This lets Apache ZooKeeper replace all voters, one per reconfig.
     fn with_one_more(&self, now: &List, next: &List) -> List {
         let new = next.voters & !now.voters & self.model.serving();
         if !self.apache || new == 0 {
@@ -97,8 +97,8 @@ impl Change {
         List { voters, places, votes: now.votes_of(voters, &self.goal) }
     }
 
-    /// Nothing is served: the members that the servers know are started at once. If most of the voters are gone for good, the
-    /// others go on alone.
+    /// The move when no server leads: start all known members at once. After a permanent loss of quorum, the remaining voters
+    /// continue alone.
     pub(super) fn restore_live(&self) -> Option<Move> {
         let Some(now) = each(self.model.configured()).find_map(|i| self.model.list(i)) else {
             return self.restore();

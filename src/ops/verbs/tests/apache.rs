@@ -40,14 +40,14 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
     runs("apache-3.9.6-");
     world.run(&Invocation::Rollback).unwrap();
     runs("apache-3.8.0-");
-    // The release from before is none for the other engine.
+    // The previous release is the other engine's, so there is no rollback.
     world.run(&Invocation::Migrate(Engine::Zkctl)).unwrap();
     assert!(world.run(&Invocation::Rollback).unwrap_err().what.contains("no node has a release from before"));
     world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     runs("apache-3.9.6-");
 }
 
-/// Sessions get passwords that need the key when all servers know it, and not before.
+/// Session passwords are derived from the key only once all servers know it.
 #[test]
 fn the_end_of_a_migration_waits_for_every_server() {
     let migrated = |world: &World| {

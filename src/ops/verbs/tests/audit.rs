@@ -1,4 +1,4 @@
-//! What verbs note about themselves.
+//! What commands record in the audit log.
 
 use super::*;
 

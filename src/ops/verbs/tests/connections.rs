@@ -1,4 +1,4 @@
-//! TLS and logins between servers are introduced and given up, whatever interrupts it.
+//! Enabling and disabling TLS and authentication between servers, with an interruption at any point.
 
 use super::*;
 use crate::plan::connections::{Adoption, PROTECTIONS};
@@ -17,7 +17,7 @@ pub(super) fn can_connect(world: &World) {
     }
 }
 
-/// These lines come into the inventory of an ensemble, and go again.
+/// Adds these lines to the inventory of a running ensemble, and removes them again.
 fn begins_and_ends(name: &str, lines: &str) {
     let with = inventory("zk1 zk2 zk3", lines);
     let begin = |world: &World| {

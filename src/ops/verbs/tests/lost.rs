@@ -1,4 +1,4 @@
-//! Hosts, connections and locks that are lost while a verb runs, and what was done before it ran.
+//! Hosts, connections and locks that are lost while a command runs, and state left by earlier runs.
 
 use std::sync::atomic::Ordering;
 
@@ -27,13 +27,13 @@ impl<F: Fn(&str) + Send + Sync> Reporter for Begun<F> {
     }
 }
 
-/// The second run did not look for the old server any more, and two of them had one id.
+/// A rerun must still look for the old server, or two servers have one id.
 #[test]
 fn a_node_is_replaced_after_any_fault() {
     with_every_fault("replace", deployed, &replace("zk3", "10.0.0.9"), "zk1/3 zk2/3 zk3/3");
 }
 
-/// `deploy` advised `zkctl replace`, which then left the old server alone.
+/// After a manual edit of the host, `zkctl replace` must still stop the old server.
 #[test]
 fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
     for has_notes in [true, false] {
@@ -49,12 +49,12 @@ fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
         assert!(!world.hosts.has_twins());
         assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
         assert!(world.told().contains("first, the server of zk3 on 10.0.0.3 is stopped for good"));
-        // The others keep out the old one by this time.
+        // The others reject the old server by this `joined` time.
         assert!(world.hosts.node("zk1").unwrap().zoo_cfg.unwrap().contains("zkctl.joined.3="));
     }
 }
 
-/// Only sshd was down on its host, and no other host had an agent that could have asked.
+/// Only sshd is down on the server's host, and no other host has an agent that could probe it.
 #[test]
 fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
     let world = World::new("witness", "zk1 zk2 zk3");
@@ -75,7 +75,7 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
     assert_eq!(world.shown(), "zk1/3 zk2/3");
 }
 
-/// After a power cut a CI job deployed while /data was not mounted. The ensemble was empty then.
+/// After a power cut, a CI job deploys while /data is not mounted. That must not found an empty ensemble.
 #[test]
 fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
     let world = World::new("unmounted", "zk1 zk2 zk3");
@@ -100,7 +100,7 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
-/// The operator pressed Ctrl-C because the server did not come back, and it stayed down.
+/// The operator presses Ctrl-C because the server does not come back. It must not stay down.
 #[test]
 fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
     let world = World::new("interrupted", "zk1 zk2 zk3");
@@ -116,7 +116,7 @@ fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
-/// The server had not been touched, and was said not to have come back with the new program.
+/// An untouched server must not be reported as failing with the new release.
 #[test]
 fn a_program_that_was_not_copied_is_not_taken_back() {
     let world = World::new("copied", "zk1 zk2 zk3");
@@ -130,7 +130,7 @@ fn a_program_that_was_not_copied_is_not_taken_back() {
     assert!(!world.told().contains("did not come back"));
 }
 
-/// The command was suspended during a restart of all servers. Another operator got the locks, and began another one.
+/// The command is suspended during a rolling restart. Another operator may get the locks and begin another one.
 #[test]
 fn a_verb_ends_when_a_host_has_dropped_its_lock() {
     let world = World::new("locks", "zk1 zk2 zk3");
@@ -143,7 +143,7 @@ fn a_verb_ends_when_a_host_has_dropped_its_lock() {
     assert_eq!(world.hosts.node("zk3"), before);
 }
 
-/// ssh ends a connection that was not used for two minutes, and every later command failed.
+/// ssh closes a connection that is idle for two minutes. Later commands must reconnect.
 #[test]
 fn a_plan_may_be_read_for_as_long_as_one_likes() {
     let world = World::new("read", "zk1 zk2 zk3");
@@ -156,7 +156,7 @@ fn a_plan_may_be_read_for_as_long_as_one_likes() {
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
 
-/// All servers were down when the plan was made, so its first step was to remove their files.
+/// All servers are down when the plan is made, so it has no step that stops them.
 #[test]
 fn the_files_of_a_server_are_not_removed_that_was_started_since() {
     let world = World::new("started", "zk1 zk2 zk3");

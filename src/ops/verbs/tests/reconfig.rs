@@ -1,4 +1,4 @@
-//! Members of Apache's servers that change by reconfig.
+//! Membership changes of Apache ZooKeeper by reconfig.
 
 use super::*;
 
@@ -37,7 +37,7 @@ fn members_of_apache_change_by_reconfig_after_any_fault() {
     with_every_fault("apache-exchange", without_third, &Invocation::Deploy, &of_apache("zk1/3 zk2/3 zk4/3"));
 }
 
-/// As `zkctl add` does it unless it is told otherwise.
+/// The default of `zkctl add`.
 #[test]
 fn a_server_of_zkctl_joins_and_leaves_those_of_apache() {
     let world = World::new("apache-mixed", "zk1 zk2 zk3");
@@ -67,7 +67,7 @@ fn a_server_of_apache_goes_on_on_another_host_and_nothing_is_left_to_do() {
     let world = World::new("apache-replace", "zk1 zk2 zk3");
     deployed_apache(&world);
     let replace = replace("zk3", "10.0.0.9");
-    // Its old server goes on where the members may not be changed.
+    // The old server keeps running if the reconfig is not permitted.
     world.write(&inventory("zk1 zk2 zk3", &RECONFIG.replace("super:x", "super:wrong")));
     let said = world.run(&replace).unwrap_err().to_string();
     assert!(said.contains("Apache's servers do not let their members be changed"), "{said}");
@@ -98,7 +98,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     assert!(said.contains("the inventory does not have `reconfigEnabled: true` for it"), "{said}");
     let said = refused(RECONFIG, "zk1");
     assert!(said.contains("do not go down to one voter"), "{said}");
-    // No majority is left that could decide.
+    // No quorum is left to commit a reconfig.
     let processes = ["zk1", "zk2"].map(|name| (name, world.hosts.node(name).unwrap().process));
     world.lose(1..=2);
     world.write(&inventory("zk3", RECONFIG));
