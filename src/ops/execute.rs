@@ -199,7 +199,7 @@ impl Executor {
             Action::Stop | Action::Retire
                 if step.writes <= Effect::Election && facts::acknowledges_writes(views) =>
             {
-                self.await_ensemble_write(&format!("{} had stopped", step.nodes.join(", "))).await
+                self.await_quorum(&format!("{} had stopped", step.nodes.join(", "))).await
             }
             _ => Ok(()),
         }
@@ -432,7 +432,7 @@ impl Executor {
             self.wait_for_files(members, order::members_version(&text)).await;
         }
         self.reporter.report(&Event::Done { node: leader.name.clone(), text });
-        self.await_ensemble_write("the members had changed").await
+        self.await_quorum("the members had changed").await
     }
 
     /// Checks that Apache ZooKeeper permits the plan's reconfigs, before anything is changed for them.
@@ -534,7 +534,7 @@ impl Executor {
     }
 
     /// Waits until the ensemble acknowledges writes again. `after` names the event for the error message.
-    async fn await_ensemble_write(&self, after: &str) -> Result<(), Failure> {
+    async fn await_quorum(&self, after: &str) -> Result<(), Failure> {
         let begun = Instant::now();
         loop {
             let views = facts::gather(&self.fleet, &self.ensemble, true, Patience::ForAnswers(ANSWER)).await;

@@ -169,8 +169,7 @@ fn add_remarks(
         add_remark(row, &text);
         return;
     }
-    // Apache servers log some txns twice, which they also count as digest mismatches.
-    if facts.digest_mismatches > 0 && !view.runs_apache() {
+    if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
         add_remark(row, "its znodes are not the leader's; see docs/operating/disaster-recovery.md");
     }
     let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {

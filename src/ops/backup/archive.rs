@@ -72,7 +72,7 @@ pub fn pack(dir: &Path, name: &str, manifest: Manifest, out: impl Write) -> Resu
     let manifest = Manifest { files, ..manifest };
     let mut text = serde_json::to_vec_pretty(&manifest).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
     text.push(b'\n');
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let now = crate::clock::unix_seconds();
     let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
     let mut add = |path: &str, bytes: u64, from: &mut dyn Read| {
         let mut header = tar::Header::new_gnu();

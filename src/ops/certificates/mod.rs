@@ -95,7 +95,7 @@ pub(crate) fn issue(
             let new =
                 nodes.clone().map(|view| Ok((view.node.sid, given(ensemble, &view.node, [key, cert, ca])?)));
             let new: BTreeMap<Sid, Certificate> = new.collect::<Result<_, Failure>>()?;
-            nodes.clone().try_for_each(|view| check_mutual_trust(view, new.values()))?;
+            nodes.clone().try_for_each(|view| check_trust(view, new.values()))?;
             Ok((new, None))
         }
         Some(Certificates::Made { authority }) => made(ensemble, nodes.collect(), views, authority),
@@ -125,10 +125,7 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
 }
 
 /// Checks that a node with its current certificate and the nodes with new ones trust each other during the rollout.
-fn check_mutual_trust<'a>(
-    view: &NodeView,
-    mut new: impl Iterator<Item = &'a Certificate>,
-) -> Result<(), Failure> {
+fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificate>) -> Result<(), Failure> {
     let Some((certificate, authority)) = in_use(view) else { return Ok(()) };
     let accept = |other: &Certificate| {
         let pem = other.new.as_ref().map_or("", |(pem, _)| pem);

@@ -29,6 +29,7 @@ pub(super) static PROFILE: Profile = Profile {
     counts_joining_observers: false,
     needs_initialize_file: false,
     runs_on_full_disk: true,
+    // It logs some txns twice, and counts those as digest mismatches too.
     has_reliable_digest: false,
     tls_settings: &[
         // The default NIO factory has no TLS.

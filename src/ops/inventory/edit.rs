@@ -44,11 +44,7 @@ pub struct NewNode {
 }
 
 fn path(steps: &[&str], index: Option<usize>) -> Vec<Step> {
-    let mut out: Vec<Step> = steps.iter().map(|s| Step::Key((*s).into())).collect();
-    if let Some(index) = index {
-        out.push(Step::Index(index));
-    }
-    out
+    steps.iter().map(|key| Step::Key((*key).into())).chain(index.map(Step::Index)).collect()
 }
 
 /// Gives a node a role.

@@ -144,13 +144,8 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     {
         version.problem("this inventory is of another version", Some("this zkctl reads version 1".into()));
     }
-    let name = match top.get("cluster") {
-        Some(at) => at.text().filter(|name| valid_name(&at, name)),
-        None => {
-            top.problem("the ensemble has no name", Some("add a line `cluster: NAME`".into()));
-            None
-        }
-    };
+    let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
+    let name = name.and_then(|at| at.text().filter(|name| valid_name(&at, name)));
     let connection = top
         .get("connection")
         .and_then(|at| at.word(&[("ssh", Connection::Ssh), ("local", Connection::Local)]))
@@ -182,18 +177,11 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     if let Some(paths) = &shared.paths {
         paths.expect_keys(PATHS);
     }
-    let nodes: Vec<Option<Node>> = match top.get("nodes") {
-        Some(at) => at.items().iter().map(|item| read_node(item, &shared)).collect(),
-        None => {
-            top.problem(
-                "there are no nodes",
-                Some("add a list `nodes:` with name, id and host of each".into()),
-            );
-            return None;
-        }
-    };
+    let list =
+        mandatory(top, "nodes", "there are no nodes", "add a list `nodes:` with name, id and host of each")?;
+    let nodes: Vec<Option<Node>> = list.items().iter().map(|item| read_node(item, &shared)).collect();
     if nodes.is_empty() {
-        top.get("nodes")?.problem("there are no nodes", Some("list at least one".into()));
+        list.problem("there are no nodes", Some("list at least one".into()));
     }
     let mut nodes = nodes.into_iter().collect::<Option<Vec<Node>>>()?;
     separate_logs(&mut nodes);
@@ -206,12 +194,23 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
 
 /// Accepts `USER:PASSWORD`, as for `addauth digest`, or a reference to a secret.
 fn is_auth(at: &At<'_>, text: &str) -> bool {
-    let good = text.contains(':');
+    let help = "write USER:PASSWORD, or where that is: `file:PATH`, `env:NAME` or `cmd:COMMAND`";
+    require(at, text.contains(':'), "this names no user".into(), help)
+}
+
+/// Records a problem unless a value is `good`, and returns `good`.
+fn require(at: &At<'_>, good: bool, problem: String, help: &str) -> bool {
     if !good {
-        let help = "write USER:PASSWORD, or where that is: `file:PATH`, `env:NAME` or `cmd:COMMAND`";
-        at.problem("this names no user", Some(help.into()));
+        at.problem(problem, Some(help.into()));
     }
     good
+}
+
+/// The value of a mandatory key. Records a problem if it is missing.
+fn mandatory<'a>(at: &At<'a>, key: &str, problem: &str, help: &str) -> Option<At<'a>> {
+    let found = at.get(key);
+    require(at, found.is_some(), problem.into(), help);
+    found
 }
 
 /// The top-level values that every node inherits.
@@ -235,11 +234,7 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 fn valid_name(at: &At<'_>, name: &str) -> bool {
-    let good = is_name(name);
-    if !good {
-        at.problem(format!("`{name}` is no good name"), Some(NAME_FORM.into()));
-    }
-    good
+    require(at, is_name(name), format!("`{name}` is no good name"), NAME_FORM)
 }
 
 /// Hosts and addresses: what a shell or a zoo.cfg line could misread is refused.
@@ -250,11 +245,7 @@ pub(super) fn is_host(host: &str) -> bool {
 }
 
 fn valid_host(at: &At<'_>, host: &str) -> bool {
-    let good = is_host(host);
-    if !good {
-        at.problem(format!("`{host}` is no host"), Some(HOST_FORM.into()));
-    }
-    good
+    require(at, is_host(host), format!("`{host}` is no host"), HOST_FORM)
 }
 
 /// `[USER@]HOST[:PORT]`.
@@ -265,10 +256,7 @@ fn valid_jump(at: &At<'_>, jump: &str) -> bool {
         && jump
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':' | '%' | '@' | '[' | ']'));
-    if !good {
-        at.problem(format!("`{jump}` is no jump host"), Some("[USER@]HOST[:PORT], or a list of such".into()));
-    }
-    good
+    require(at, good, format!("`{jump}` is no jump host"), "[USER@]HOST[:PORT], or a list of such")
 }
 
 fn read_ports(at: Option<&At<'_>>, otherwise: [u16; 3]) -> [u16; 3] {
@@ -312,36 +300,19 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     if !at.expect_keys(NODE) {
         return None;
     }
-    let name = match at.get("name") {
-        Some(found) => found.text().filter(|n| valid_name(&found, n)),
-        None => {
-            at.problem("this node has no name", Some("add `name: zk1` or the like".into()));
-            None
-        }
+    let name = mandatory(at, "name", "this node has no name", "add `name: zk1` or the like");
+    let name = name.and_then(|found| found.text().filter(|name| valid_name(&found, name)));
+    let sid = mandatory(at, "id", "this node has no id", "add `id: N`, the number of its myid file");
+    let sid = sid.and_then(|found| found.number(1..=255, "id").map(Sid));
+    let read_host = |found: At<'_>| found.text().filter(|host| valid_host(&found, host));
+    let host = if shared.connection == Connection::Local && at.get("host").is_none() {
+        Some("127.0.0.1".into())
+    } else {
+        let help = "add `host:` with a name or address that ssh reaches";
+        mandatory(at, "host", "this node has no host", help).and_then(read_host)
     };
-    let sid = match at.get("id") {
-        Some(found) => found.number(1..=255, "id").map(Sid),
-        None => {
-            at.problem("this node has no id", Some("add `id: N`, the number of its myid file".into()));
-            None
-        }
-    };
-    let host = match at.get("host") {
-        Some(found) => found.text().filter(|h| valid_host(&found, h)),
-        None if shared.connection == Connection::Local => Some("127.0.0.1".into()),
-        None => {
-            at.problem(
-                "this node has no host",
-                Some("add `host:` with a name or address that ssh reaches".into()),
-            );
-            None
-        }
-    };
-    let address = match at.get("address") {
-        Some(found) => found.text().filter(|h| valid_host(&found, h)),
-        None => host.clone(),
-    };
-    let bind = at.get("bind").and_then(|found| found.text().filter(|h| valid_host(&found, h)));
+    let address = at.get("address").map_or_else(|| host.clone(), read_host);
+    let bind = at.get("bind").and_then(read_host);
     let role = at
         .get("role")
         .and_then(|found| found.word(&[("participant", Role::Participant), ("observer", Role::Observer)]));
@@ -462,11 +433,8 @@ fn read_config(at: &At<'_>, into: &mut BTreeMap<String, String>) {
 }
 
 fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
-    let Some(at) = at else { return otherwise.clone() };
     let mut ssh = otherwise.clone();
-    if !at.expect_keys(SSH) {
-        return ssh;
-    }
+    let Some(at) = at.filter(|at| at.expect_keys(SSH)) else { return ssh };
     if let Some(found) = at.get("user") {
         ssh.user = found.text().filter(|user| valid_host(&found, user)).or(ssh.user);
     }
@@ -524,18 +492,12 @@ pub(super) fn local(base: &Path, path: &str) -> PathBuf {
 
 fn is_absolute(at: &At<'_>, path: &str) -> bool {
     let is_path = path.starts_with('/') && !path.chars().any(char::is_control);
-    if !is_path {
-        at.problem(format!("`{path}` is no absolute path"), Some("paths on hosts begin with /".into()));
-    }
-    is_path
+    require(at, is_path, format!("`{path}` is no absolute path"), "paths on hosts begin with /")
 }
 
 fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apache) -> Apache {
-    let Some(at) = at else { return otherwise.clone() };
     let mut apache = otherwise.clone();
-    if !at.expect_keys(keys) {
-        return apache;
-    }
+    let Some(at) = at.filter(|at| at.expect_keys(keys)) else { return apache };
     if let Some(archive) = at.text_of("archive") {
         let is_url = archive.contains("://");
         apache.archive =
@@ -561,11 +523,8 @@ fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apac
 }
 
 fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
-    let Some(at) = at else { return otherwise.clone() };
     let mut service = otherwise.clone();
-    if !at.expect_keys(SERVICE) {
-        return service;
-    }
+    let Some(at) = at.filter(|at| at.expect_keys(SERVICE)) else { return service };
     if let Some(found) = at.get("manager") {
         let words = [("auto", Manager::Auto), ("systemd", Manager::Systemd), ("process", Manager::Process)];
         service.manager = found.word(&words).unwrap_or(service.manager);

@@ -28,9 +28,9 @@ pub(crate) fn renderer(
 /// The id that most nodes have, or a new one.
 fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    facts::cluster_files(ensemble, views)
-        .into_iter()
-        .for_each(|file| *counts.entry(file.id).or_default() += 1);
+    for file in facts::cluster_files(ensemble, views) {
+        *counts.entry(file.id).or_default() += 1;
+    }
     counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
 }
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::identity::refuse_other_clusters;
 use super::model::{Effect, Set, bit, each};
-use super::{Action, ObservedEnsemble, Obstacle, Plan, Refusal, Step, first_on_each_host};
+use super::{Action, Observation, Obstacle, Plan, Refusal, Step, first_on_each_host};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::engine::Installation;
@@ -121,7 +121,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         });
         plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
     }
-    let seen = ObservedEnsemble::of(views);
+    let seen = Observation::of(views);
     plan.leaderless = seen.change.model.leader().is_none();
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
     if due == 0 || !plan.refusals.is_empty() {
@@ -190,7 +190,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     )
 }
 
-fn start(seen: &ObservedEnsemble, views: &[NodeView], due: Set) -> Step {
+fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
     let mut after = seen.change.model.clone();
     let own = |i: usize| seen.change.model.list(i).map_or_else(|| seen.change.goal.clone(), Clone::clone);
     after.restart_together(due, own);
@@ -199,7 +199,7 @@ fn start(seen: &ObservedEnsemble, views: &[NodeView], due: Set) -> Step {
 }
 
 /// Stops observers, then followers, then the leader. A partial stop needs `--force` if it loses the quorum.
-fn stop(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let mut model = seen.change.model.clone();
     let names = seen.names(views, due);
     // A node whose host cannot be reached may well run.
@@ -238,7 +238,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
 }
 
 /// A rolling restart with the leader last. If no writes are served, all nodes restart at once.
-fn restart(seen: &ObservedEnsemble, views: &[NodeView], mut due: Set, plan: &mut Plan) {
+fn restart(seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
         plan.notes.push("no writes are served now, so these nodes are restarted at once".into());
@@ -265,7 +265,7 @@ pub fn leads(view: &NodeView) -> bool {
     view.service() == Service::As(Mode::Leader)
 }
 
-fn lead(seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     let mode = |view: &&NodeView| (names.contains(&view.node.name)).then(|| view.service());
     let problem = match views.iter().find_map(|view| mode(&view)) {
@@ -282,7 +282,7 @@ fn lead(seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) 
 }
 
 /// A rolling restart with new releases. Nodes that are down are started too.
-fn upgrade(wanted: &Control, seen: &ObservedEnsemble, views: &[NodeView], due: Set, plan: &mut Plan) {
+fn upgrade(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     restart(seen, views, due, plan);
     for step in &mut plan.steps {
         step.release = step.nodes.first().and_then(|node| wanted.releases.get(node)).cloned();
@@ -388,7 +388,7 @@ pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     let Some(view) = views.iter().find(|view| view.node.name == name && view.is_deployed()) else {
         return plan;
     };
-    let seen = ObservedEnsemble::of(views);
+    let seen = Observation::of(views);
     let server = seen.set_of([view]);
     let mut model = seen.change.model.clone();
     if let Some((up, needed)) = model.missing_without(server).filter(|_| model.leader().is_some()) {

@@ -8,10 +8,11 @@ use super::connections::{self, Adopted, Progress};
 use super::differences::{self, Need, NodePlan};
 use super::membership::Change;
 use super::model::{Effect, Registry, each, set_of};
+use super::reconfig_obstacles::{self, has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
 use super::{
-    Action, ObservedEnsemble, Obstacle, Plan, Refusal, Step, arithmetic, first_on_each_host, identity,
-    reconfig_obstacles, several_leaders, split,
+    Action, Observation, Obstacle, Plan, Refusal, Step, arithmetic, first_on_each_host, identity,
+    several_leaders, split,
 };
 use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::agent::{Java, sha256};
@@ -106,12 +107,10 @@ impl Goal {
         }
         let files = self.renderer.render(&self.ensemble, &node, members)?;
         // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
-        let is_dynamic = |found: &&str| {
-            node.engine.profile().rewrites_zoo_cfg && reconfig_obstacles::has_dynamic_file(found)
-        };
+        let is_dynamic = |found: &&str| node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(found);
         Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
             // A joining Apache ZooKeeper adopts the others' list, which lacks it, and could not restart with that list.
-            Some(found) if reconfig_obstacles::must_rejoin(view, found) => {
+            Some(found) if must_rejoin(view, found) => {
                 Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
             }
             Some(found) => Rendered { zoo_cfg: edited(found, &files.zoo_cfg), ..files },
@@ -171,7 +170,7 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let members = goal.ensemble.members();
     let AllowedChanges { gone, forget, .. } = &goal.allowed;
     // A forgotten member leaves like one that is gone, but until then it may lead.
-    let mut seen = ObservedEnsemble::new(views, &members, &(gone - forget));
+    let mut seen = Observation::new(views, &members, &(gone - forget));
     let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
     seen.change.gone |= forgotten;
     let leaderless = seen.change.model.leader().is_none();
@@ -213,7 +212,7 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
         let stay = stay.map(|view| view.node.name.clone()).collect();
         plan.steps.push(Step { members: common.cloned(), ..Step::new(Action::Configure, stay) });
     }
-    end = add_security_restarts(goal, views, &mut seen, end, &mut plan);
+    end = add_stages(goal, views, &mut seen, end, &mut plan);
     let touched = |view: &&NodeView| plan.touched().contains(view.node.name.as_str());
     let uploads = |view: &NodeView| {
         plan.steps.iter().any(|step| step.action == Action::Upload && step.nodes.contains(&view.node.name))
@@ -259,10 +258,10 @@ fn begins(goal: &Goal, views: &[NodeView]) -> (bool, Vec<Refusal>) {
 }
 
 /// Appends the further rolling restarts that enable or disable TLS and authentication between servers.
-fn add_security_restarts(
+fn add_stages(
     goal: &Goal,
     views: &[NodeView],
-    seen: &mut ObservedEnsemble,
+    seen: &mut Observation,
     mut end: Change,
     plan: &mut Plan,
 ) -> Change {
@@ -581,7 +580,7 @@ fn later(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
 /// it.
 fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Option<String> {
     let is_ours = |view: &&NodeView| view.node.paths.zoo_cfg.is_none();
-    let has_dynamic_file = |view: &NodeView| {
+    let is_dynamic = |view: &NodeView| {
         view.zoo_cfg().is_some_and(|text| text.lines().any(|line| line.starts_with("dynamicConfigFile=")))
     };
     let role = |member: &Member| if member.votes() { "" } else { ", role: observer" };
@@ -604,7 +603,7 @@ fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Opt
     let removed = removed.filter(|view| live.get(view.node.sid).is_none());
     let removed = removed.map(|view| format!("no {}", view.node.name));
     let changes: Vec<String> = live.members.iter().filter_map(kept).chain(removed).collect();
-    let is_theirs = live.is_from_reconfig() && views.iter().filter(is_ours).any(has_dynamic_file);
+    let is_theirs = live.is_from_reconfig() && views.iter().filter(is_ours).any(is_dynamic);
     (is_theirs && !changes.is_empty()).then(|| {
         format!(
             "clients have changed the members since the last deploy, and this changes them back; to keep what they did, the \

@@ -281,21 +281,21 @@ impl Plan {
 }
 
 /// An ensemble as its facts show it, in the terms of `model`.
-struct ObservedEnsemble {
+struct Observation {
     registry: Registry,
     change: Change,
     /// The common member list, if the servers can reconfig.
     live: Option<MemberList>,
 }
 
-impl ObservedEnsemble {
+impl Observation {
     /// For plans that leave the member list as it is.
-    fn of(views: &[NodeView]) -> ObservedEnsemble {
-        ObservedEnsemble::new(views, &MemberList::default(), &BTreeSet::new())
+    fn of(views: &[NodeView]) -> Observation {
+        Observation::new(views, &MemberList::default(), &BTreeSet::new())
     }
 
     /// `goal` is the desired member list.
-    fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> ObservedEnsemble {
+    fn new(views: &[NodeView], goal: &MemberList, gone: &BTreeSet<Sid>) -> Observation {
         let mut lists: Vec<(Sid, MemberList)> =
             views.iter().filter_map(|view| Some((view.node.sid, view.members()?))).collect();
         let live = live_list(views, &lists);
@@ -331,7 +331,7 @@ impl ObservedEnsemble {
         let apache = views.iter().any(|view| view.runs(|engine| !engine.counts_joining_observers));
         let (outdated, kept, is_live) = (0, 0, live.is_some());
         let change = Change { model, unreachable, gone, outdated, goal, live: is_live, kept, alone, apache };
-        ObservedEnsemble { registry, change: change.infer_leader(), live }
+        Observation { registry, change: change.infer_leader(), live }
     }
 
     fn set_of<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeView>) -> Set {
@@ -436,7 +436,7 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
 
 /// Whether these servers can reconfig.
 fn change_live(views: &[NodeView]) -> bool {
-    ObservedEnsemble::of(views).change.live
+    Observation::of(views).change.live
 }
 
 /// If no server reports that it leads, assumes that an unresponsive voter does.
@@ -507,7 +507,7 @@ pub fn several_leaders(views: &[NodeView]) -> Option<String> {
 
 /// Two servers that could each have a majority by their own lists.
 pub fn split(views: &[NodeView]) -> Option<(String, String)> {
-    let seen = ObservedEnsemble::of(views);
+    let seen = Observation::of(views);
     let (a, b) = seen.change.model.split()?;
     let name = |i: usize| seen.names(views, bit(i)).remove(0);
     Some((name(a), name(b)))

@@ -70,10 +70,7 @@ impl Program {
 
     /// Reads a zkctl binary; the running one if none is named.
     pub fn of(program: Option<&Path>) -> Result<Program, ProgramError> {
-        let named = match program {
-            Some(path) => path.to_owned(),
-            None => PathBuf::from("/proc/self/exe"),
-        };
+        let named = program.unwrap_or(Path::new("/proc/self/exe")).to_owned();
         let fail = |error| ProgramError { program: named.display().to_string(), error };
         let mut file = fs::File::open(&named).map_err(fail)?;
         let mut hash = Sha256::new();
@@ -98,11 +95,7 @@ impl Program {
             return Err(fail(io::Error::other("this is no zkctl")));
         }
         let sha256: String = hex::encode(hash.finalize());
-        let version = match program {
-            Some(path) => version_of(path),
-            None => None,
-        };
-        let version = version.unwrap_or_else(|| env!("CARGO_PKG_VERSION").into());
+        let version = program.and_then(version_of).unwrap_or_else(|| env!("CARGO_PKG_VERSION").into());
         let release = format!("{version}-{}", &sha256[..12]);
         let arch = machine(&head).unwrap_or(std::env::consts::ARCH).to_owned();
         Ok(Program {
