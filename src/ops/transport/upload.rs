@@ -85,7 +85,8 @@ impl Program {
             }
             // The marker may span two reads.
             tail.extend(&buffer[..n.min(MARK.len())]);
-            is_zkctl |= [&tail, &buffer[..n]].iter().any(|part| memmem::find(part, MARK).is_some());
+            is_zkctl =
+                is_zkctl || [&tail, &buffer[..n]].iter().any(|part| memmem::find(part, MARK).is_some());
             tail = buffer[n.saturating_sub(MARK.len())..n].to_vec();
             bytes += n as u64;
             head.extend(&buffer[..n.min(HEAD.saturating_sub(head.len()))]);
