@@ -14,9 +14,7 @@
 //! sources of truth.
 
 pub mod agent;
-
 pub mod audit;
-
 pub mod backup;
 pub mod certificates;
 pub mod check;
@@ -27,7 +25,6 @@ pub mod execute;
 pub mod facts;
 pub mod failure;
 pub mod files;
-
 pub mod import;
 pub mod inventory;
 mod job;

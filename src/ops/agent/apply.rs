@@ -383,9 +383,9 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
         dirs.extend([node.data.clone(), node.txlog.clone()]);
     }
     // The logs of a foreign Apache ZooKeeper are not zkctl's to remove.
-    let has_apache = node.zoo_cfg.is_none();
+    let with_apache_logs = node.zoo_cfg.is_none();
     for dir in dirs {
-        let left = owner::remove_files(Path::new(&dir), has_apache)?;
+        let left = owner::remove_files(Path::new(&dir), with_apache_logs)?;
         match left {
             0 => changed.push(format!("removed {dir}")),
             _ => changed.push(format!("removed what is zkctl's in {dir}; {left} other files stay")),

@@ -32,12 +32,12 @@ fn is_apache_log(name: &str) -> bool {
 }
 
 /// Removes the files of the server and of `deploy`, then the directory if it is empty: `paths.data` may be shared with other
-/// software. With `has_apache`, Apache ZooKeeper's logs are removed too. Returns how many entries remain.
-pub(super) fn remove_files(dir: &Path, has_apache: bool) -> Done<usize> {
+/// software. With `with_apache_logs`, Apache ZooKeeper's logs are removed too. Returns how many entries remain.
+pub(super) fn remove_files(dir: &Path, with_apache_logs: bool) -> Done<usize> {
     let mut left = 0;
     for path in entries(dir)? {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        if is_server_file(&name) || is_configuration(&name) || (has_apache && is_apache_log(&name)) {
+        if is_server_file(&name) || is_configuration(&name) || (with_apache_logs && is_apache_log(&name)) {
             remove(&path)?;
         } else {
             left += 1;

@@ -232,9 +232,9 @@ impl ApacheStart {
 pub struct Apache {
     /// Its -bin archive: an absolute path on the operator's machine, or a URL. The same for all nodes.
     pub archive: Option<String>,
-    /// The directory on the host that holds `bin/java`; searched for if `None`.
+    /// SHA-512 of the archive, if the inventory has it.
     pub sha512: Option<String>,
-    /// The Java on the host: the directory that holds `bin/java`. Looked for when `None`.
+    /// The directory on the host that holds `bin/java`; searched for if `None`.
     pub java: Option<String>,
     /// The maximum Java heap, in MB.
     pub heap_mb: u32,

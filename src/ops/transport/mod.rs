@@ -6,12 +6,11 @@ mod audit_log;
 mod command;
 mod fleet;
 mod lock;
-mod ssh_errors;
-mod upload;
-
 mod ssh;
 mod ssh_config;
+mod ssh_errors;
 mod survey;
+mod upload;
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use super::liveness::refuse_if_alive;
 use super::members::Leaving;
 use crate::certificates::{self, NewAuthority};
-use crate::job::{Context, Job, Outcome, archive, changed_since, goal, program, renderer};
-
 use crate::event::{Event, Question};
 use crate::execute::{Executor, Planner};
 use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Inventory, refuse_second, remember, remember_nodes};
+use crate::job::{Context, Job, Outcome, archive, changed_since, goal, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal};
 
