@@ -183,8 +183,9 @@ impl Executor {
                         .map(|_| "stopped".into()),
                     Action::Destroy | Action::DestroyData => executor.destroy(&view.node, action).await,
                     Action::Retire => {
-                        let done = executor.control(&view.node, "stopping for good", Request::Retire).await;
-                        done.map(|_| "stopped for good".into())
+                        let done =
+                            executor.control(&view.node, "stopping permanently", Request::Retire).await;
+                        done.map(|_| "stopped permanently".into())
                     }
                 }
             }
@@ -276,8 +277,7 @@ impl Executor {
         for program in agent.into_iter().chain(own).chain(archive) {
             self.tell(&view.node, format!("copying {} ({} MB)", program.release, program.bytes >> 20));
             let copied = self.fleet.upload(&self.ensemble, &view.node, program).await;
-            copied
-                .map_err(|answer| self.failure_on(&view.node, "the program could not be copied", answer))?;
+            copied.map_err(|answer| self.failure_on(&view.node, "the binary could not be copied", answer))?;
             sent.push(&program.release);
         }
         Ok(format!("has {}", sent.join(" and ")))
@@ -332,7 +332,7 @@ impl Executor {
         let spec = NodeSpec::of(&self.ensemble, node);
         let request =
             Request::Switch { node: spec, release: release.to_owned(), programs: node.paths.programs() };
-        self.apply(node, &request, "its program could not be changed").await
+        self.apply(node, &request, "its release could not be changed").await
     }
 
     /// Sends a request that changes a node's files, and returns the changes. `failed` is the error message.
@@ -384,7 +384,7 @@ impl Executor {
         is_alone.then(|| {
             format!(
                 "restore {txlog}/version-2/{log} from a backup, and start the server again. Without a backup, these commands on its \
-                 host give up what is after the damage:\n    {bin}/zkctl txnlog repair {txlog}/version-2/{log} --data-dir {data}\n    \
+                 host give up what is after the corruption:\n    {bin}/zkctl txnlog repair {txlog}/version-2/{log} --data-dir {data}\n    \
                  rm {data}/version-2/zkctl.untrusted"
             )
         })
@@ -392,7 +392,7 @@ impl Executor {
 
     /// Transfers leadership to a node.
     async fn lead(&self, node: &Node, leader: Option<&Node>) -> Result<String, Failure> {
-        let failed = "leadership was not handed over";
+        let failed = "leadership was not transferred";
         let Some(leader) = leader else {
             return Err(self.failure_on(node, failed, "no server leads now".into()));
         };
@@ -523,7 +523,7 @@ impl Executor {
                     Ok(format!("{}; it leaves clients to the others", srvr.mode.text()))
                 }
                 Awaited { alive, reason, .. } => {
-                    let what = if alive { &what } else { "it started, and then ended" };
+                    let what = if alive { &what } else { "it started, and then exited" };
                     let answer = reason.unwrap_or_else(|| "no reason was given".into());
                     Err(self.failure_with_log(node, what, answer).await)
                 }
@@ -595,7 +595,7 @@ pub async fn keeps_locks(fleet: &Fleet, ensemble: &Ensemble, nodes: &[Node]) -> 
     if lost.is_empty() {
         return Ok(());
     }
-    let what = format!("the lock on {} was lost: somebody else may be operating there", lost.join(", "));
+    let what = format!("the lock on {} was lost: another command may be operating there", lost.join(", "));
     Err(Failure::new(exit::LOCKED, what).state("no other step was begun").next(AGAIN))
 }
 

@@ -272,7 +272,7 @@ impl State {
             return Response::Failed { message: "there is no zoo.cfg".into() };
         };
         if node.facts.release.as_ref().is_some_and(|release| broken.contains(release)) {
-            return Response::Failed { message: "the server ended at once".into() };
+            return Response::Failed { message: "the server exited at once".into() };
         }
         if node.facts.process.is_none() {
             let sid = Sid(node.sid);

@@ -173,10 +173,10 @@ fn add_remarks(
         add_remark(row, "its znodes are not the leader's; see docs/operating/disaster-recovery.md");
     }
     let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
-        (Some(..0), _) => Some("has ended".to_owned()),
+        (Some(..0), _) => Some("has expired".to_owned()),
         (_, Some(why)) => Some(format!("cannot be used: {why}")),
         (Some(left), None) if left < ensemble.renewal_due_days() * DAY_S => {
-            Some(format!("ends in {} days", left / DAY_S))
+            Some(format!("expires in {} days", left / DAY_S))
         }
         _ => None,
     };
@@ -330,7 +330,7 @@ fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> &'static str {
     match (is_member, view.is_running()) {
         (true, _) => "it is a member of the ensemble, but not in the inventory",
         (false, true) => {
-            "it serves without a vote and is not in the inventory; `zkctl deploy` stops it for good"
+            "it serves without a vote and is not in the inventory; `zkctl deploy` stops it permanently"
         }
         (false, false) => "it has left the ensemble; `zkctl deploy` removes its configuration",
     }

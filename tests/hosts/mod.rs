@@ -139,7 +139,7 @@ fn a_changed_setting_rolls_and_a_new_node_joins() {
 
     // A member that the inventory does not name any more is stopped permanently.
     world.write("inventories/prod.yaml", &shipped("prod.yaml").replace("syncLimit: 5", "syncLimit: 6"));
-    world.zkctl("deploy --yes").expect(0).says("zk4: stopped for good").says("healthy: 3 of 3 voters");
+    world.zkctl("deploy --yes").expect(0).says("zk4: stopped permanently").says("healthy: 3 of 3 voters");
     assert!(!world.listens("zk4", 2181));
     world.zkctl("deploy --yes").expect(0).says("nothing to change");
     // A node does not become another one by mistake.
@@ -163,7 +163,10 @@ fn a_dead_host_is_replaced_and_three_voters_become_five_under_load() {
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
 
     world.cut("zk3", true);
-    world.zkctl("replace zk3 --host 192.168.10.129 --yes").expect(0).says("it is taken to be gone for good");
+    world
+        .zkctl("replace zk3 --host 192.168.10.129 --yes")
+        .expect(0)
+        .says("it is assumed to be permanently lost");
     world.zkctl("status").expect(0).says("healthy: 4 of 4 voters serve");
     assert!(
         world.read("inventories/prod.yaml").contains("{ name: zk3, id: 3, host: 192.168.10.129, joined: ")
@@ -413,7 +416,7 @@ fn one_operator_at_a_time() {
     world.zkctl("deploy --yes").expect(0);
     world.start_on("zk2", "exec 9>>/data/server/zk2/.zkctl.lock; flock 9; echo eve >/data/server/zk2/.zkctl.lock; exec sleep 600");
     until("eve holds the lock", || world.on("zk2", "cat /data/server/zk2/.zkctl.lock").starts_with("eve"));
-    world.zkctl("restart").expect(6).says("somebody else is operating zk2: held by eve");
+    world.zkctl("restart").expect(6).says("another command is operating zk2: held by eve");
     world.zkctl("status").expect(0);
 }
 

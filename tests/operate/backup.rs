@@ -186,7 +186,7 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
     damaged[middle] ^= 0x10;
     fs::write(project.path.join("damaged.tar.gz"), damaged).unwrap();
     let said = project.expect("backup verify piped.tar.gz damaged.tar.gz", 1);
-    assert!(said.contains("damaged.tar.gz: the backup is damaged"), "{said}");
+    assert!(said.contains("damaged.tar.gz: the backup is corrupt"), "{said}");
     project.expect("restore damaged.tar.gz --confirm local", 1);
 
     let begun = Instant::now();

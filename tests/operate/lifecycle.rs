@@ -284,7 +284,8 @@ fn a_server_that_cannot_start_is_shown_with_what_it_said() {
     let misplaced = project.path.join(".zkctl/local/zk2/txlog/version-2/snapshot.5");
     fs::write(&misplaced, "").unwrap();
     let said = project.expect("start", 4);
-    for part in ["zk2: it did not start", "the server ended at once (exit status: 3)", "dataLogDir", "next: "]
+    for part in
+        ["zk2: it did not start", "the server exited at once (exit status: 3)", "dataLogDir", "next: "]
     {
         assert!(said.contains(part), "{part} in\n{said}");
     }

@@ -40,7 +40,7 @@ pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String>
         Ok(Err(e)) => Err(match e.kind() {
             ErrorKind::ConnectionRefused => "the server does not run".into(),
             ErrorKind::NotFound => format!(
-                "{}: {e}; a server of an earlier release takes no orders until it is restarted",
+                "{}: {e}; a server of an earlier release takes no admin commands until it is restarted",
                 socket.display()
             ),
             _ => format!("{}: {e}", socket.display()),

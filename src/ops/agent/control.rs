@@ -36,7 +36,7 @@ async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
     let begun = Instant::now();
     while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
         if begun.elapsed() > STOP * 3 {
-            return Err(format!("somebody else is starting or stopping the server of {}", node.dir));
+            return Err(format!("another command is starting or stopping the server of {}", node.dir));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -117,7 +117,7 @@ impl Launch<'_> {
             && let Ok(Some(status)) = child.try_wait()
             && !(engine.launcher_exits && status.success())
         {
-            return Some(format!("the server ended at once ({status})"));
+            return Some(format!("the server exited at once ({status})"));
         }
         let goes_on = match self.supervisor {
             Supervisor::Systemd(_) => "; systemd goes on trying",
@@ -248,7 +248,7 @@ pub(super) async fn wait(wanted: &AwaitRequest) -> Result<Awaited, String> {
         };
         let alive = state.is_some();
         if begun.elapsed() > limit || !alive {
-            let reason = if alive { reason } else { "its process has ended".into() };
+            let reason = if alive { reason } else { "its process has exited".into() };
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason), alive });
         }
         tokio::time::sleep(POLL * 2).await;

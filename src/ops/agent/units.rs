@@ -116,7 +116,7 @@ pub(super) fn enable_apache(node: &NodeSpec, at_boot: bool, changed: &mut Vec<St
 
 fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()> {
     if node.user_unit && enable_lingering()? {
-        changed.push("enabled lingering, so that it runs when nobody is logged in".into());
+        changed.push("enabled lingering, so that it runs when no user is logged in".into());
     }
     let unit = FileSpec { path: unit_file(node), content: content.to_owned(), mode: 0o644 };
     let directory =

@@ -24,7 +24,7 @@ const MANIFEST_MAX: u64 = 16 << 20;
 pub enum ArchiveError {
     #[error("this is no backup of zkctl: {0}")]
     NoBackup(String),
-    #[error("the backup is damaged: {0}")]
+    #[error("the backup is corrupt: {0}")]
     Damaged(String),
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },

@@ -36,7 +36,7 @@ rm -rf "$new"
 mkdir "$new" || exit 73
 cat >"$new/$2" || fail "writing $new/$2 failed"
 sum=$(sha256sum <"$new/$2") || fail "sha256sum failed"
-[ "${sum%% *}" = "$3" ] || fail "the copy is damaged"
+[ "${sum%% *}" = "$3" ] || fail "the copy is corrupt"
 for name in acceptedEpoch currentEpoch; do
   printf %s "$4" >"$new/$name" || fail "writing $new/$name failed"
 done

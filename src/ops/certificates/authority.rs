@@ -56,7 +56,7 @@ impl Authority {
         let key = KeyPair::try_from(&key).map_err(|e| format!("its key cannot be used: {e}"))?;
         let certificate = certificates_in(text);
         let issuer = Issuer::from_ca_cert_pem(&certificate, key);
-        let issuer = issuer.map_err(|_| "there is no certificate of an authority in it, written as PEM")?;
+        let issuer = issuer.map_err(|_| "there is no CA certificate in it, written as PEM")?;
         check_identity(text, &certificate)?;
         Ok(Authority { cluster: cluster.to_owned(), issuer, certificate })
     }
@@ -126,8 +126,8 @@ pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> 
     }
     let left = validity(&certificate)?.end.saturating_sub(now);
     (left < VALID_DAYS * DAY / 2).then(|| match left / DAY {
-        0 if left == 0 => "its certificate has ended".into(),
-        days => format!("its certificate ends in {days} days"),
+        0 if left == 0 => "its certificate has expired".into(),
+        days => format!("its certificate expires in {days} days"),
     })
 }
 
@@ -152,7 +152,7 @@ mod tests {
         for (text, why) in [
             ("", "there is no private key in it"),
             (authority.certificate(), "there is no private key in it"),
-            (text.split("-----BEGIN CERT").next().unwrap(), "there is no certificate of an authority in it"),
+            (text.split("-----BEGIN CERT").next().unwrap(), "there is no CA certificate in it"),
         ] {
             assert!(Authority::read("prod", text).err().unwrap().starts_with(why));
         }
@@ -179,8 +179,8 @@ mod tests {
         let reason = |days: u64, hosts: &[String]| reason_to_renew(&pem, hosts, NOW + days * DAY);
         assert_eq!(reason(0, &hosts), None);
         assert_eq!(reason(180, &hosts), None);
-        assert_eq!(reason(184, &hosts).unwrap(), "its certificate ends in 181 days");
-        assert_eq!(reason(366, &hosts).unwrap(), "its certificate has ended");
+        assert_eq!(reason(184, &hosts).unwrap(), "its certificate expires in 181 days");
+        assert_eq!(reason(366, &hosts).unwrap(), "its certificate has expired");
         assert_eq!(reason(0, &["zk2".into()]).unwrap(), "its certificate does not name zk2");
         assert_eq!(reason_to_renew("", &hosts, NOW).unwrap(), "it has no certificate yet");
         assert_eq!(seconds_left(&pem, NOW + 365 * DAY), Some(0));

@@ -114,7 +114,7 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
     let refuse = |why: String| {
         let file = for_node(cert, &node.name, &base(ensemble));
         invalid(format!("tls: the certificate of {} in {}: {why}", node.name, file.display())).next(format!(
-            "make one that the authority in `ca` has signed, and that names {}; servers with another one could not find each other",
+            "make one that the CA in `ca` has signed, and that names {}; servers with another one could not find each other",
             node.address
         ))
     };
@@ -135,11 +135,11 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
         return Ok(());
     }
     let what = format!(
-        "tls: {} does not trust the authority of the new certificates, or they do not trust its own",
+        "tls: {} does not trust the CA of the new certificates, or they do not trust its own",
         view.node.name
     );
     Err(invalid(what).next(
-        "first deploy a `ca` file that holds both authorities, then the new certificates. If zkctl has made the present ones, take \
+        "first deploy a `ca` file that holds both CAs, then the new certificates. If zkctl has made the present ones, take \
          `tls` out and deploy; then write it again and deploy",
     ))
 }
@@ -165,7 +165,7 @@ fn made(
         None if used.is_some() => (None, None),
         None => {
             let (authority, text) = Authority::create(&ensemble.name, now)
-                .map_err(|e| invalid(format!("tls: no authority could be made: {e}")))?;
+                .map_err(|e| invalid(format!("tls: no CA could be created: {e}")))?;
             let file = base(ensemble).join(place.trim_start_matches("file:"));
             (Some(authority), Some(NewAuthority { file, text }))
         }
@@ -178,7 +178,7 @@ fn made(
     {
         let what = format!("tls: the nodes trust another certificate authority than the one in `{place}`");
         return Err(invalid(what).next(
-            "name the authority that made their certificates. To exchange it, take `tls` out and deploy; then write it again and deploy",
+            "name the CA that issued their certificates. To rotate it, take `tls` out and deploy; then write it again and deploy",
         ));
     }
     let trusted = known.or(used).unwrap_or_default();
@@ -206,7 +206,7 @@ fn made(
                     "{}: {why}, and the key of the cluster's certificate authority is not in `{place}`",
                     node.name
                 );
-                let next = "get that file from whoever has deployed this cluster before, or name its place in `tls: { authority: ... }`";
+                let next = "get that file from the operator who deployed this cluster before, or name its place in `tls: { authority: ... }`";
                 return Err(invalid(what).next(next));
             }
         };
@@ -227,7 +227,7 @@ pub struct ClientCertificate {
 pub fn client_certificate(context: &Context, name: &str) -> Result<ClientCertificate, Failure> {
     let (_, inventory) = context.load()?;
     if name == "ca" {
-        return Err(Failure::new(exit::USAGE, "`ca` is the authority; give the client another name"));
+        return Err(Failure::new(exit::USAGE, "`ca` names the CA; give the client another name"));
     }
     if let Err(why) = inventory::refuse_name(name) {
         return Err(Failure::new(exit::USAGE, why));
@@ -241,7 +241,7 @@ fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failu
         given => {
             let what = format!("cluster {} has no certificate authority of its own", ensemble.name);
             return Err(Failure::new(exit::INVALID, what).next(match given {
-                Some(_) => "its certificates come from you: make the client's with the same authority",
+                Some(_) => "its certificates come from you: make the client's with the same CA",
                 None => "write `tls: auto` into the inventory, and deploy",
             }));
         }

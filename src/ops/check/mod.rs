@@ -135,7 +135,7 @@ pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<F
     }
     if lacks_quorum(views) {
         let running = views.iter().filter(|view| view.is_running()).map(|view| view.node.name.clone());
-        let what = "servers run, and no leader has a majority of the voters: the ensemble serves nobody";
+        let what = "servers run, and no leader has a majority of the voters: the ensemble serves no clients";
         let fix = "see `zkctl status`, and `zkctl logs`, which shows why they do not find each other";
         out.add(Severity::Error, &running.collect::<Vec<_>>(), what.into(), fix);
     }

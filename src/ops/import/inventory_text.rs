@@ -67,7 +67,7 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
         section(&mut out, "", key, &shared(&mut nodes, part));
     }
     let comment =
-        "# Lines of every zoo.cfg. Where a server has no such line, this is the original's default.\n";
+        "# Lines of every zoo.cfg. Where a server has no such line, this is Apache ZooKeeper's default.\n";
     section(&mut out, comment, "config", &shared(&mut nodes, Part::Config));
     guess(&mut nodes);
     out.push_str("\nnodes:\n");
@@ -403,7 +403,7 @@ paths:
   txlog: /data/server/{name}/log
   zoo_cfg: /data/server/{name}/conf/zoo.cfg  # only what you change here is changed there
 
-# Lines of every zoo.cfg. Where a server has no such line, this is the original's default.
+# Lines of every zoo.cfg. Where a server has no such line, this is Apache ZooKeeper's default.
 config:
   4lw.commands.whitelist: srvr
   autopurge.purgeInterval: 0            # nothing is ever deleted; better: 1, for every hour

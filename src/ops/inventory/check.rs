@@ -235,7 +235,7 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
     let observers = ensemble.nodes.len() - voters;
     let at = top.get("nodes").unwrap_or_else(|| top.clone());
     match voters {
-        0 => at.problem("nobody votes", Some("at least one node must not be an observer".into())),
+        0 => at.problem("no node votes", Some("at least one node must not be an observer".into())),
         1 if observers > 0 => {
             at.problem(
                 "one voter alone cannot have observers",

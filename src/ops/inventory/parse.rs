@@ -383,7 +383,7 @@ fn read_paths(at: &At<'_>, name: &str, shared: &Shared<'_>) -> Option<Paths> {
         },
     };
     if shared.connection == Connection::Ssh && dir.contains(['"', '\'', '\\']) {
-        let fix = "systemd starts no program whose path has a quote or a backslash";
+        let fix = "systemd starts no binary whose path has a quote or a backslash";
         at.problem(format!("`{dir}` cannot be a node's directory"), Some(fix.into()));
         return None;
     }

@@ -179,7 +179,7 @@ fn nobody_or_an_even_number_votes() {
             .collect();
         format!("cluster: c\nnodes:\n{}", nodes.concat())
     };
-    assert!(problems(&text(&["observer"]))[0].contains("nobody votes"));
+    assert!(problems(&text(&["observer"]))[0].contains("no node votes"));
     assert!(problems(&text(&["participant", "observer"]))[0].contains("one voter alone"));
     for (roles, warning) in [
         (vec!["participant"; 2], "two voters tolerate no failure"),
@@ -616,7 +616,7 @@ fn what_is_wrong_with_tls_is_told_where_it_stands() {
         ("yes", "`yes` is not known here"),
         ("", "`tls` says nothing"),
         ("{ clients: never }", "`never` is not known here"),
-        ("{ authority: BEGIN }", "the authority's key must not be in the inventory"),
+        ("{ authority: BEGIN }", "the CA key must not be in the inventory"),
         ("{ cert: a.pem }", "it is not clear where the certificates come from"),
         ("{ ciphers: all }", "unknown key `ciphers`"),
     ] {

@@ -105,8 +105,7 @@ fn said(top: &At<'_>, cluster: &str) -> Option<Tls> {
         (authority, [None, None, None]) => {
             if authority.as_deref().is_some_and(|text| !is_elsewhere(text)) {
                 let help = "write `file:PATH`, `env:NAME` or `cmd:COMMAND`";
-                at.get("authority")?
-                    .problem("the authority's key must not be in the inventory", Some(help.into()));
+                at.get("authority")?.problem("the CA key must not be in the inventory", Some(help.into()));
             }
             made(authority)
         }

@@ -47,14 +47,11 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
     let found = hex::encode(Sha512::digest(&bytes));
     if found != expected {
         let what = format!("{}: its SHA-512 is {found} instead of {expected}", file.display());
-        return Err(refused(what, "it is damaged or another file; download it again"));
+        return Err(refused(what, "it is corrupt or another file; download it again"));
     }
     let version = version(&bytes).map_err(|error| match error {
         NoServer::Source(version) => refused(
-            format!(
-                "{} is the source archive of Apache ZooKeeper, in which there is no program",
-                file.display()
-            ),
+            format!("{} is the source archive of Apache ZooKeeper, which holds no server", file.display()),
             format!("name apache-zookeeper-{version}-bin.tar.gz"),
         ),
         NoServer::Other(why) => refused(

@@ -220,7 +220,7 @@ impl Job<'_> {
         let locks = self.fleet.lock(&self.ensemble, &nodes, &holder(verb)).await;
         let locks = locks.map_err(|(node, error)| match error {
             LockError::Taken(who) => {
-                Failure::new(exit::LOCKED, format!("somebody else is operating {node}: {who}"))
+                Failure::new(exit::LOCKED, format!("another command is operating {node}: {who}"))
                     .next("wait until that is done; the lock goes with the process that holds it")
             }
             LockError::Failed(why) => {

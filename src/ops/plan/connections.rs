@@ -282,10 +282,10 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
         return Vec::new();
     }
     let obstacle = |(view, by_hand): (&NodeView, bool)| {
-        let what = "its server would get other certificates for connections with the other servers, and trust another authority, in \
+        let what = "its server would get other certificates for connections with the other servers, and trust another CA, in \
                     one restart. Until all are restarted, they would refuse each other";
         let fix = if by_hand {
-            "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both authorities; then the new \
+            "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
              `ssl.quorum.keyStore.location`"
         } else {
             "first give up TLS between servers: take `tls`, `sslQuorum` and the lines `ssl.quorum.` out, and deploy. Then write what \

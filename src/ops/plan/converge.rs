@@ -328,7 +328,7 @@ fn missing_disk(view: &NodeView) -> Option<Obstacle> {
         let what =
             format!("it was deployed before, and its files in {dir} are gone: the disk may not be mounted");
         let fix =
-            "mount the disk; if the data is gone for good, `zkctl destroy` clears the way for a new ensemble";
+            "mount the disk; if the data is permanently lost, `zkctl destroy` clears the way for a new ensemble";
         Obstacle::new(&view.node.name, what, fix)
     })
 }
@@ -504,7 +504,7 @@ fn too_old(view: &NodeView, program: &Program) -> Option<(String, String)> {
 fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, &'static str)> {
     let (host, machine, built) = (&view.node.host, &view.host.arch, &goal.program.arch);
     if !machine.is_empty() && machine != built {
-        let what = format!("{host} is a {machine} machine, the program is for {built}");
+        let what = format!("{host} is a {machine} machine, the binary is for {built}");
         return Some((what, "deploy one for it with --binary"));
     }
     let (has, needs) = too_old(view, &goal.program)?;
@@ -559,7 +559,7 @@ fn later(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
         match &view.facts {
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
             Err(why) if !is_gone => plan.later.push(format!(
-                "{name}: it is to be stopped for good, and {why}; if its host is gone for good, run: zkctl remove {name} --gone"
+                "{name}: it is to be stopped permanently, and {why}; if its host is permanently lost, run: zkctl remove {name} --gone"
             )),
             _ => {}
         }
@@ -696,7 +696,9 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
         ));
     }
     if plan.may_lose_writes {
-        plan.notes.push("most voters are gone for good: what only they had acknowledged is lost".into());
+        plan.notes.push(
+            "a majority of the voters is permanently lost: what only they had acknowledged is lost".into(),
+        );
     }
     let now = views.iter().filter(|view| view.is_running()).find_map(NodeView::members);
     if let Some(old) = now.filter(|old| arithmetic(old) != arithmetic(members)) {
@@ -736,7 +738,7 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
     });
     if let Some((release, newest_is, newest)) = old {
         plan.notes.push(format!(
-            "the nodes run release {release}, {newest_is} is {newest}: `zkctl upgrade` changes the program"
+            "the nodes run release {release}, {newest_is} is {newest}: `zkctl upgrade` changes the release"
         ));
     }
 }

@@ -133,7 +133,7 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
         let what = format!(
             "{dir} belongs to an ensemble with server {sid} on {host}, which the inventory does not have"
         );
-        let fix = format!("add that node, or deploy with --gone {sid} if its host is gone for good");
+        let fix = format!("add that node, or deploy with --gone {sid} if its host is permanently lost");
         Obstacle::new(node, what, fix)
     })
 }
@@ -182,7 +182,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         Some((Ok(_), _)) => return,
         Some((Err(gone), name)) => (
             gone.reason.clone(),
-            format!("if its host is gone for good, run: zkctl remove {name} --gone; else {by_hand}"),
+            format!("if its host is permanently lost, run: zkctl remove {name} --gone; else {by_hand}"),
         ),
         None => ("no host says how to reach it".into(), by_hand.to_owned()),
     };
@@ -210,7 +210,7 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
         refuse(Obstacle::new(name, what, format!("if that is meant, deploy with --allow-move {name}")));
     } else if old != new {
         let fix =
-            format!("if the host {old} is gone for good, run: zkctl replace {name} --host {}", node.host);
+            format!("if the host {old} is permanently lost, run: zkctl replace {name} --host {}", node.host);
         refuse(Obstacle::new(name, format!("it would move from {old} to {new}"), fix));
     }
 }

@@ -180,7 +180,7 @@ impl Step {
             Action::Upload => return format!("copy zkctl to {nodes}"),
             Action::Configure if self.release.is_some() => return format!("give {nodes}{}", self.role()),
             Action::Configure => return format!("write the files of {nodes}"),
-            Action::Destroy => return format!("remove programs, configuration and logs of {nodes}"),
+            Action::Destroy => return format!("remove binaries, configuration and logs of {nodes}"),
             Action::DestroyData => return format!("remove {nodes} with all data"),
             Action::CopyBackup => return format!("copy the backup to {nodes}"),
             Action::Restore => return format!("put it in the place of the databases of {nodes}"),
@@ -193,7 +193,7 @@ impl Step {
             Action::Stop => "stop",
             Action::Retire => {
                 let whose = if self.nodes.len() > 1 { "their" } else { "its" };
-                return format!("stop {nodes} for good; {whose} data stay{effect}");
+                return format!("stop {nodes} permanently; {whose} data stay{effect}");
             }
         };
         format!("{what} {nodes}{at_once}{}{effect}", self.role())

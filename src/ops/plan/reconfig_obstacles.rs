@@ -25,8 +25,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
         return out;
     }
     if loses_writes {
-        let what =
-            "most voters are gone for good, and Apache's servers change their members by a majority only";
+        let what = "a majority of the voters is permanently lost, and Apache's servers change their members by a majority only";
         let fix = "stop the servers that are left. In each zoo.cfg, write a `server.N` line for each of them in the place of \
                    `dynamicConfigFile`. Then start them";
         return vec![Obstacle { node: None, what: what.into(), fix: fix.into() }];

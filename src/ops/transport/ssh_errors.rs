@@ -43,7 +43,7 @@ impl Attempt<'_> {
             io::ErrorKind::ConnectionRefused => return "connection refused; is sshd running there?".into(),
             io::ErrorKind::TimedOut => return self.silence(),
             io::ErrorKind::NotFound => {
-                return "there is no `ssh` program on this machine; install openssh-client".into();
+                return "there is no `ssh` binary on this machine; install openssh-client".into();
             }
             _ => {}
         }
@@ -62,7 +62,7 @@ impl Attempt<'_> {
             let whose =
                 if host == self.host { "its host key".into() } else { format!("the host key of {host}") };
             return format!(
-                "{whose} has CHANGED: either the machine was reinstalled, or somebody is in between. Nothing was \
+                "{whose} has CHANGED: either the machine was reinstalled, or the connection is being intercepted. Nothing was \
                  sent. If you know why, remove the old key: ssh-keygen {file}-R {host}"
             );
         }

@@ -172,7 +172,7 @@ fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
         && let Some((agent, facts)) = rest.split_once("\nfacts ")
     {
         let facts: HostFacts =
-            serde_json::from_str(facts).map_err(|e| format!("the facts are damaged: {e}"))?;
+            serde_json::from_str(facts).map_err(|e| format!("the facts are corrupt: {e}"))?;
         return Ok(HostFacts { agent: Some(agent.to_owned()), ..facts });
     }
     Ok(read_plain(text, nodes))

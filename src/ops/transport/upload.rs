@@ -188,11 +188,11 @@ mkdir "$part" || exit 73
 cat >"$part/$4" || fail "writing $part/$4 failed"
 sum=$(sha256sum <"$part/$4") || fail "sha256sum failed"
 sum=${sum%% *}
-[ "$sum" = "$3" ] || fail "the upload is damaged: its SHA-256 is $sum instead of $3"
+[ "$sum" = "$3" ] || fail "the upload is corrupt: its SHA-256 is $sum instead of $3"
 if [ "$4" = zkctl ]; then
   chmod 755 "$part/zkctl" || fail "chmod failed"
-  said=$("$part/zkctl" --version 2>&1 >/dev/null) || fail "the program does not run on this host ($(uname -sm)): $said"
-  "$part/zkctl" host scripts "$part" || fail "the program could not write its scripts"
+  said=$("$part/zkctl" --version 2>&1 >/dev/null) || fail "the binary does not run on this host ($(uname -sm)): $said"
+  "$part/zkctl" host scripts "$part" || fail "the binary could not write its scripts"
 fi
 rm -rf "$programs/$2"
 mv "$part" "$programs/$2" || fail "renaming $part failed"

@@ -326,14 +326,14 @@ async fn leaving<'a>(
             return Err(no_majority(&views, "a new server could not join"));
         }
         refuse_if_alive(&job, &views, &node).await?;
-        let text = format!("{name} on {host} cannot be reached: it is taken to be gone for good");
+        let text = format!("{name} on {host} cannot be reached: it is assumed to be permanently lost");
         context.warning(text);
     }
     if plan.is_empty() {
         job.fleet.close().await;
         return Ok(None);
     }
-    let text = format!("first, the server of {name} on {host} is stopped for good; its data stay there");
+    let text = format!("first, the server of {name} on {host} is stopped permanently; its data stay there");
     context.note(text);
     Ok(Some(Leaving { job, node, plan }))
 }
@@ -361,7 +361,7 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     let flags: String = gone.iter().map(|view| format!(" --gone {}", view.node.sid)).collect();
     let what = format!("no write is acknowledged without {}, so {so}", names(&gone));
     Failure::new(exit::QUORUM, what).state("nothing was changed").next(format!(
-        "bring one of them back. If they are gone for good, let {} go on alone, without what only the others had \
+        "bring one of them back. If they are permanently lost, let {} go on alone, without what only the others had \
          acknowledged: take the others out of the inventory and run `zkctl deploy{flags}`; then add new nodes",
         names(&left)
     ))

@@ -32,7 +32,7 @@ pub async fn move_ensemble(
         let old = names(&leaving);
         question += &match options.allowed.keep_old {
             true => format!(", and let {old} go on serving clients without a vote"),
-            false => format!(", and stop {old} for good"),
+            false => format!(", and stop {old} permanently"),
         };
     }
     question.push('?');

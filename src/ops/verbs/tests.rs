@@ -719,7 +719,10 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
     let told = world.told();
     assert!(!told.contains(" on the new ones"));
-    assert!(told.contains("Move cluster prod to zk4, zk5, zk6, and stop zk1, zk2, zk3 for good?"), "{told}");
+    assert!(
+        told.contains("Move cluster prod to zk4, zk5, zk6, and stop zk1, zk2, zk3 permanently?"),
+        "{told}"
+    );
 }
 
 /// Days after the move, the new inventory is deployed for another reason.

@@ -88,7 +88,7 @@ async fn change(
     let ensemble = (*job.ensemble).clone();
     let outcome = if releases.is_empty() {
         let what = "no node has a release from before";
-        Err(Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any program"))
+        Err(Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any binary"))
     } else {
         let wanted = Control { ensemble, verb: Verb::Upgrade, nodes, force: false, before: None, releases };
         carry_out(&job, wanted, programs, views, dry_run).await
@@ -115,7 +115,7 @@ async fn carry_out(
     if plan.is_empty() {
         return Ok(job.outcome(plan, false, &views));
     }
-    context.agree(&format!("Change the program of cluster {} like this?", job.ensemble.name))?;
+    context.agree(&format!("Change the release of cluster {} like this?", job.ensemble.name))?;
     let _locks = job.lock(&views, "upgrade", &plan).await?;
     let old = job.settled_facts().await;
     let interrupted = Arc::clone(&context.interrupted);
@@ -164,7 +164,7 @@ async fn revert_node(
     if plan.is_empty() {
         return failure;
     }
-    let text = format!("{node} did not come back with the new program: it gets release {release} again");
+    let text = format!("{node} did not come back with the new release: it gets release {release} again");
     job.context.warning(text);
     let state = match run(job, &wanted, (programs, Arc::default()), &plan, views).await {
         Ok(()) => format!("{node} has release {release} again and serves; nothing else was changed after it"),

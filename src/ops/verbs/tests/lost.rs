@@ -48,7 +48,7 @@ fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
         world.run(&replace("zk3", "10.0.0.9")).unwrap();
         assert!(!world.hosts.has_twins());
         assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-        assert!(world.told().contains("first, the server of zk3 on 10.0.0.3 is stopped for good"));
+        assert!(world.told().contains("first, the server of zk3 on 10.0.0.3 is stopped permanently"));
         // The others reject the old server by this `joined` time.
         assert!(world.hosts.node("zk1").unwrap().zoo_cfg.unwrap().contains("zkctl.joined.3="));
     }
