@@ -46,7 +46,8 @@ Exit codes
 /// The first line is the version alone: every release reads it from a binary that it deploys.
 const LONG_VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
-    "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000"
+    "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000\ncommit ",
+    env!("ZKCTL_COMMIT")
 );
 
 /// Runs the command line.

@@ -26,6 +26,11 @@ fn versions_and_help() {
     let text = stdout(&output);
     assert!(text.starts_with(&format!("zkctl {}\n", env!("CARGO_PKG_VERSION"))), "{text}");
     assert!(text.contains("client protocol 0, quorum protocol 0x10000"), "{text}");
+    assert_eq!(project.expect("-V", 0), format!("zkctl {}\n", env!("CARGO_PKG_VERSION")));
+    let commit = text.lines().find_map(|line| line.strip_prefix("commit ")).unwrap();
+    if harness::paths::root().join(".git").exists() {
+        assert!(commit.len() >= 7 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()), "{text}");
+    }
     for arguments in [&["--help"][..], &["help", "deploy"], &["status", "--help"], &["shell", "-h"]] {
         let output = project.run_args(arguments);
         assert_eq!(code(&output), 0, "{arguments:?}");
