@@ -164,6 +164,15 @@ fn add_observer_converts_a_voter_that_is_named_with_its_host() {
     );
 }
 
+/// Hosts that 29a6d4f deployed have no agent that a later release can use.
+#[test]
+fn status_proves_writes_without_an_agent() {
+    let project = deployed("no-agent");
+    fs::rename(project.node(".zkctl/programs"), project.node(".zkctl/away")).unwrap();
+    project.wait_until_healthy();
+    assert!(project.expect("stop zk2 --dry-run", 0).contains("copy zkctl"));
+}
+
 #[test]
 fn earlier_flags_are_not_offered() {
     let project = Project::empty("not-offered");

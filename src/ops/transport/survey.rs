@@ -64,6 +64,14 @@ session() {
     printf "\0\0\0\010\0\0\0\0\377\377\377\365" >&3
     cat <&3 >/dev/null' "$1" "$2" 2>/dev/null
 }
+# Asks the server at $1:$2 for its state, and opens a session if that is wanted and the server answers.
+examine() {
+  said=$(ask "$1" "$2")
+  echo "srvr $said"
+  [ "$sessions" = yes ] && [ -n "$said" ] || return 0
+  begun=$(date +%s%N)
+  echo "session $(session "$1" "$2") $((($(date +%s%N) - begun) / 1000000))"
+}
 echo "arch $(uname -m)"
 echo "glibc $(getconf GNU_LIBC_VERSION 2>/dev/null)"
 echo "uid $(id -u)"
@@ -96,16 +104,12 @@ while [ $# -gt 0 ]; do
     port=$(sed -n 's/.*"client_port": *\([0-9]*\).*/\1/p' "$2/run/server.json")
     bind=$(sed -n 's/.*"bind": *"\([^"]*\)".*/\1/p' "$2/run/server.json")
     tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | grep -q '/run/server\.json$' && echo "stat $(encode "/proc/$pid/stat")"
-    [ -z "$port" ] || echo "srvr $(ask "${bind:-127.0.0.1}" "$port")"
+    [ -z "$port" ] || examine "${bind:-127.0.0.1}" "$port"
   elif [ -f "$7" ]; then
     dynamic=$(sed -n 's/^ *dynamicConfigFile *[=:] *//p' "$7" | tail -n 1)
     [ -f "$dynamic" ] && echo "dynamic $(encode "$dynamic") $dynamic"
     apache "$7" "$6"
-    echo "srvr $(ask "$8" "$9")"
-    if [ "$sessions" = yes ]; then
-      begun=$(date +%s%N)
-      echo "session $(session "$8" "$9") $((($(date +%s%N) - begun) / 1000000))"
-    fi
+    examine "$8" "$9"
   fi
   for unit in "/etc/systemd/system/$6" "$HOME/.config/systemd/user/$6"; do
     [ -f "$unit" ] && echo "unit $(encode "$unit")" && break
