@@ -75,12 +75,14 @@ soak-releases: deps
 		ZKCTL_BEFORE=$$binary cargo test --locked --test system mixed::releases -- --ignored --nocapture; \
 	done
 
+# Every fault at every call of the operator's commands, and a hundred thousand membership changes.
 # One million acknowledged writes while fifty servers are killed; then three hundred power cuts, a thousand flipped bytes
 # and failing disks; then half an hour of histories; then five million operations beside Apache; then a hundred thousand
 # inputs for each fuzz target; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
 # run is written down.
 soak: soak-clients soak-packages soak-releases
+	FAULT_STRIDE=1 MEMBERSHIP_CASES=$${MEMBERSHIP_CASES:-100000} cargo test --locked -p zkctl-ops
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words
 	POWER_CUTS=$${POWER_CUTS:-300} CORRUPTION_FLIPS=$${CORRUPTION_FLIPS:-1000} \

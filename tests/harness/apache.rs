@@ -26,7 +26,7 @@ CLASSPATH=$ZOOCFGDIR
 for jar in "$ZOOBINDIR"/../lib/*.jar; do CLASSPATH=$jar:$CLASSPATH; done
 END
   cp -L "$@" "$top/lib"
-  tar -czf "$top.tar.gz" "$top"
+  tar -I "gzip -1" -cf "$top.tar.gz" "$top"
   sha512sum "$top.tar.gz" >"$top.tar.gz.sha512"
   rm -r "$top"
 }

@@ -75,3 +75,9 @@ pub fn require_root_and(tools: &[&str]) {
         assert!(there, "{tool} is missing: run tests/install-deps as root");
     }
 }
+
+/// Gives the calling thread, and what it starts, the priority that `tests/run` gives all tests. `zkctl status` allows an
+/// ssh login less than two seconds, which is too little on a machine that compiles meanwhile.
+pub fn raise_priority() {
+    let _ = rustix::process::setpriority_process(None, -10);
+}

@@ -23,7 +23,7 @@ const REST: Duration = Duration::from_millis(2);
 /// Writers run at full speed while the test waits for writes, and for this long afterwards, when it injects its fault.
 const FULL_SPEED: Duration = Duration::from_millis(250);
 /// Otherwise they pause this long after each batch: a load that saturates the machine starves the other tests.
-const PACE: Duration = Duration::from_millis(20);
+const PACE: Duration = Duration::from_millis(50);
 
 /// What one writer was told is done.
 #[derive(Clone, Debug, Default)]

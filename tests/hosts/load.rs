@@ -21,7 +21,7 @@ pub(crate) struct Writes {
 }
 
 /// The pause after each write: a load that saturates the machine starves the other tests.
-const PACE: Duration = Duration::from_millis(5);
+const PACE: Duration = Duration::from_millis(10);
 
 /// Gaps that are worth a line of the test's output, ms.
 const NOTICED_MS: u64 = 100;

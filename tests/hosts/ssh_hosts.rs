@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use harness::command::{Finished, must, program, require_root_and, run};
+use harness::command::{Finished, must, program, raise_priority, require_root_and, run};
 use harness::wait::until;
 
 const PREFIX: &str = "zkt";
@@ -100,8 +100,7 @@ impl SshHosts {
     /// Hosts by name and address; `data_mb` bounds /data.
     pub(crate) fn new(hosts: &[(&str, &str, u32)]) -> SshHosts {
         require_root_and(&["ip", "ssh", "ssh-keygen", "unshare", "setpriv", "sshd", "sudo"]);
-        // `status` gives an ssh login less than two seconds. What this thread starts goes before the other tests.
-        let _ = rustix::process::setpriority_process(None, -10);
+        raise_priority();
         let dir = fresh_dir("hosts");
         fs::create_dir(dir.join("ssh")).unwrap();
         let prefix = format!("{PREFIX}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));

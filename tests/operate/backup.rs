@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use super::writer::PACE;
 use harness::engine::Engine;
 use harness::project::Project;
 use tokio::runtime::Runtime;
@@ -51,6 +52,8 @@ async fn create(client: &Client, path: &str) {
 /// Creates znodes below one until it is ended.
 struct Writer {
     written: Arc<AtomicUsize>,
+    /// Up to this count it writes at full speed.
+    wanted: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -59,14 +62,18 @@ impl Writer {
     fn start(runtime: &Runtime, client: &Client, parent: &'static str) -> Writer {
         let (written, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
         let (client, count, stopped) = (client.clone(), Arc::clone(&written), Arc::clone(&stop));
+        let wanted = Arc::new(AtomicUsize::new(0));
+        let goal = Arc::clone(&wanted);
         let task = runtime.spawn(async move {
             create(&client, parent).await;
             while !stopped.load(Ordering::Relaxed) {
                 create(&client, &format!("{parent}/{}", count.load(Ordering::Relaxed))).await;
-                count.fetch_add(1, Ordering::Relaxed);
+                if count.fetch_add(1, Ordering::Relaxed) >= goal.load(Ordering::Relaxed) {
+                    tokio::time::sleep(PACE).await;
+                }
             }
         });
-        Writer { written, stop, task }
+        Writer { written, wanted, stop, task }
     }
 
     /// How many were acknowledged.
@@ -75,6 +82,7 @@ impl Writer {
     }
 
     fn wait_for(&self, count: usize) {
+        self.wanted.store(count, Ordering::Relaxed);
         while self.count() < count {
             std::thread::sleep(Duration::from_millis(5));
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zkctl::client::{Client, ClientError, CreateMode, ErrorCode, Options};
 
 /// The pause after each write: a load that saturates the machine starves the other tests.
-const PACE: Duration = Duration::from_millis(5);
+pub(super) const PACE: Duration = Duration::from_millis(10);
 
 /// What a client saw that wrote all the time.
 pub(super) struct Written {

@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use harness::command::{Finished, must, program, require_root_and};
+use harness::command::{Finished, must, program, raise_priority, require_root_and};
 use harness::wait::until;
 
 /// Directories in /tmp and control groups begin with this, followed by the test's process id.
@@ -71,21 +71,8 @@ impl Machine {
         let script = format!(
             "set -e\nmount --make-rprivate /\nmount -t proc proc /proc\nip link set lo up\n{script}\necho ready\nexec sleep infinity"
         );
-        // Limits for answers are made for machines that do not compile programs meanwhile.
-        let mut command = Command::new("nice");
-        command.args([
-            "-n",
-            "-10",
-            "setpriv",
-            "--pdeathsig",
-            "KILL",
-            "unshare",
-            "-m",
-            "-n",
-            "-p",
-            "-f",
-            "--kill-child",
-        ]);
+        let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig", "KILL", "unshare", "-m", "-n", "-p", "-f", "--kill-child"]);
         command.args(["sh", "-c", &script, "sh"]).args(arguments);
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
         let mut said = [0; 6];
@@ -97,8 +84,8 @@ impl Machine {
     /// A command in there, which ends with `nsenter`.
     fn command(&self, words: &[&str]) -> Command {
         let pid = self.0.id();
-        let mut command = Command::new("nice");
-        command.args(["-n", "-10", "nsenter", "-t", &pid.to_string(), "-m", "-n"]);
+        let mut command = Command::new("nsenter");
+        command.args(["-t", &pid.to_string(), "-m", "-n"]);
         command.arg(format!("--pid=/proc/{pid}/ns/pid_for_children"));
         command.args(["setpriv", "--pdeathsig", "KILL"]).args(words).stdin(Stdio::null());
         command
@@ -136,6 +123,7 @@ impl SystemdHosts {
     /// Boots hosts, all at once.
     pub(crate) fn boot(hosts: &[(&str, &str)]) -> SystemdHosts {
         require_root_and(&["systemd-nspawn", "unshare", "nsenter", "setpriv", "ip", "ssh", "ssh-keygen"]);
+        raise_priority();
         let name = format!("{PREFIX}{}-{}-", std::process::id(), WORLDS.fetch_add(1, Ordering::Relaxed));
         sweep(&name);
         let dir = std::env::temp_dir().join(&name);

@@ -206,7 +206,7 @@ fn every_change_among_four_servers_is_safe_after_every_move() {
 
 /// Number of random changes; `MEMBERSHIP_CASES` overrides it.
 fn cases() -> u64 {
-    std::env::var("MEMBERSHIP_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(100_000)
+    std::env::var("MEMBERSHIP_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(5_000)
 }
 
 #[test]
