@@ -180,7 +180,7 @@ mod tests {
             nodes: vec![row("zk1"), row("zk2")],
         };
         let header = |width: Option<u16>| {
-            let text = super::text(&all, false, false, width);
+            let text = text(&all, false, false, width);
             let widest = text.lines().map(|l| l.chars().count()).max().unwrap();
             assert!(width.is_none_or(|w| widest <= w.into()), "{text}");
             text.lines().next().unwrap().split_whitespace().map(str::to_owned).collect::<Vec<_>>().join(" ")
@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(header(Some(60)), "NODE ID MODE STATE WRITES ZXID");
         let mut mixed = all.clone();
         mixed.nodes[0].version = Some("Apache 3.8.0".into());
-        let text = super::text(&mixed, false, false, Some(100));
+        let text = text(&mixed, false, false, Some(100));
         assert!(
             text.contains("Apache 3.8.0") && text.lines().all(|line| line.chars().count() <= 100),
             "{text}"
