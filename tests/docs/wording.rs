@@ -1,6 +1,7 @@
 //! The manual uses the field's own terms, is short, and keeps no diary.
 
 use super::{assert_none, pages, read};
+use harness::project::Project;
 
 /// What operators search for, and the page of docs/operating that must have it in a heading.
 const TERMS: &[(&str, &str)] = &[
@@ -69,6 +70,21 @@ fn the_manual_has_no_private_phrases() {
     assert_eq!(private_phrases("", "It is gone for\ngood. Verbose verbs.").len(), 2);
     let pages = pages().into_iter().filter(|page| page.path != "docs/internals/mutants.md");
     assert_none(&pages.flat_map(|page| private_phrases(&page.path, &page.prose())).collect::<Vec<_>>());
+}
+
+/// The man pages hold the help of every command.
+#[test]
+fn the_help_has_no_private_phrases() {
+    let project = Project::empty("docs-help");
+    let mut problems = private_phrases("zkctl --help", &project.expect("--help", 0));
+    project.expect("man man", 0);
+    let man_pages = super::files(&project.path.join("man"), "1");
+    assert!(man_pages.len() > 30, "{man_pages:?}");
+    for file in man_pages {
+        let text = std::fs::read_to_string(&file).unwrap().replace("\\-", "-").replace("\\*(Aq", "'");
+        problems.extend(private_phrases(&file.file_name().unwrap().to_string_lossy(), &text));
+    }
+    assert_none(&problems);
 }
 
 #[test]
