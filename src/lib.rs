@@ -1,14 +1,47 @@
 //! zkctl: a complete ZooKeeper server, and the tool that operates ensembles of it.
+//!
+//! | to | use |
+//! |---|---|
+//! | read, write and watch znodes on zkctl or Apache ZooKeeper | [`client`] |
+//! | parse and check a zoo.cfg | [`config`] |
+//! | read snapshots, txn logs and backups | [`tools`], and [`format`](mod@format) for their records |
+//! | run a server in this process | [`runtime::serve`] |
+//!
+//! Modules that these docs do not show are public for zkctl's own tests. They keep working from release to release too.
+//!
+//! # Example
+//!
+//! Read a zoo.cfg, and count the children of `/` on that server:
+//!
+//! ```
+//! use zkctl::client::{Client, ClientError, Options};
+//! use zkctl::config::{Draft, MyId};
+//!
+//! async fn count_children(port: u16) -> Result<usize, ClientError> {
+//!     let client = Client::connect(vec![("localhost".into(), port)], Options::default()).await?;
+//!     let children = client.children("/").await?;
+//!     client.close().await?;
+//!     Ok(children.len())
+//! }
+//!
+//! let draft = Draft::read("zoo.cfg", "dataDir=/var/lib/zookeeper\nclientPort=2181\n", &[]);
+//! let (config, _warnings) = draft.finish(MyId::Unchecked, None)?;
+//! assert_eq!(config.client.map(|address| address.port), Some(2181));
+//! // On a tokio runtime: count_children(2181).await
+//! # Ok::<(), zkctl::config::ConfigErrors>(())
+//! ```
 
+#[doc(hidden)]
 pub mod cli;
 mod compat;
 
 pub use compat::*;
-pub use zkctl_client as client;
-pub use zkctl_core::{auth, pipeline, server, session, storage, tree, zab};
-pub use zkctl_ops as ops;
-pub use zkctl_proto::{config, ids, jute, keyed_map, limits, mutants, prng, time, wire, zxid};
+#[doc(inline)]
+pub use zkctl_proto::{config, ids, jute, time, zxid};
+#[doc(inline)]
 pub use zkctl_runtime as runtime;
-pub use zkctl_security as tls;
-pub use zkctl_web as ui;
-pub use zkctl_web_assets as page;
+#[doc(hidden)]
+pub use {
+    zkctl_proto::{keyed_map, mutants, prng},
+    zkctl_security as tls, zkctl_web as ui, zkctl_web_assets as page,
+};

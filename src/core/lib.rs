@@ -11,6 +11,7 @@
 //! (`clippy.toml` lists what is banned), so the simulator runs the same code as `zkctl-runtime`.
 
 pub mod auth;
+mod compat;
 pub mod pipeline;
 pub mod server;
 pub mod session;

@@ -19,6 +19,7 @@ pub mod backup;
 pub mod certificates;
 pub mod check;
 mod clock;
+mod compat;
 mod engine;
 pub mod event;
 pub mod execute;

@@ -2,6 +2,7 @@
 //!
 //! This crate converts between bytes and typed values. It opens no file or socket and reads no clock.
 
+mod compat;
 pub mod config;
 pub mod format;
 pub mod ids;

@@ -78,11 +78,7 @@ impl HostLock {
 
     /// Locks all of these directories or none; an error carries the index of the directory that failed. One process
     /// holds all the locks, because sshd limits the sessions per connection.
-    pub(super) async fn take(
-        remote: &Remote,
-        dirs: &[&str],
-        who: &str,
-    ) -> Result<HostLock, (usize, LockError)> {
+    pub async fn take(remote: &Remote, dirs: &[&str], who: &str) -> Result<HostLock, (usize, LockError)> {
         HostLock::take_within(remote, dirs, who, TAKE_TIMEOUT).await
     }
 

@@ -116,7 +116,7 @@ impl Program {
     }
 
     /// Copies it to a host; nothing is left behind when that fails.
-    pub(super) async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
+    pub async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
         let file = Engine::of_release(&self.release).profile().package_file;
         let command = Command::script(SCRIPT, [base, &self.release, &self.sha256, file])
             .input(Input::File(self.file.clone()))
