@@ -1,0 +1,22 @@
+//! Holds this build against the record of every release: what worked then works now, and what was stored opens.
+//!
+//! A record is a directory here, named for the release's commit and written by `record.py`. Records are never edited.
+//! What cannot be kept is listed in `breaks.rs`.
+//!
+//! | file of a record | holds | checked by |
+//! |---|---|---|
+//! | `commands.txt` | commands, flags, enumerated values | `commands` |
+//! | `settings.txt` | keys of zoo.cfg and inventories, environment variables | `settings` |
+//! | `session.txt` | exit codes, JSON keys, metrics and HTTP routes of a local ensemble | `session` |
+//! | `library.rs` | the library's public items | `library` |
+//! | `project.tar.gz` `znodes.txt` `backup.tar.gz` | data directories, host state, inventory, a backup | `stored` |
+
+#![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+
+mod breaks;
+mod commands;
+mod library;
+mod record;
+mod session;
+mod settings;
+mod stored;

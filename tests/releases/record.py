@@ -1,0 +1,52 @@
+#!/usr/bin/env python3
+"""Writes the record of a release into tests/releases/COMMIT, against which `cargo test` holds every later build.
+
+It needs the ports 11811 to 11850 of this machine.
+"""
+
+import argparse
+import subprocess
+from pathlib import Path
+
+from recorder import commands, library, project, session, settings, stored
+
+HERE = Path(__file__).resolve().parent
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("commit", help="the release, as the abbreviated hash that names its record")
+    parser.add_argument("--binary", type=Path, help="its binary; built from git unless given")
+    parser.add_argument("--rustdoc", type=Path, help="a directory with its rustdoc JSON; made unless given")
+    arguments = parser.parse_args()
+
+    def build(mode: str) -> Path:
+        done = subprocess.run([HERE / "build", arguments.commit, mode], stdout=subprocess.PIPE, text=True, check=False)
+        if done.returncode != 0:
+            raise SystemExit(done.returncode)
+        return Path(done.stdout.strip())
+
+    sources = build("--sources")
+    binary = (arguments.binary or build("--unoptimised")).resolve()
+    if not binary.is_file():
+        parser.error(f"--binary: {binary} is no file")
+    directory = HERE / arguments.commit
+    directory.mkdir(exist_ok=True)
+
+    (directory / "library.rs").write_text(library.record(arguments.rustdoc or library.document(sources)))
+    others = [file.read_text() for file in sorted(HERE.glob("*/commands.txt")) if file.parent != directory]
+    with project.temporary(binary) as empty:
+        known_commands = commands.record(empty, sources, others)
+        known_settings = settings.record(empty, sources)
+    (directory / "commands.txt").write_text(known_commands)
+    (directory / "settings.txt").write_text(known_settings)
+
+    inventory = project.inventory(has_http="inventory nodes.admin_port" in known_settings)
+    (directory / "session.txt").write_text(session.record(binary, (HERE / "scenario.txt").read_text(), inventory))
+    with project.temporary(binary) as empty:
+        stored.record(empty, inventory, "\nzkctl backup\n" not in known_commands, directory)
+    print(f"Recorded in {directory}. A new record needs its line in {HERE / 'library.rs'}.")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,48 @@
+//! The records of releases, and the verdict on what a build has lost of them.
+
+use std::path::PathBuf;
+use std::{fs, thread};
+
+use crate::breaks::BEHAVIOUR;
+
+/// The record of one release.
+pub(crate) struct Record {
+    pub(crate) commit: String,
+    pub(crate) directory: PathBuf,
+}
+
+impl Record {
+    pub(crate) fn all() -> Vec<Record> {
+        let entries = fs::read_dir(harness::paths::root().join("tests/releases")).unwrap().flatten();
+        let records: Vec<Record> = entries
+            .map(|entry| Record { commit: entry.file_name().into_string().unwrap(), directory: entry.path() })
+            .filter(|record| record.commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
+            .collect();
+        assert!(records.len() >= 2, "a record is missing in tests/releases");
+        records
+    }
+
+    /// The lines of one of its files, without comments and empty lines.
+    pub(crate) fn lines(&self, file: &str) -> Vec<String> {
+        let text = fs::read_to_string(self.directory.join(file)).unwrap();
+        let lines: Vec<String> =
+            text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(Into::into).collect();
+        assert!(!lines.is_empty(), "{}/{file} is empty", self.commit);
+        lines
+    }
+}
+
+/// Runs `lost` for all records concurrently, and fails with whatever it returns that `breaks.rs` does not list.
+#[track_caller]
+pub(crate) fn nothing_is_lost(lost: impl Fn(&Record) -> Vec<String> + Sync) {
+    let unlisted = |record: &Record| -> Vec<String> {
+        let lines = lost(record).into_iter().map(|line| format!("{}: {line}", record.commit));
+        lines.filter(|line| !BEHAVIOUR.contains(&line.as_str())).collect()
+    };
+    let records = Record::all();
+    let lines: Vec<String> = thread::scope(|scope| {
+        let threads: Vec<_> = records.iter().map(|record| scope.spawn(|| unlisted(record))).collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
+    assert!(lines.is_empty(), "this build has lost what a release had; restore it:\n{}", lines.join("\n"));
+}

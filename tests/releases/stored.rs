@@ -1,0 +1,141 @@
+//! What each release stored still opens: data directories, member lists, host state, the inventory, and its backup.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
+use std::path::{Path, PathBuf};
+
+use harness::command::must;
+use harness::project::{INVENTORY, Project};
+use harness::run_dir::fresh_dir;
+use harness::{paths, wait};
+use zkctl::client::{Client, Options, Stat};
+
+use crate::record::Record;
+
+/// zk1's client port in every record. Checksums in the stored files cover the ports, so they cannot be changed.
+const FIRST_PORT: u16 = 11811;
+
+/// Waits until no other run of this test uses the recorded ports.
+fn reserve_ports() -> UnixListener {
+    let name = SocketAddr::from_abstract_name("zkctl-test-ports-of-records").unwrap();
+    wait::until("another run has released the ports", || UnixListener::bind_addr(&name).ok())
+}
+
+fn files_below(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).unwrap().flatten();
+    entries
+        .flat_map(|entry| match entry.file_type().unwrap() {
+            kind if kind.is_dir() => files_below(&entry.path()),
+            kind if kind.is_file() => vec![entry.path()],
+            _ => Vec::new(),
+        })
+        .collect()
+}
+
+/// The project as the release left it, with this build in place of the release's binary.
+fn unpack(record: &Record) -> Project {
+    let project = Project::at(fresh_dir("stored"), FIRST_PORT);
+    for port in project.ports {
+        let is_free = || TcpListener::bind(("127.0.0.1", port)).is_ok();
+        wait::until(&format!("port {port}, which the records need, is free"), is_free);
+    }
+    let (archive, directory) = (record.directory.join("project.tar.gz"), project.path.to_str().unwrap());
+    must("tar", &["-xzmf", archive.to_str().unwrap(), "-C", directory]);
+    let mut binary: Option<PathBuf> = None;
+    for file in files_below(&project.path) {
+        if file.ends_with("zkctl") {
+            fs::remove_file(&file).unwrap();
+            match &binary {
+                Some(first) => fs::hard_link(first, &file).unwrap(),
+                // A process that another thread starts would inherit a file that this one has open for writing.
+                None => drop(must("cp", &[paths::zkctl().to_str().unwrap(), file.to_str().unwrap()])),
+            }
+            binary = Some(file);
+        } else if let Some(text) = fs::read_to_string(&file).ok().filter(|text| text.contains("{project}")) {
+            fs::write(&file, text.replace("{project}", directory)).unwrap();
+        }
+    }
+    project
+}
+
+/// One line of `znodes.txt`.
+async fn describe(client: &Client, path: &str) -> String {
+    let (data, stat) = client.get_data(path, false).await.unwrap();
+    let data: String = data.map_or("null".into(), |bytes| bytes.iter().map(|b| format!("{b:02x}")).collect());
+    let acl = client.acl(path).await.unwrap().0;
+    let acl: Vec<String> =
+        acl.iter().map(|item| format!("{}:{}:{}", item.perms, item.scheme, item.id)).collect();
+    let Stat { czxid, mzxid, ctime, mtime, version, cversion, aversion, pzxid, .. } = stat;
+    let sizes = format!("{} {} {}", stat.ephemeral_owner, stat.data_length, stat.num_children);
+    let stat = format!("{czxid} {mzxid} {ctime} {mtime} {version} {cversion} {aversion} {sizes} {pzxid}");
+    [path, &data, &acl.join(","), &stat].join("\t")
+}
+
+/// All znodes of one server but `/zookeeper/config`.
+async fn znodes(server: (String, u16)) -> Vec<String> {
+    let client = Client::connect(vec![server], Options::default()).await.unwrap();
+    let (mut lines, mut paths) = (Vec::new(), vec!["/".to_owned()]);
+    while let Some(path) = paths.pop() {
+        lines.push(describe(&client, &path).await);
+        let mut names = client.children(&path).await.unwrap();
+        names.sort();
+        let children = names.iter().rev().map(|name| format!("{}/{name}", path.trim_end_matches('/')));
+        paths.extend(children.filter(|child| child != "/zookeeper/config"));
+    }
+    client.close().await.unwrap();
+    lines
+}
+
+#[track_caller]
+fn assert_recorded_znodes(project: &Project, record: &Record) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    for server in project.servers() {
+        let about = format!("znodes of {} on port {}", record.commit, server.1);
+        assert_eq!(runtime.block_on(znodes(server)), record.lines("znodes.txt"), "{about}");
+    }
+}
+
+/// Files that a takeover must leave as they are, or only append to.
+fn lasting_files(project: &Project) -> Vec<(PathBuf, String)> {
+    let names = [INVENTORY, "myid", "zkctl.database", "audit.log"];
+    let files = files_below(&project.path).into_iter().filter(|file| names.iter().any(|n| file.ends_with(n)));
+    files.map(|file| (file.clone(), fs::read_to_string(file).unwrap())).collect()
+}
+
+#[test]
+fn a_stopped_ensemble_is_taken_over_with_all_its_znodes() {
+    let _ports = reserve_ports();
+    for record in Record::all() {
+        let project = unpack(&record);
+        let before = lasting_files(&project);
+        let status = project.json("status");
+        let states: Vec<_> = status["nodes"].as_array().unwrap().iter().map(|node| &node["state"]).collect();
+        assert_eq!(states, ["stopped"; 3], "{}: {status}", record.commit);
+
+        let deployed = project.json("deploy --yes");
+        assert_eq!(deployed["plan"]["initialize"], false, "{}: {deployed}", record.commit);
+        assert_eq!(deployed["done"], true, "{}: {deployed}", record.commit);
+        project.wait_until_healthy();
+        assert_recorded_znodes(&project, &record);
+        project.expect("deploy --dry-run --exit-code", 0);
+        for (file, text) in before {
+            assert!(fs::read_to_string(&file).unwrap().starts_with(&text), "{} has changed", file.display());
+        }
+    }
+}
+
+#[test]
+fn a_backup_verifies_and_restores() {
+    // The first release made no backups.
+    for record in Record::all().iter().filter(|record| record.commit != "29a6d4f") {
+        let project = Project::new("restored");
+        fs::copy(record.directory.join("backup.tar.gz"), project.path.join("backup.tar.gz")).unwrap();
+        project.expect("backup verify backup.tar.gz", 0);
+        project.expect("deploy --yes", 0);
+        project.expect("restore backup.tar.gz --yes --confirm local", 0);
+        project.wait_until_healthy();
+        assert_recorded_znodes(&project, record);
+    }
+}
