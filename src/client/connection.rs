@@ -24,7 +24,6 @@ pub(super) struct Identity {
     pub(super) has_written: bool,
 }
 
-/// The result of a handshake.
 pub(super) enum Handshake {
     /// This server now serves the session.
     Attached(Stream, ConnectResponse),
@@ -32,7 +31,6 @@ pub(super) enum Handshake {
     Expired,
 }
 
-/// Why a server does not serve the session.
 pub(super) struct Refusal {
     pub(super) reason: String,
     /// Whether there was a connection, and the server ended it or answered something else.
@@ -117,7 +115,6 @@ pub(super) fn framed(body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-/// Reads the payload of one frame.
 pub(super) async fn read_frame(stream: &mut (impl AsyncReadExt + Unpin)) -> std::io::Result<Vec<u8>> {
     let length = stream.read_i32().await?;
     let length =

@@ -48,16 +48,12 @@ pub enum Event {
     },
     /// The servers have ended the session and deleted its ephemerals. The client is opening a new session.
     Expired {
-        /// Id of the session that has ended.
         session: i64,
         /// Whether only servers that answer reads have served it, so that it had no ephemerals.
         read_only: bool,
     },
     /// A server refused an identity that an earlier one had accepted. The client will not present it again.
-    AuthFailed {
-        /// The scheme of the identity.
-        scheme: String,
-    },
+    AuthFailed { scheme: String },
     /// A watch has fired.
     Fired {
         kind: EventKind,
@@ -69,12 +65,11 @@ pub enum Event {
     Removed { kind: WatchKind, path: String },
 }
 
-/// State of the connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Link {
     /// The client is trying one server after the other. The text tells why the last attempt failed.
     Connecting(String),
-    /// Each server has shown that it does not take this client as it connects. The client goes on trying.
+    /// Every server has rejected this client's TLS mode. The client keeps trying.
     Refused(String),
     /// Requests can be sent.
     Connected {
@@ -104,7 +99,7 @@ pub(super) struct Request {
     pub(super) answer: oneshot::Sender<Answer>,
 }
 
-/// Sends a part of what is unsent, or when nothing is, what the encryption still holds.
+/// Sends some of the unsent bytes or, if there are none, flushes the TLS buffer.
 async fn send(
     writer: &mut WriteHalf<Stream>,
     unsent: &mut BytesMut,
@@ -119,7 +114,6 @@ async fn send(
     Ok(())
 }
 
-/// Why a connection ended.
 enum End {
     Lost,
     Closed,
@@ -132,8 +126,7 @@ struct InFlight {
     answer: oneshot::Sender<Answer>,
 }
 
-/// Requests that have been sent and not answered. `auth` requests have a queue of their own, since servers answer them
-/// before earlier requests.
+/// Requests in flight. `auth` requests have their own queue, since servers answer them out of order.
 #[derive(Default)]
 struct Waiting {
     requests: VecDeque<InFlight>,
@@ -155,7 +148,7 @@ pub(super) struct Driver {
     /// Bodies of accepted `auth` requests, repeated on each new connection.
     pub(super) identities: Vec<Vec<u8>>,
     pub(super) watches: SharedWatches,
-    /// Why servers cannot accept this client, whatever else happens, and how many of them.
+    /// A mismatch of TLS mode, which no retry can fix, and how many servers have shown it.
     mismatch: Option<(&'static str, usize)>,
 }
 

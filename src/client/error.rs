@@ -5,7 +5,6 @@ use thiserror::Error;
 use zkctl_proto::jute;
 use zkctl_proto::wire::errcode::ErrorCode;
 
-/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ClientError {
     #[error("the server answered {0}")]
@@ -18,12 +17,11 @@ pub enum ClientError {
     /// The client could not connect in time.
     #[error("no answer within {ms} ms ({last})")]
     TimedOut {
-        /// How long the client tried, in milliseconds.
         ms: u64,
         /// Why the last attempt failed.
         last: String,
     },
-    /// No server takes this client as it connects.
+    /// No server accepts this client's TLS mode.
     #[error("{0}")]
     Refused(String),
     #[error("the client is closed")]

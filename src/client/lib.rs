@@ -1,24 +1,10 @@
-//! An async ZooKeeper client for the operator's commands: sessions, operations, watches, four-letter words.
+//! An async ZooKeeper client: sessions, operations, watches, four-letter words. It does not support SASL.
 //!
-//! All requests go through one connection, without waiting for each other's answers. When the connection is lost, the
-//! client connects to the next server, and sets up session, identities and watches again there. Requests that were in
-//! flight fail with `ConnectionLoss`: the client cannot know whether they were executed.
+//! Requests are pipelined over one connection. When the connection is lost, the client connects to the next server, and
+//! restores session, identities and watches there. Requests that were in flight fail with `ConnectionLoss`: the client
+//! cannot know whether they were executed.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `servers` | server lists as users write them, chroot included |
-//! | `path` | checks znode paths |
-//! | `session` | the handle `Client`: options, how long a call waits for a connection, which calls are repeated |
-//! | `operations` | a method of `Client` for each operation |
-//! | `driver` | the task behind the handles: connecting, requests in flight, pings |
-//! | `connection` | handshake and frames |
-//! | `stream` | the connection itself, encrypted or not |
-//! | `watches` | the watches that servers hold for this client |
-//! | `word` | four-letter words |
-//! | `port` | whether a server takes connections with or without TLS |
-//! | `bench`, `shell` | the load generator and the commands of `zkctl shell` |
-//!
-//! Deliberately absent: SASL.
+//! Start with [`Client`]. `bench` is the load generator, and `shell` holds the commands of `zkctl shell`.
 
 pub mod bench;
 mod connection;

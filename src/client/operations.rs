@@ -51,7 +51,6 @@ impl CreateMode {
     }
 }
 
-/// A znode to create.
 #[derive(Clone, Copy, Debug)]
 pub struct NewZnode<'a> {
     pub path: &'a str,
@@ -193,7 +192,7 @@ impl Client {
         self.multi(request).await
     }
 
-    /// Has the ensemble decide on a write that changes nothing. No audit log names it.
+    /// Commits a write that changes nothing. It appears in no audit log.
     pub async fn write_nothing(&self) -> Result<(), ClientError> {
         let request = body(|out| {
             MultiOp::Check(PathIntRequest { path: "/zookeeper", value: -1 }).encode(out);
@@ -202,7 +201,7 @@ impl Client {
         self.multi(request).await
     }
 
-    /// Sends deletes and checks, and looks whether they were done.
+    /// Sends a multi of deletes and checks, and returns the first error.
     async fn multi(&self, request: Vec<u8>) -> Result<(), ClientError> {
         let answer = self.send(OpCode::Multi, request).await?;
         let mut reader = Reader::new(&answer);
@@ -316,8 +315,7 @@ impl Client {
         Ok(Stat::read(&mut Reader::new(&answer))?)
     }
 
-    /// Waits until the server has caught up with the leader. Reads after it see all writes that were acknowledged
-    /// before.
+    /// Waits until the server has caught up with the leader. Later reads see all writes acknowledged before.
     pub async fn sync(&self, path: &str) -> Result<(), ClientError> {
         let path = self.with_chroot(path)?;
         self.send(OpCode::Sync, body(|out| jute::put_string(out, &path))).await.map(|_| ())

@@ -16,7 +16,6 @@ use super::word::{WordError, four_letter_word};
 const ALERT: u8 = 0x15;
 const HANDSHAKE: u8 = 0x16;
 
-/// How long a server may take to say something.
 const ANSWER: Duration = Duration::from_secs(1);
 
 /// Whether a server takes only connections with TLS at this port. `None` if that cannot be seen, such as when it does not run.
@@ -27,7 +26,7 @@ pub async fn takes_only_tls(host: &str, port: u16) -> Option<bool> {
     }
 }
 
-/// What is the matter if a server has closed the connection of a client that uses TLS, or does not.
+/// Explains a closed connection if client and server disagree on TLS.
 pub async fn mismatch((host, port): &(String, u16), uses_tls: bool) -> Option<&'static str> {
     if uses_tls {
         let takes_none = takes_plain(host, *port).await? && !speaks_tls(host, *port).await;

@@ -5,10 +5,8 @@ use std::str::FromStr;
 
 use super::path;
 
-/// The client port of a server that is listed without one.
 const DEFAULT_PORT: u16 = 2181;
 
-/// A parsed server list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerList {
     /// Hosts and client ports, in the order in which they are tried.

@@ -14,7 +14,6 @@ use super::stream::Tls;
 use super::watches::{Effect, SharedWatches};
 use zkctl_proto::wire::opcode::OpCode;
 
-/// Timeouts and other options of a client.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The session timeout to ask for.
@@ -99,7 +98,6 @@ impl Client {
         self.session
     }
 
-    /// State of the connection.
     pub fn link(&self) -> Link {
         self.link.borrow().clone()
     }

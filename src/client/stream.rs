@@ -13,14 +13,13 @@ use tokio_rustls::TlsConnector;
 use zkctl_proto::config::TlsSettings;
 use zkctl_security::{ReadFile, Secrets, check_names};
 
-/// What both kinds of connection can do.
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 pub(super) type Stream = Box<dyn Duplex>;
 
-/// How to speak TLS with the servers.
+/// TLS configuration of a client.
 #[derive(Clone)]
 pub struct Tls {
     config: Arc<ClientConfig>,
@@ -42,13 +41,13 @@ impl Tls {
         Ok(Tls { config: Secrets::load(settings, read)?.dial, checks_names: settings.checks_names })
     }
 
-    /// For connections that are not this client's.
+    /// The rustls configuration, for connections that the caller makes itself.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.config)
     }
 }
 
-/// Connects to a server; with `tls`, makes sure that it is this one.
+/// Connects to a server; with `tls`, also verifies its certificate.
 pub(super) async fn connect((host, port): &(String, u16), tls: Option<&Tls>) -> io::Result<Stream> {
     let tcp = TcpStream::connect((host.as_str(), *port)).await?;
     tcp.set_nodelay(true)?;

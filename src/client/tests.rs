@@ -1,4 +1,4 @@
-//! The client beside a server that the test plays.
+//! Tests of the client against a scripted server.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,6 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::connect::ConnectResponse;
 use zkctl_proto::wire::reply::ReplyHeader;
 
-/// The session timeout.
 const SESSION: Duration = Duration::from_secs(9);
 
 /// A server list with the address of a socket on which nothing is answered yet.
@@ -36,7 +35,6 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     stream
 }
 
-/// Answers one request with `body`.
 async fn answer(stream: &mut TcpStream, body: &[u8]) {
     let request = read_frame(stream).await.unwrap();
     let xid = Reader::new(&request).i32().unwrap();

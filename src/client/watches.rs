@@ -17,7 +17,6 @@ pub enum WatchKind {
     Children = 1,
     /// Set by getData and exists.
     Data = 2,
-    /// All kinds.
     Any = 3,
     Persistent = 4,
     /// Persistent, on the znode and everything below it.
@@ -33,19 +32,14 @@ pub(super) enum Effect {
     Exists,
     /// getChildren sets a watch if the znode exists.
     Children,
-    /// addWatch sets a persistent watch.
     Persistent,
-    /// addWatch sets a persistent recursive watch.
     Recursive,
-    /// removeWatches removes watches of this kind.
     Remove(WatchKind),
 }
 
-/// Most bytes of paths in one setWatches request. More paths need several requests, since each must stay below
-/// `jute.maxbuffer`.
+/// Most bytes of paths in one setWatches request, which must stay below `jute.maxbuffer`.
 const REPLAY_BYTES: usize = 128 << 10;
 
-/// The watched paths.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     /// One list for each kind of watch, in the order of setWatches2. Constants such as `DATA` are the indexes.
@@ -101,8 +95,7 @@ impl Watches {
         lists(kind).iter().any(|(list, _)| self.paths[*list].contains(path))
     }
 
-    /// Removes the watches of a kind from a path. Returns the removed kinds, in the order in which Apache ZooKeeper reports
-    /// them.
+    /// Removes the watches of a kind from a path. Returns the removed kinds in Apache ZooKeeper's order.
     pub(super) fn remove(&mut self, kind: WatchKind, path: &str) -> Vec<WatchKind> {
         let mut removed = Vec::new();
         for (list, reported_as) in lists(kind) {

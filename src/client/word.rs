@@ -9,7 +9,6 @@ use tokio::time::timeout;
 
 use super::stream::{Tls, connect};
 
-/// Why there is no answer to a word.
 #[derive(Debug, Error)]
 pub enum WordError {
     /// The connection was refused: no process listens on this port.

@@ -5,7 +5,6 @@ use foldhash::quality::FixedState;
 use hashbrown::HashMap;
 use std::hash::Hash;
 
-/// A hash map for look-ups only.
 #[derive(Clone, Debug)]
 pub struct KeyedMap<K, V> {
     map: HashMap<K, V, FixedState>,
@@ -29,7 +28,6 @@ impl<K: Eq + Hash, V> KeyedMap<K, V> {
         self.map.insert(key, value)
     }
 
-    /// Returns the removed value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         self.map.remove(key)
     }
@@ -38,7 +36,6 @@ impl<K: Eq + Hash, V> KeyedMap<K, V> {
         self.map.contains_key(key)
     }
 
-    /// Returns the value of `key`; if there is none, inserts the one from `make` first.
     pub fn get_or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         self.map.entry(key).or_insert_with(make)
     }

@@ -1,14 +1,13 @@
 //! All limits of the server, each with its reason.
 
-/// Default of `jute.maxbuffer`: the largest packet from a client and the largest single field, in bytes. The same as in
-/// Apache.
+/// Default of `jute.maxbuffer`, as in Apache ZooKeeper: the largest client packet and the largest field, in bytes.
 pub const JUTE_MAX_BUFFER: usize = 0xf_ffff;
 /// Default of `jute.maxbuffer.extrasize`: how much larger than `jute.maxbuffer` a txn may be. A txn is a little larger
 /// than the request it was made from (ZOOKEEPER-3496).
 pub const JUTE_EXTRA: usize = JUTE_MAX_BUFFER;
 /// The largest txn that is proposed or accepted from a peer with the default settings, in bytes.
 pub const TXN_BYTES_MAX: usize = JUTE_MAX_BUFFER + JUTE_EXTRA;
-/// The largest record that is read from a log, a snapshot or a SNAP, in bytes. It only guards against damaged lengths,
+/// The largest record that is read from a log, a snapshot or a SNAP, in bytes. It only guards against corrupt lengths,
 /// and does not depend on `jute.maxbuffer`: a record may have been written with a larger setting.
 pub const RECORD_BYTES_MAX: usize = 512 << 20;
 /// Servers send each other messages of at least this size, in bytes, whatever `jute.maxbuffer` says: member lists can be long.
@@ -45,10 +44,10 @@ pub const ELECTION_HELLO_MS: u64 = 10_000;
 /// How long a server that looks for a leader waits for a voter's first notification on a link, in milliseconds. Then it
 /// opens another link. Voters answer at once, or repeat their notifications every few seconds.
 pub const ELECTION_ANSWER_MS: u64 = 5_000;
-/// How long a server that accepts logins of peers, and does not demand them, waits for one on an election link before it sends
-/// its vote, in milliseconds. Apache's servers begin theirs right after the hello, in a packet of its own.
+/// With optional quorum authentication: how long a server waits for it on an election link before it sends its vote. Apache
+/// ZooKeeper begins to authenticate right after the hello, in a packet of its own.
 pub const ELECTION_LOGIN_MS: u64 = 500;
-/// Interval between warnings about closed links to peers, in milliseconds. Strangers can cause any number of them.
+/// Interval between warnings about closed peer links. Unauthenticated peers can cause any number of them.
 pub const LINK_WARNING_MS: u64 = 10_000;
 /// How many accepted election links may be waiting for their first message. One more closes the oldest. A member's link
 /// waits for one round trip only.
@@ -56,14 +55,12 @@ pub const ELECTION_WITHOUT_HELLO_MAX: usize = 64;
 /// How many election links there may be to servers that are not in our member list. One more closes the oldest. A new
 /// server needs such a link until it is in the list.
 pub const ELECTION_UNLISTED_MAX: usize = 16;
-/// How long to wait for FOLLOWERINFO or OBSERVERINFO on an accepted quorum link, in milliseconds. A learner sends it at
-/// once.
+/// How long to wait for FOLLOWERINFO or OBSERVERINFO on an accepted quorum link. A learner sends it at once.
 pub const QUORUM_HELLO_MS: u64 = 10_000;
 /// How many learners may be joining before their synchronization begins. One more closes the link of the oldest. After
 /// an election, all observers of a large ensemble join at the same time.
 pub const LEARNERS_JOINING_MAX: usize = 256;
-/// Default of `zookeeper.globalOutstandingLimit`: with this many requests in progress, nothing more is read from the
-/// clients that sent them.
+/// Default of `globalOutstandingLimit`: with this many requests in progress, their clients are not read.
 pub const GLOBAL_OUTSTANDING: usize = 1000;
 /// What clients may cost in one turn, in bytes of answers: some ten milliseconds of work. A request costs at least 1 KB
 /// (`server::turn_work`), so these are 8,000 small requests. With fewer, more syncs would be needed for as many writes.
@@ -98,8 +95,7 @@ pub const SNAP_AHEAD_BYTES: usize = 4 << 20;
 pub const PEER_OUT_BYTES_MAX: usize = 256 << 20;
 /// Default of `maxClientCnxns`: connections per client address.
 pub const CLIENT_CONNECTIONS_PER_IP: usize = 60;
-/// Default of `zookeeper.nio.sessionlessCnxnTimeout`: how long a client connection may exist without a session, in
-/// milliseconds.
+/// Default of `nio.sessionlessCnxnTimeout`: how long a client connection may exist without a session.
 pub const SESSIONLESS_MS: u64 = 10_000;
 /// How long the other side may take for a TLS handshake, in milliseconds.
 pub const TLS_HANDSHAKE_MS: u64 = 10_000;
@@ -109,26 +105,22 @@ pub const LISTEN_BACKLOG: i32 = 4096;
 pub const LOG_PREALLOC_BYTES: u64 = 64 << 20;
 /// Average size of log writes, in bytes, from which on new log files are reserved instead of filled with zeros.
 pub const LOG_WRITE_LARGE: u64 = 64 << 10;
-/// The least amount of log between two snapshots, in bytes. Each snapshot begins a new log file, which has to be filled
-/// with zeros first.
+/// The fewest bytes of log between two snapshots: each begins a new log file, which must be zero-filled first.
 pub const SNAPSHOT_LOG_MIN: u64 = 64 << 20;
-/// The largest amount of log between two snapshots, in bytes, even for larger trees. To replay that much at a start
-/// takes about ten seconds.
+/// The most bytes of log between two snapshots, however large the tree. Replaying them takes about ten seconds.
 pub const SNAPSHOT_LOG_MAX: u64 = 1 << 30;
-/// How often free disk space is measured, in milliseconds. It is measured earlier when half of the space above the hard
-/// reserve may have been written since.
+/// How often free disk space is measured; earlier if half the space above the hard reserve may have been used.
 pub const DISK_SPACE_EVERY_MS: u64 = 1000;
 /// At least this many bytes may be written between two such early measurements. Each one costs a system call.
 pub const DISK_SPACE_BYTES_MIN: u64 = 1 << 20;
-/// The hard reserve, in bytes: for two log batches of 4 MB and a piece of a new log file that are being written, and
-/// for small files.
+/// The hard reserve: room for two log batches of 4 MB, a piece of a new log file, and small files.
 pub const DISK_SPACE_HARD_BYTES: u64 = 16 << 20;
 /// On small disks, the hard reserve is only the size of the disk divided by this.
 pub const DISK_SPACE_HARD_SHARE: u64 = 40;
-/// On small disks, the soft mark is only the size of the disk divided by this. Otherwise it leaves space for two log
-/// files and a snapshot above the hard reserve.
+/// On small disks, the soft threshold is the size of the disk divided by this. Otherwise it leaves space for two log files
+/// and a snapshot above the hard reserve.
 pub const DISK_SPACE_SOFT_SHARE: u64 = 10;
-/// Below the soft mark, new log files are allocated with their usual size divided by this.
+/// Below the soft threshold, new log files are allocated with their usual size divided by this.
 pub const DISK_SPACE_SEGMENT_PART: u64 = 8;
 /// Smaller log files are a multiple of this size, in bytes.
 pub const DISK_SPACE_SEGMENT_BLOCK: u64 = 64 << 10;

@@ -12,7 +12,6 @@ use std::cell::Cell;
 
 macro_rules! mutants {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal from $origin:literal,)+) => {
-        /// A known bug.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mutant {
             $($(#[doc = $doc])+ $variant,)+
@@ -20,7 +19,6 @@ macro_rules! mutants {
 
         #[cfg(feature = "mutants")]
         impl Mutant {
-            /// All mutants, in the order of the list.
             pub const ALL: &[Mutant] = &[$(Mutant::$variant),+];
 
             /// The name by which tests choose the bug.
@@ -69,7 +67,7 @@ mutants! {
     /// The file `initialize` stays when a server starts. If the data directory is emptied later, the server trusts it.
     InitializeKept = "initialize_kept" from "zkctl, review",
     /// A new voter that crashes after writing its first snapshot no longer reports that it is new, and a new ensemble
-    /// waits for it for ever.
+    /// waits for it forever.
     FirstSnapshotEndsNew = "first_snapshot_ends_new" from "zkctl, found by the simulator",
     /// acceptedEpoch is not written to disk, so a server forgets its promise when it restarts.
     AcceptedEpochNotWritten = "accepted_epoch_not_written" from "ZOOKEEPER-1653, -2307",
@@ -79,8 +77,8 @@ mutants! {
     /// A leader synchronises its followers without waiting for a quorum of ACKEPOCHs.
     PromisesNotAwaited = "promises_not_awaited" from "Zab, one leader per epoch",
 
-    // --- hand-over of leadership ---
-    /// After a hand-over, a server submits writes again that it has not applied yet.
+    // --- leadership transfer ---
+    /// After a leadership transfer, a server submits writes again that it has not applied yet.
     WritesSubmittedAgain = "writes_submitted_again" from "at most once, hand-over",
 
     // --- reconfig ---
@@ -174,7 +172,7 @@ mutants! {
     // --- recovery ---
     /// An incomplete record at the end of the log is not deleted at the next start.
     TornTailKept = "torn_tail_kept" from "ZOOKEEPER-2560, -2561, -4744",
-    /// Damage among durable txns is treated like an incomplete record at the end: the log is cut there.
+    /// Corruption among durable txns is treated like an incomplete record at the end: the log is cut there.
     CorruptionCutAsTorn = "corruption_cut_as_torn" from "Protocol-aware recovery, FAST 2018",
     /// The checksums of log records are not verified.
     LogChecksumIgnored = "log_checksum_ignored" from "ZOOKEEPER-2560, -4744",

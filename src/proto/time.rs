@@ -34,7 +34,6 @@ pub struct Now {
     pub mono: Millis,
     /// The same as `mono` in microseconds, to measure latencies.
     pub micros: u64,
-    /// For Stat, for logs, and for the age of TTL znodes.
     pub wall: WallMillis,
 }
 

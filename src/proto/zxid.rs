@@ -33,7 +33,6 @@ pub struct Zxid(pub u64);
 impl Zxid {
     /// The zxid of a database without any txn.
     pub const ZERO: Zxid = Zxid(0);
-    /// The last counter that an epoch may use.
     pub const COUNTER_MAX: u32 = u32::MAX;
 
     pub const fn new(epoch: Epoch, counter: u32) -> Zxid {

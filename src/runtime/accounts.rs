@@ -1,4 +1,4 @@
-//! Reads the file with the users that log in by SASL (`java.security.auth.login.config`): clients, and other servers.
+//! Reads the JAAS file (`java.security.auth.login.config`) with the SASL users: clients and other servers.
 
 use super::failure::{ServeFailure, exit_code};
 use super::logging;
@@ -16,7 +16,7 @@ fn refuse(problem: &Problem) -> ServeFailure {
     ServeFailure::new(exit_code::CONFIG, problem.to_string())
 }
 
-/// Bytes that nobody can foresee.
+/// Unpredictable bytes.
 fn secret() -> Result<[u8; 32]> {
     let mut secret = [0; 32];
     getrandom::fill(&mut secret)
@@ -24,7 +24,7 @@ fn secret() -> Result<[u8; 32]> {
     Ok(secret)
 }
 
-/// The users that clients can log in as, and how servers log in at each other. `None`: they do not.
+/// The accounts for client authentication and for quorum authentication. `None`: that kind is off.
 pub(super) fn read(config: &ServerConfig) -> Result<(Option<Accounts>, Option<PeerLogins>)> {
     let Some(file) = &config.logins.jaas_file else { return Ok((None, None)) };
     let text = read_text(Path::new(file), "java.security.auth.login.config")?;

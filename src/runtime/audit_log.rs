@@ -15,7 +15,7 @@ const NAME: &str = "zookeeper_audit.log";
 
 /// Writes the file. Without one the lines go to the server's own log.
 static FILE: OnceLock<NonBlocking> = OnceLock::new();
-/// Writes of which a warning has told that they were lost.
+/// Number of lost lines that a warning has reported already.
 static LOST: AtomicUsize = AtomicUsize::new(0);
 
 /// The audit log of a server that runs. When it is dropped, the last line says that the server has stopped, or could not start.
@@ -49,7 +49,6 @@ impl AuditLog {
         Ok(Some(AuditLog { server_user, serves: AtomicBool::new(false), _writer: guard }))
     }
 
-    /// Records that the server has started.
     pub(super) fn started(&self) {
         self.serves.store(true, Ordering::Relaxed);
         self.of_server("serverStart", "success");
@@ -70,7 +69,7 @@ impl Drop for AuditLog {
     }
 }
 
-/// Writes lines as the original's logging does: `2026-12-31 18:00:00,123 INFO audit.Slf4jAuditLogger: session=...`.
+/// Writes lines as Apache ZooKeeper's logging does: `2026-12-31 18:00:00,123 INFO audit.Slf4jAuditLogger: session=...`.
 pub(super) fn write(lines: &[AuditLine]) {
     let Some(mut file) = FILE.get().cloned() else {
         return lines.iter().for_each(|line| match line.failed {

@@ -1,7 +1,5 @@
-//! Tells the program when it was built: `srvr` says so, and some clients read nothing without it.
-//!
-//! `SOURCE_DATE_EPOCH` (seconds since 1970) stands in for the clock, so that the same sources can give the same
-//! binary. The time is taken anew only when the sources have changed, which is when the program is built anew.
+//! Embeds the build time, which `srvr` reports and some clients require. It is renewed only when sources change.
+//! `SOURCE_DATE_EPOCH` (seconds since 1970) replaces the clock, for reproducible builds.
 
 use std::env;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,7 +1,6 @@
-//! The local socket on which this server takes orders (`wire::order`).
+//! The control socket, on which root and the server's own user send admin commands (`wire::order`).
 //!
-//! Every connection has a thread of its own: some orders take long. The hot loop receives them through a channel and answers
-//! through another. Only root and the server's own user are heard.
+//! Every connection has a thread of its own, since some commands take long. Channels connect it to the hot loop.
 
 use super::history::History;
 use super::inspector::Inspector;
@@ -23,7 +22,7 @@ use zkctl_core::server::{Listing, OrderId};
 use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_through};
 use zkctl_proto::wire::words::{NOT_SERVING, Word};
 
-/// How long a connection may take to say what it wants.
+/// How long a connection may take to send its command.
 const LINE_WAIT: Duration = Duration::from_secs(10);
 
 type Ordered = (Order, Sender<Outcome>);
@@ -37,7 +36,7 @@ pub(super) struct ControlSocket {
 }
 
 impl ControlSocket {
-    /// Opens the socket in `dir`; without one no orders ever arrive. `waker` is called for each order that is the hot loop's.
+    /// Opens the socket in `dir`, if there is one. `waker` is called for each command that the hot loop must handle.
     pub(super) fn start(
         dir: Option<&Path>,
         waker: &Arc<Waker>,
@@ -60,7 +59,6 @@ impl ControlSocket {
         ControlSocket { orders, unanswered: HashMap::new(), next: 0 }
     }
 
-    /// The next order, if there is one.
     pub(super) fn take(&mut self) -> Option<(OrderId, Order)> {
         let (order, sender) = self.orders.try_recv().ok()?;
         self.next += 1;
@@ -70,7 +68,7 @@ impl ControlSocket {
 
     pub(super) fn answer(&mut self, id: OrderId, outcome: Outcome) {
         if let Some(sender) = self.unanswered.remove(&id.0) {
-            // Fails if whoever asked has gone.
+            // Fails if the caller has disconnected.
             let _ = sender.send(outcome);
         }
     }
@@ -88,7 +86,7 @@ fn bind(dir: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// What is answered without the hot loop's orders.
+/// Sources for the read-only commands, which bypass the hot loop's command queue.
 #[derive(Clone)]
 struct Views {
     inspector: Inspector,
@@ -118,7 +116,7 @@ fn listen(
         for stream in listener.incoming().flatten() {
             let (orders, waker, views) = (orders.clone(), Arc::clone(&waker), views.clone());
             let serve = move || {
-                // Whoever asks sees the end of the connection.
+                // On an error the caller sees the connection close.
                 let _ = serve(stream, &orders, &waker, &views);
             };
             let _ = thread::Builder::new().name("order".into()).spawn(serve);

@@ -20,12 +20,10 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{DIGEST_VERSION, Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// Which txns count.
+/// Which txns a point-in-time restore includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// All.
     End,
-    /// Those up to this one.
     Zxid(Zxid),
     /// Those that were proposed up to this time, in milliseconds since 1970.
     Time(i64),
@@ -41,7 +39,6 @@ impl Until {
     }
 }
 
-/// A database in memory.
 pub struct Database {
     tree: Tree,
     sessions: SessionTable,
@@ -55,7 +52,7 @@ struct Logged {
     last: Option<(Zxid, i64)>,
     /// The tree's digest after it.
     digest: Option<u64>,
-    /// Whether others follow.
+    /// Whether later txns were cut off.
     is_cut: bool,
     /// Whether the server with id 255 has opened a session.
     is_of_last_id: bool,
@@ -66,7 +63,7 @@ fn is_of_last_id(session: SessionId) -> bool {
     session.0.to_be_bytes()[0] == 0xff
 }
 
-/// The last zxid that any znode tells of itself.
+/// The highest zxid in any znode's stat.
 fn latest_change(tree: &Tree) -> Zxid {
     let mut paths = vec!["/".to_owned()];
     let mut latest = 0;
@@ -80,15 +77,14 @@ fn latest_change(tree: &Tree) -> Zxid {
     Zxid(latest as u64)
 }
 
-/// How much of a snapshot is written at a time.
 const SLICE: usize = 1 << 20;
 
 impl Database {
-    /// Reads the database in `dir/version-2`, which holds one snapshot, and the log from there on. Deletes txns that do not
-    /// count from the log, and what a server was writing there when the files were copied.
+    /// Reads the database in `dir/version-2`: one snapshot, and the log after it. Deletes txns after `until` from the log,
+    /// and any record that was being written when the files were copied.
     ///
     /// # Errors
-    /// Why the files do not hold the database as it was then.
+    /// The files do not hold the database as it was at `until`.
     pub fn read(dir: &Path, until: Until) -> Result<Database, String> {
         let version_2 = dir.join("version-2");
         let dirs = Directories { base: dir.to_owned(), data: version_2.clone(), log: version_2 };
@@ -195,11 +191,8 @@ impl Database {
     }
 }
 
-/// Cuts the log after the last txn that counts. The newest segment may have been written to while it was copied: it ends
-/// before the first record that is not whole.
-///
-/// # Errors
-/// Another segment is damaged.
+/// Cuts the log after the last included txn. The newest segment may have been copied during a write, so it is cut before
+/// its first incomplete record. Fails if another segment is corrupt.
 fn cut_logs(disk: &mut FsDisk, names: &[String], until: Until) -> Result<Logged, String> {
     let segments = files::all(names, "log");
     let mut logged = Logged::default();
@@ -300,7 +293,7 @@ mod tests {
         assert_eq!(at(Until::Time(i64::MAX)).unwrap(), all);
     }
 
-    /// The newest log may be copied while a server writes it. Damage anywhere else is an error.
+    /// The newest log may be copied while a server writes it. Corruption anywhere else is an error.
     #[test]
     fn what_was_being_written_is_cut_off_and_damage_is_found() {
         for (file, is_torn) in [("log.200000001", true), ("log.200000001", false), ("log.100000001", false)] {

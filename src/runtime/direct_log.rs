@@ -17,7 +17,6 @@ const BLOCK: usize = 4096;
 /// The most bytes of one write.
 const STAGE: usize = 1 << 20;
 
-/// Offset of the block that contains `offset`.
 fn block_of(offset: u64) -> u64 {
     offset & !(BLOCK as u64 - 1)
 }
@@ -51,10 +50,7 @@ pub(super) fn is_refusal(error: &io::Error) -> bool {
     error.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error())
 }
 
-/// Writes `len` zeros at `offset`; creates the file if it is missing.
-///
-/// # Errors
-/// One for which `is_refusal` is true if `offset` or `len` is not a multiple of the block size.
+/// Writes `len` zeros at `offset`; creates the file if it is missing. Unaligned values give an `is_refusal` error.
 pub(super) fn zero(path: &Path, offset: u64, len: u64) -> io::Result<()> {
     if block_of(offset) != offset || block_of(len) != len {
         return Err(rustix::io::Errno::INVAL.into());

@@ -1,7 +1,5 @@
-//! Gathers what `conf` and `mntr` report about the process and its directories.
-//!
-//! This is done in a thread of its own, because listing a directory blocks while its disk hangs. The commands are then
-//! answered with older values.
+//! Gathers what `conf` and `mntr` report about the process and its directories. This has its own thread, because listing a
+//! directory blocks while its disk hangs. The commands then get older values.
 
 use super::fs_disk::Directories;
 use super::tls;
@@ -19,7 +17,6 @@ use zkctl_core::server::ProcessFacts;
 /// How long `conf` and `mntr` wait for fresh values before they are answered with the last ones.
 pub(super) const PATIENCE: Duration = Duration::from_millis(50);
 
-/// The connection to the thread that gathers the facts.
 #[derive(Debug)]
 pub(super) struct Facts {
     ask: SyncSender<()>,
@@ -77,7 +74,7 @@ pub(super) fn gather(dirs: &Directories) -> ProcessFacts {
     }
 }
 
-/// What only Prometheus is told of the process.
+/// Process metrics that only Prometheus gets.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Process {
     pub(super) cpu_seconds: f64,
@@ -88,7 +85,7 @@ pub(super) struct Process {
 
 pub(super) fn process() -> Process {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The program's name may have blanks; it ends with the last bracket. The fields are counted from there (proc(5)).
+    // The process name may contain blanks; fields are counted from its closing bracket (proc(5)).
     let fields: Vec<u64> = stat
         .rsplit(')')
         .next()
@@ -135,7 +132,6 @@ impl Facts {
         Some(facts)
     }
 
-    /// The last facts that `take` has returned.
     pub(super) fn last(&self) -> ProcessFacts {
         self.last
     }

@@ -21,7 +21,6 @@ pub mod exit_code {
 /// Why the server could not start, or stopped without being asked to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServeFailure {
-    /// Exit code of the process.
     pub code: u8,
     /// What failed, where, why, and what to do.
     pub message: String,

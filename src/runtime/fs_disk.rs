@@ -12,7 +12,6 @@ use std::thread;
 use std::time::Duration;
 use zkctl_core::storage::{Dir, Disk, DiskError, FileRef, Space, Spaces, TEMPORARY, write_zeros};
 
-/// A server's directories.
 #[derive(Clone, Debug)]
 pub(super) struct Directories {
     /// `dataDir`.
@@ -41,8 +40,7 @@ pub(super) struct FsDisk {
 /// the log wait behind it.
 const UNSYNCED_MAX: usize = 4 << 20;
 
-/// The most files that are kept open. If another one is opened, all are closed. Usually there are three: a log segment,
-/// a preallocated one, and a snapshot.
+/// The most open files; one more closes all. Usually three are open: a segment, a preallocated one, a snapshot.
 const OPEN_MAX: usize = 16;
 
 impl FsDisk {
@@ -143,7 +141,6 @@ fn space_of(dir: &Path) -> Option<Space> {
     (stat.f_blocks > 0).then(|| Space { total: bytes(stat.f_blocks), free: bytes(stat.f_bavail) })
 }
 
-/// Name of the read operation in errors.
 const READ: &str = "read";
 
 fn failed(what: &str, path: &Path, error: &io::Error) -> DiskError {
@@ -238,8 +235,8 @@ impl Disk for FsDisk {
     fn sync(&mut self, file: &FileRef) -> Result<(), DiskError> {
         self.with(file, "fdatasync", false, File::sync_data)?;
         if file.name.ends_with(TEMPORARY) {
-            // The file is renamed next, maybe by the other lane. Kept open here, it would go on to use disk space after
-            // it is deleted.
+            // The file is renamed next, maybe by the other lane. Kept open here, it would use disk space after its
+            // deletion.
             self.open.remove(&(file.dir, file.name.clone()));
         }
         Ok(())

@@ -1,6 +1,4 @@
-//! How busy this server was in the last hour, second by second.
-//!
-//! A thread of its own looks at the server's counters once a second. Changes of znodes are not kept here: the txn log has them.
+//! The server's load in the last hour, sampled from its counters once a second by a thread of its own.
 
 use super::inspector::Inspector;
 use std::collections::VecDeque;
@@ -15,7 +13,6 @@ const SAMPLES_MAX: usize = 3600;
 const EVERY: Duration = Duration::from_secs(1);
 const STACK: usize = 128 << 10;
 
-/// One second.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     /// Seconds since 1970. Some are missing if the server had no time to answer.
@@ -47,7 +44,7 @@ impl Sample {
 pub(super) struct History(Arc<Mutex<VecDeque<Sample>>>);
 
 impl History {
-    /// Starts the thread, if anybody can ask for what it keeps.
+    /// Starts the thread, unless there is no way to query the history.
     pub(super) fn start(inspector: &Inspector, is_asked: bool) -> io::Result<History> {
         let history = History::default();
         if !is_asked {

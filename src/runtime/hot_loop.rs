@@ -70,7 +70,6 @@ enum Who {
     Dialling(LinkId),
 }
 
-/// A server that is being dialled.
 #[derive(Debug)]
 struct Dial {
     /// The addresses to try, beginning with the present one.
@@ -79,10 +78,9 @@ struct Dial {
     hosts: Arc<[String]>,
 }
 
-/// Why a server ended.
 #[derive(Debug)]
 pub(super) struct Exit {
-    /// The process's exit code; 0 after an ordered stop.
+    /// The process's exit code; 0 after a requested stop.
     pub(super) code: u8,
     pub(super) reason: String,
 }
@@ -94,7 +92,6 @@ pub(super) fn poll_and_waker() -> io::Result<(Poll, Arc<Waker>)> {
     Ok((poll, waker))
 }
 
-/// The loop's state.
 #[derive(Debug)]
 pub(super) struct HotLoop {
     waker: Arc<Waker>,
@@ -102,7 +99,7 @@ pub(super) struct HotLoop {
     disk: DiskChannels,
     /// The log batch to execute when the turn ends.
     log_batch: Option<Batch>,
-    /// Listening sockets, each with what connects there and its place. Those for learners have no place.
+    /// Listening sockets, each with its token and address. Those for learners have no address.
     listeners: Vec<(Token, Option<ListenAddress>, TcpListener)>,
     /// The ports at which connections may still wait. mio reports each connection once.
     connecting: BTreeSet<Token>,
@@ -127,14 +124,12 @@ pub(super) struct HotLoop {
     stopping: bool,
     resolved: Receiver<(LinkId, Dial)>,
     resolver: Sender<(LinkId, Dial)>,
-    /// The links that are being dialled.
     dials: HashMap<LinkId, Dial>,
     /// Files that were open when the loop began.
     files: usize,
     /// When dials are given up, and listeners asked again.
     deadlines: BTreeSet<(Instant, usize)>,
-    /// Clients that are not read while too many requests are in flight, and whether bytes were read from each in its last
-    /// turn.
+    /// Clients paused while too many requests are in flight, and whether each was read in its last turn.
     waiting: Vec<(usize, bool)>,
     /// The server was told that a connection's output is sent. It may have more to send in this turn.
     drained: bool,
@@ -165,7 +160,6 @@ pub(super) struct DiskChannels {
     pub(super) done: Receiver<BatchDone>,
 }
 
-/// What the loop is made from.
 #[derive(Debug)]
 pub(super) struct Parts {
     pub(super) poll: Poll,
@@ -183,8 +177,7 @@ pub(super) struct Parts {
     pub(super) orders: ControlSocket,
     pub(super) encryption: Encryption,
     pub(super) looks: Receiver<Look>,
-    /// How many threads read and write the sockets of clients, besides this one. `None`: as many as the machine suggests, once they
-    /// are needed.
+    /// Number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub(super) fronts: Option<usize>,
 }
 
@@ -618,7 +611,6 @@ impl HotLoop {
         self.report(news, actions);
     }
 
-    /// The connection to a server is ready for use.
     fn on_dialled(&mut self, link: LinkId, actions: &mut Vec<Action>) {
         if let Some(reached) = self.dials.remove(&link).and_then(|dial| dial.addresses.front().copied()) {
             self.silent.remove(&reached);
@@ -626,7 +618,7 @@ impl HotLoop {
         self.server.handle(self.now(), Event::PeerDialled(link), actions);
     }
 
-    /// Carries out what the server wants. True when the turn has to go on.
+    /// Executes the server's actions. True if the turn must continue.
     fn carry_out(&mut self, actions: &mut Vec<Action>) -> bool {
         let mut again = Vec::new();
         for action in actions.drain(..) {
@@ -731,8 +723,8 @@ impl HotLoop {
         if let Some(addresses) = places.iter().map(address).collect() {
             return self.dial_first(link, Dial { addresses, hosts }, actions);
         }
-        // A name server may take its time: not in this thread. Asked anew each time, so that a
-        // changed address is found (ZOOKEEPER-1506).
+        // DNS may be slow, so another thread resolves. Every dial resolves anew, to find a changed address
+        // (ZOOKEEPER-1506).
         let (send, waker) = (self.resolver.clone(), Arc::clone(&self.waker));
         let spawned = thread::Builder::new().name("resolve".into()).spawn(move || {
             let addresses = places.iter().flat_map(|p| addresses::of(&p.host, p.port).unwrap_or_default());

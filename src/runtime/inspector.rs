@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use zkctl_core::server::{Listing, Server};
 use zkctl_proto::time::Now;
 
-/// How long to wait for the hot loop.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long no other look is taken, as a multiple of the time that the last one took.
 const REST: u32 = 9;
@@ -34,10 +33,7 @@ impl Inspector {
         (Inspector { looks: Arc::new(Mutex::new(send)), waker: Arc::clone(waker) }, looks)
     }
 
-    /// Lets the hot loop call `look`, and returns the result.
-    ///
-    /// # Errors
-    /// The hot loop does not get to it in time.
+    /// Lets the hot loop call `look`, and returns the result. Fails if the hot loop does not get to it in time.
     pub(super) fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Server, Now) -> T + Send + 'static,
@@ -51,7 +47,7 @@ impl Inspector {
             // Fails if the asking thread no longer waits.
             let _ = send.send((result, from.elapsed()));
         };
-        // The last look may still be there, if nobody waited for its result.
+        // The previous look may still be queued, if its caller timed out.
         looks.try_send(Box::new(timed)).map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         self.waker.wake()?;
         let (result, took) = seen.recv_timeout(PATIENCE).map_err(is_busy)?;

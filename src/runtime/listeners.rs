@@ -25,7 +25,7 @@ impl ListenAddress {
         ListenAddress { host: (!is_any).then(|| place.host.clone()), port: place.port }
     }
 
-    /// Whether a socket at this place does for `wanted`. One for all addresses serves any of them.
+    /// Whether a socket at this address serves `wanted`. A wildcard address serves any.
     pub(super) fn serves(&self, wanted: &ListenAddress) -> bool {
         self.port == wanted.port && (self.host.is_none() || wanted.host.is_none() || self.host == wanted.host)
     }
@@ -44,7 +44,6 @@ impl ListenAddress {
         bound.is_err_and(|e| e.kind() == io::ErrorKind::AddrNotAvailable)
     }
 
-    /// The same port on all addresses of the machine.
     pub(super) fn anywhere(&self) -> ListenAddress {
         ListenAddress { host: None, port: self.port }
     }
@@ -61,7 +60,6 @@ impl ListenAddress {
     }
 }
 
-/// All places of a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ListenAddresses {
     /// At most one.
@@ -121,8 +119,7 @@ pub(super) struct Listeners {
     pub(super) quorum: Vec<SocketAddr>,
 }
 
-/// Whether an error means that the process or the machine has no file descriptor left. The operation can be repeated
-/// later, when connections have closed.
+/// Whether the process or the machine has no file descriptor left. A retry may succeed after connections close.
 pub(super) fn is_out_of_files(error: &io::Error) -> bool {
     use rustix::io::Errno;
     [Errno::MFILE, Errno::NFILE].iter().any(|e| error.raw_os_error() == Some(e.raw_os_error()))

@@ -1,13 +1,13 @@
 //! Messages for a thread that sleeps in its poller. It is woken only if it sleeps: that costs more than most messages.
 //!
-//! A thread that passes on more than the other one handles has to wait, too. `tests/handover.rs` checks that neither sleeps for ever.
+//! A thread that passes on more than the other one handles has to wait, too. `tests/interleavings.rs` checks that neither sleeps forever.
 
 use super::sync::{Arc, AtomicBool, AtomicUsize, Mutex, MutexGuard, Ordering, PoisonError, Waker};
 
 #[derive(Debug)]
 pub(super) struct Mailbox<T> {
     messages: Mutex<Vec<T>>,
-    /// The thread sleeps, or is about to, and nobody has woken it yet.
+    /// The thread sleeps, or is about to, and has not been woken yet.
     sleeps: AtomicBool,
     /// The thread has called `take` since the last `is_neglected`.
     was_emptied: AtomicBool,
@@ -28,7 +28,6 @@ impl<T> Mailbox<T> {
         self.messages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds these messages, in their order.
     pub(super) fn put(&self, new: &mut Vec<T>) {
         let mut messages = self.messages();
         if messages.is_empty() {
@@ -40,7 +39,6 @@ impl<T> Mailbox<T> {
         self.wake();
     }
 
-    /// Wakes the thread if it sleeps.
     pub(super) fn wake(&self) {
         if self.sleeps.swap(false, Ordering::SeqCst) {
             // Fails only when the thread has ended.
@@ -97,7 +95,7 @@ impl Unhandled {
             return false;
         }
         self.waits.store(true, Ordering::SeqCst);
-        // The other thread may have handled them in between, and has seen nobody wait.
+        // The other thread may have handled them in between, before it could see `waits`.
         is_full()
     }
 

@@ -15,16 +15,10 @@ use zkctl_proto::ids::Sid;
 
 /// Where it is recorded, for the operator's side, that this server runs.
 pub trait Record: Send + Sync {
-    /// The directories are locked, and no file of the database has been read yet.
-    ///
-    /// # Errors
-    /// Why the server must not start.
+    /// Called when the directories are locked, before the database is read. An error keeps the server from starting.
     fn begin(&self) -> Result<(), String>;
 
-    /// A reconfig has changed the members. This is server `me`.
-    ///
-    /// # Errors
-    /// Why that is not recorded.
+    /// Records that a reconfig has changed the members; this is server `me`. The error says why that failed.
     fn members(&self, me: Sid, list: &MemberList) -> Result<(), String>;
 }
 

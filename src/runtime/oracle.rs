@@ -1,7 +1,5 @@
-//! Reads the file that lets one of two voters decide alone (`oraclePath`), again and again.
-//!
-//! This is done in a thread of its own, because the file may be on a disk of another host. While that does not answer, the
-//! server hears nothing, and does not go on alone for long.
+//! Polls the file that lets one of two voters decide alone (`oraclePath`). This has its own thread, because the file may be
+//! on a remote disk. While a read hangs, the server gets no approval and soon stops deciding alone.
 
 use mio::Waker;
 use std::fs::File;

@@ -16,7 +16,6 @@ use zkctl_proto::config::{MemberList, ServerConfig};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
 
-/// How long to wait before a port that could not be opened is tried again.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Follows the addresses that member lists give to this server.
@@ -24,7 +23,6 @@ const RETRY: Duration = Duration::from_secs(5);
 pub(super) struct Relocation {
     me: Option<Sid>,
     on_all_ips: bool,
-    /// Where this server should listen.
     wanted: ListenAddresses,
     /// The thread that opens ports; it begins with the first move.
     opener: Opener,
@@ -82,7 +80,6 @@ impl Relocation {
 /// Opens ports in a thread of its own: names may have to be looked up.
 #[derive(Clone, Debug)]
 struct Opener {
-    /// Where this server listens.
     places: ListenAddresses,
     quorum: Vec<SocketAddr>,
     backlog: i32,

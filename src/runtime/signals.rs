@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Makes SIGTERM, SIGINT and SIGHUP stop the server: sets `stop` and wakes the main loop. As with the original, a SIGHUP
+/// Makes SIGTERM, SIGINT and SIGHUP stop the server: sets `stop` and wakes the main loop. As with Apache ZooKeeper, a SIGHUP
 /// that is ignored at the start, as by `nohup`, stays ignored. So does SIGINT: a shell starts background jobs like that.
 /// SIGQUIT makes Java print its threads, so it does not end this server either.
 pub(super) fn stop_on_signals(stop: &Arc<AtomicBool>, waker: &Arc<Waker>) -> io::Result<()> {

@@ -7,8 +7,8 @@ use std::net::Shutdown;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use zkctl_proto::limits;
 
-/// Sends small packets at once, and lets the system probe the connection while it is idle: firewalls on the way may forget it,
-/// and a host that lost its power ends none. Without that the connection works too.
+/// Sets TCP_NODELAY and keepalive: firewalls may forget an idle connection, and a host that loses power closes none. The
+/// connection also works if this fails.
 pub(super) fn prepare(tcp: &TcpStream) {
     let _ = tcp.set_nodelay(true);
     let _ = rustix::net::sockopt::set_socket_keepalive(tcp, true);
@@ -38,22 +38,18 @@ impl Drop for Counted {
     }
 }
 
-/// Result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wrote {
     /// The operating system has taken all bytes.
     All,
     /// The socket takes no more bytes now. The rest is sent when it is writable again.
     Waits,
-    /// The connection is broken.
     Broken,
 }
 
-/// A TCP connection.
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) tcp: TcpStream,
-    /// What encrypts it.
     tls: Option<Session>,
     /// As it goes over the wire.
     unsent: Vec<u8>,
@@ -75,7 +71,7 @@ pub(super) struct Stream {
     pub(super) tell: bool,
     /// Its watch events wait for one of the next turns.
     pub(super) waits_to_write: bool,
-    /// What it brings is handled before what others have brought.
+    /// Its input is handled before that of other connections.
     pub(super) comes_first: bool,
     /// Its last answer was a long one.
     pub(super) asks_for_much: bool,
@@ -106,7 +102,6 @@ impl Stream {
         }
     }
 
-    /// Number of unsent bytes.
     pub(super) fn backlog(&self) -> usize {
         self.unsent.len() - self.sent
     }
@@ -124,8 +119,7 @@ impl Stream {
     /// Adds `bytes` to those that are still unsent. False if the connection is broken.
     pub(super) fn add(&mut self, bytes: Vec<u8>) -> bool {
         self.unused = false;
-        // Sent bytes are removed only when they are the larger part. Else every message to a slow peer would move
-        // megabytes of unsent ones.
+        // Sent bytes are removed only when they are the larger part, or each message to a slow peer would move megabytes.
         if self.sent > self.unsent.len() / 2 {
             self.unsent.drain(..self.sent);
             self.sent = 0;
@@ -157,7 +151,6 @@ impl Stream {
         if self.blocked { Wrote::Waits } else { self.push() }
     }
 
-    /// Called when the socket is writable again: continues to send.
     pub(super) fn on_writable(&mut self) -> Wrote {
         self.blocked = false;
         self.push()
@@ -187,7 +180,7 @@ impl Stream {
         if let Some(tls) = &mut self.tls {
             let got = tls.read(&mut self.tcp, buffer);
             self.unused &= matches!(got, Received::Nothing | Received::End);
-            // The protocol itself may have something to answer. What waits already takes it along.
+            // TLS may have output of its own. If bytes are waiting already, it leaves with them.
             let waits = !self.unsent.is_empty();
             let is_broken = tls.take_output(&mut self.unsent).is_err();
             if is_broken || !waits && self.go_on() == Wrote::Broken {

@@ -29,23 +29,21 @@ use zkctl_proto::limits;
 use zkctl_proto::time::build_date;
 use zkctl_proto::zxid::Zxid;
 
-/// Command-line options of `zkctl serve`.
 #[derive(Clone, Debug, Default)]
 pub struct ServeOptions {
-    /// Path of zoo.cfg. `None`: `conf/zoo.cfg` in the working directory or beside the program's directory.
+    /// Path of zoo.cfg. `None`: `conf/zoo.cfg` in the working directory or beside the binary's directory.
     pub config: Option<PathBuf>,
     /// Directory for log files. `None`: log to stderr.
     pub log_dir: Option<PathBuf>,
     /// Properties given as `-D name=value`.
     pub defines: Vec<(String, String)>,
-    /// Directory for the socket on which the server takes orders. `None`: it takes none.
+    /// Directory of the control socket. `None`: the server takes no admin commands.
     pub run_dir: Option<PathBuf>,
 }
 
 type Result<T> = std::result::Result<T, ServeFailure>;
 
-/// The zoo.cfg to use: the given one, else `conf/zoo.cfg` in the working directory, else `../conf/zoo.cfg` relative to
-/// the program's directory.
+/// The given zoo.cfg, else `conf/zoo.cfg` in the working directory, else `../conf/zoo.cfg` from the binary's directory.
 pub(super) fn find_config(options: &ServeOptions) -> Result<PathBuf> {
     if let Some(given) = &options.config {
         return Ok(given.clone());
@@ -210,7 +208,7 @@ fn can_be_repaired(config: &ServerConfig) -> bool {
     !config.is_standalone() && config.members.is_quorum(|sid| Some(sid) != config.my_sid)
 }
 
-/// Reads the database back. If other servers can replace what is damaged, sets the damaged files aside. Also returns
+/// Reads the database back. If other servers can replace what is corrupt, sets the corrupt files aside. Also returns
 /// the seed for hash tables and random choices.
 pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Recovered, u64)> {
     let seed = RandomState::new().hash_one(std::process::id());
@@ -239,7 +237,7 @@ pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Reco
     Ok((recovered, seed))
 }
 
-/// Opens a port; if another process has it, tries again every second, this many times (0: for ever).
+/// Opens a port; if another process has it, tries again every second, this many times (0: forever).
 fn listen_patiently(
     place: &ListenAddress,
     backlog: i32,
@@ -277,8 +275,7 @@ fn replace_foreign(places: &mut ListenAddresses) {
     }
 }
 
-/// Opens the client port and the election ports. Quorum ports are opened only while this server leads; their addresses are
-/// determined here.
+/// Opens the client port and the election ports. Quorum ports are only resolved: they are opened while leading.
 pub(super) fn listen_all(config: &ServerConfig) -> Result<Listeners> {
     let cannot = |what: &str, place: &ListenAddress, code: u8, e: std::io::Error| {
         let hint = match e.kind() {
@@ -352,12 +349,11 @@ fn version_line() -> String {
     format!("{VERSION}, built on {}", build_date(seconds))
 }
 
-/// Converts a limit from KB to bytes; `None` (no limit) if it is 0 or negative.
 fn kb(limit: i64) -> Option<u64> {
     u64::try_from(limit).ok().filter(|kb| *kb > 0).map(|kb| kb.saturating_mul(1024))
 }
 
-/// The configured marks for free disk space.
+/// The configured thresholds for free disk space.
 pub(super) fn disk_space_marks(config: &ServerConfig) -> DiskSpaceMarks {
     let bytes = |mb: Option<u64>| mb.map(|mb| mb << 20);
     DiskSpaceMarks { soft: bytes(config.zkctl.disk_soft_mb), hard: bytes(config.zkctl.disk_hard_mb) }
@@ -394,7 +390,7 @@ fn passwords(config: &ServerConfig) -> Result<Passwords> {
     Ok(if zkctl.session_key_optional { passwords.or_of_original() } else { passwords })
 }
 
-/// How many requests may be in flight: the smaller one of two limits. The original pauses in another way at each.
+/// How many requests may be in flight: the smaller one of two limits. Apache ZooKeeper pauses in another way at each.
 fn outstanding_max(config: &ServerConfig) -> usize {
     let all = config.global_outstanding;
     let max = Some(config.throttles.max_requests).filter(|max| *max > 0);
@@ -558,7 +554,6 @@ mod tests {
         assert!(can_be_repaired(&config(&heavy, "2")));
     }
 
-    /// An empty directory for one test.
     fn place(name: &str) -> PathBuf {
         let place = std::env::temp_dir().join(format!("zkctl-startup-{}-{name}", std::process::id()));
         let _ = fs::remove_dir_all(&place);

@@ -16,7 +16,6 @@ use zkctl_proto::limits;
 
 /// Lower tokens are free for other things than streams.
 pub(super) const FIRST_STREAM: usize = 16;
-/// The size of buffers to read into.
 pub(super) const READ_BYTES: usize = 64 << 10;
 /// Bytes read from one stream before the others have their turn.
 const READ_SLICE: usize = 256 << 10;
@@ -33,7 +32,7 @@ const CLOSE_WAIT: Duration = Duration::from_secs(2);
 /// How long to wait until the last answer on a closed connection is sent.
 const FLUSH_WAIT: Duration = Duration::from_secs(10);
 
-/// What a stream has brought.
+/// Result of reading a stream.
 #[derive(Debug)]
 pub(super) enum Brought<W> {
     Bytes {
@@ -42,7 +41,7 @@ pub(super) enum Brought<W> {
         /// More bytes bring an event.
         is_last: bool,
     },
-    /// Bytes that nobody wants, since this side has closed the connection.
+    /// Bytes that are discarded, since this side has closed the connection.
     Leftovers,
     /// Nothing for now, or the others have their turn.
     Nothing,
@@ -50,10 +49,9 @@ pub(super) enum Brought<W> {
     End(W),
 }
 
-/// What happened to a connection.
 #[derive(Debug)]
 pub(super) enum News<W> {
-    /// All bytes are sent, which had to be told.
+    /// All bytes are sent, and the sender asked to be notified.
     Drained(W),
     /// It has ended, and this side did not close it.
     Ended(W),
@@ -132,7 +130,6 @@ impl<W: Copy> Streams<W> {
         self.all.get_mut(&token)
     }
 
-    /// Takes note that a stream can be read.
     pub(super) fn on_readable(&mut self, event: &Event) {
         if event.is_readable() || event.is_read_closed() || event.is_error() {
             let ended = event.is_read_closed() || event.is_error();
@@ -161,12 +158,10 @@ impl<W: Copy> Streams<W> {
         }
     }
 
-    /// How many streams can be read.
     pub(super) fn ready(&self) -> usize {
         self.ready.len() + self.ready_for_long.len()
     }
 
-    /// The stream whose turn it is.
     pub(super) fn next_ready(&mut self) -> Option<usize> {
         self.ready.pop_front()
     }
@@ -283,7 +278,6 @@ impl<W: Copy> Streams<W> {
         news
     }
 
-    /// The socket takes bytes again.
     pub(super) fn on_writable(&mut self, token: usize) -> Option<News<W>> {
         let (_, stream) = self.all.get_mut(&token)?;
         let wrote = stream.on_writable();
@@ -309,7 +303,6 @@ impl<W: Copy> Streams<W> {
         }
     }
 
-    /// A stream is gone.
     pub(super) fn lose(&mut self, token: usize) -> Option<News<W>> {
         let (who, stream) = self.remove(token)?;
         (!stream.closing).then_some(News::Ended(who))
@@ -339,7 +332,7 @@ impl<W: Copy> Streams<W> {
         let Some((_, stream)) = self.all.get_mut(&token) else { return };
         stream.closing = true;
         if stream.unused {
-            // No answer could be lost, and a stranger's silent links must not hold descriptors any longer.
+            // No answer could be lost, and silent links of unauthenticated peers must not hold descriptors any longer.
             self.remove(token);
         } else if stream.backlog() == 0 {
             self.finish(token);
@@ -372,7 +365,6 @@ mod tests {
     use std::io::{ErrorKind, Read};
     use std::net::TcpListener;
 
-    /// So many streams, named by their order, and their other ends.
     fn streams(count: usize) -> (Streams<usize>, Vec<usize>, Vec<std::net::TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut streams = Streams::new(Poll::new().unwrap());
@@ -463,7 +455,7 @@ mod tests {
         assert!(streams.next_for_long().is_some() && streams.ready() == 1);
     }
 
-    /// With one of them in each turn, the sessions of thousands that had once read a large znode expired beside an ordinary load.
+    /// Reading only one of them in each turn lets the sessions of thousands expire under an ordinary load.
     #[test]
     fn many_clients_that_had_long_answers_are_all_read_in_few_turns() {
         let (mut streams, tokens, _others) = streams(300);
@@ -478,7 +470,7 @@ mod tests {
         assert!(shares.len() < 40 && shares[0] < 40 && shares.ends_with(&[1; PARTS - 1]), "{shares:?}");
     }
 
-    /// As `echo wchc | nc -N` does. The answer was once cut off where the socket had been full.
+    /// As `echo wchc | nc -N` does. The answer must not be cut off where the socket was full.
     #[test]
     fn a_peer_that_sends_nothing_more_gets_all_that_is_unsent() {
         const ANSWER: usize = 16 << 20;
@@ -500,7 +492,7 @@ mod tests {
         assert!(streams.get(token).is_none());
     }
 
-    /// A front that had many orders at once never tried to write, and then closed clients for not reading their events.
+    /// Otherwise a front with many orders at once would never write, and close clients for not reading their events.
     #[test]
     fn events_that_pile_up_within_a_turn_are_written() {
         const EVENT: usize = 1000;

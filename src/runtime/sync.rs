@@ -1,4 +1,4 @@
-//! What threads share, for `mailbox`. `tests/handover.rs` puts types in their place that try many orders of steps.
+//! Synchronisation types for `mailbox`. `tests/interleavings.rs` substitutes types that explore interleavings.
 
 pub(super) use mio::Waker;
 pub(super) use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -34,7 +34,6 @@ const COMPARED: u32 = 16;
 /// How many writes to the log took longer than `fsync.warningthresholdms`.
 pub(super) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);
 
-/// What the hot loop's two threads share.
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
@@ -77,13 +76,10 @@ impl Alarm {
     }
 }
 
-/// Tells a slow disk from busy cores. On busy cores a batch may take long because its thread waits for a core, but never
-/// all batches do.
+/// Tells a slow disk from busy cores: on busy cores some batches wait for a core, but never all of them.
 #[derive(Debug, Default)]
 struct Recent {
-    /// Batches in the current group.
     count: u32,
-    /// The quickest batch of the current group.
     quickest: Duration,
     /// The quickest batch of the group before.
     before: Duration,

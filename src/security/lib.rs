@@ -1,13 +1,4 @@
-//! TLS as both halves need it: from settings and the files that they name to what a connection is made with.
-//!
-//! | file | owns |
-//! |---|---|
-//! | `stores` | key stores and trust stores: PEM, PKCS12 |
-//! | `jks` | Java's own format of them |
-//! | `names` | what a certificate says about who shows it |
-//! | `trust` | which certificates are valid |
-//!
-//! Deliberately absent: reading the files (callers pass their bytes) and the connections themselves.
+//! Builds the TLS configuration of servers and clients from settings and key stores. Callers read the files.
 
 mod jks;
 mod names;
@@ -31,18 +22,16 @@ use std::sync::Arc;
 use trust::Trust;
 use zkctl_proto::config::{ClientAuth, Store, StoreKind, TlsSettings, TlsVersion};
 
-/// Reads the file of this name.
 pub type ReadFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
-/// A certificate with those that lead to an authority, and its key.
+/// A certificate chain up to the CA, and its key.
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// What connections are made with.
+/// TLS configurations for accepting and for opening connections.
 #[derive(Clone, Debug)]
 pub struct Secrets {
     /// For connections that are accepted; `None` without a key.
     pub accept: Option<Arc<ServerConfig>>,
-    /// For connections to others.
     pub dial: Arc<ClientConfig>,
     /// From when to when the own certificate is valid, in seconds since 1970.
     pub valid: Option<Range<u64>>,
@@ -56,7 +45,7 @@ impl Secrets {
             return Err(format!("{} holds no private key", settings.key_store.location));
         }
         let trusted = open(&settings.trust_store, read)?.map(|content| content.trusted);
-        // A copy that was cut off, say. Whoever trusts nobody refuses everybody.
+        // For example a truncated copy. An empty trust store would refuse every peer.
         if trusted.as_ref().is_some_and(Vec::is_empty) {
             return Err(format!("{} holds no certificate", settings.trust_store.location));
         }
@@ -78,7 +67,7 @@ pub fn check_identity(pem: &str, authority: &str) -> Result<(), String> {
     let settings =
         TlsSettings { key_store: store(own), trust_store: store(trusted), ..TlsSettings::default() };
     let read = |name: &str| Ok(if name == own { pem } else { authority }.as_bytes().to_vec());
-    // This one says better what is wrong.
+    // This check gives the better message.
     check_chain(pem, authority)?;
     Secrets::load(&settings, &read).map(drop)
 }
@@ -109,7 +98,7 @@ pub fn check_chain(pem: &str, authority: &str) -> Result<(), String> {
     })
 }
 
-/// The certificates that a server shows, and those of the authorities that it trusts, as PEM, whatever kind of files hold them.
+/// A server's own certificates and those of the CAs that it trusts, as PEM, whatever the format of its stores.
 pub fn certificates(settings: &TlsSettings, read: ReadFile<'_>) -> Result<(String, String), String> {
     let own = open(&settings.key_store, read)?.and_then(|content| content.identity);
     let trusted = open(&settings.trust_store, read)?.map(|content| content.trusted);

@@ -1,4 +1,4 @@
-//! What a certificate says about who shows it.
+//! The subject, host names and validity of a certificate.
 
 use rustls::pki_types::CertificateDer;
 use std::net::IpAddr;

@@ -8,7 +8,6 @@ use zkctl_proto::config::{Store, StoreKind};
 
 use super::jks;
 
-/// What a store holds.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     /// The first private key, and the certificates that belong to it, its own first.

@@ -20,7 +20,7 @@ use zkctl_proto::config::ClientAuth;
 
 #[derive(Debug)]
 pub(super) struct Trust {
-    /// The trusted certificates. One that is shown itself is valid, as in Java, although it may be no authority's.
+    /// The trusted certificates. As in Java, each is itself valid for a peer, even if it is not a CA certificate.
     trusted: Vec<CertificateDer<'static>>,
     roots: Arc<RootCertStore>,
     /// Checks what clients show, unless none is trusted.

@@ -12,19 +12,17 @@ use zkctl_proto::jute;
 use zkctl_proto::wire::connect::ConnectResponse;
 use zkctl_proto::wire::frame;
 
-/// Timeout of the sessions in milliseconds.
 pub(super) const SESSION_MS: i32 = 30_000;
 /// Upper limit for the length of the answer to a handshake.
 const HANDSHAKE_MAX: usize = 1024;
 
-/// Kinds of requests, which are measured separately.
+/// Kinds of requests that are measured separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Read,
     Write,
 }
 
-/// A request that is not answered yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InFlight {
     pub(super) kind: Kind,
@@ -33,14 +31,13 @@ pub(super) struct InFlight {
     pub(super) xid: i32,
 }
 
-/// Result of reading from a connection.
 #[derive(Debug)]
 pub(super) enum Received {
     /// Everything that had arrived was read.
     All,
-    /// The connection has ended. Holds the reason.
+    /// The connection has closed, for this reason.
     End(String),
-    /// The server has sent something that is not allowed by the protocol.
+    /// The server has violated the protocol.
     Invalid(String),
 }
 
@@ -50,14 +47,12 @@ enum State {
     Down {
         until: u64,
     },
-    /// The TCP connection is being established.
     Connecting(Socket<TcpStream>),
     /// The handshake is not finished. Holds the part of the answer that has arrived.
     Opening(Socket<TcpStream>, Vec<u8>),
     Open(Socket<TcpStream>),
 }
 
-/// One session.
 #[derive(Debug)]
 pub(super) struct Connection {
     state: State,
@@ -75,14 +70,12 @@ pub(super) struct Connection {
     pub(super) created: u64,
     /// When the last attempt to connect began.
     pub(super) began: u64,
-    /// When something was sent last.
     pub(super) last_sent: u64,
     /// Why the last attempt to connect failed, or the last connection ended.
     pub(super) last_error: String,
 }
 
 impl Connection {
-    /// A session that is not connected yet.
     pub(super) fn new(server: SocketAddr, encryption: Encryption) -> Connection {
         Connection {
             state: State::Down { until: 0 },
@@ -106,12 +99,12 @@ impl Connection {
         matches!(self.state, State::Open(_))
     }
 
-    /// Whether it has asked for nothing yet.
+    /// Whether no request has been sent yet.
     pub(super) fn is_new(&self) -> bool {
         self.next_xid == 1
     }
 
-    /// Whether everything that it has asked for is answered.
+    /// Whether every request sent has been answered.
     pub(super) fn is_closed(&self) -> bool {
         self.is_open() && !self.is_new() && self.in_flight.is_empty()
     }
@@ -129,7 +122,6 @@ impl Connection {
         }
     }
 
-    /// Begins to connect.
     pub(super) fn connect(&mut self, registry: &Registry, token: Token, now: u64) -> io::Result<()> {
         self.began = now;
         let mut stream = TcpStream::connect(self.server)?;
@@ -138,8 +130,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Drops the socket and the requests in flight, and returns their number. The next attempt to connect is at
-    /// `until`.
+    /// Drops the socket and the requests in flight, and returns their number. Reconnects at `until`.
     pub(super) fn disconnect(&mut self, until: u64, last_error: String) -> usize {
         self.last_error = last_error;
         self.state = State::Down { until };
@@ -156,7 +147,6 @@ impl Connection {
         }
     }
 
-    /// Returns the xid for the next request.
     pub(super) fn take_xid(&mut self) -> i32 {
         let xid = self.next_xid;
         self.next_xid = if xid == i32::MAX { 1 } else { xid + 1 };

@@ -1,6 +1,5 @@
 //! Changes that all sessions watch, one after the other. Each begins when all of them watch the znode again.
 
-/// What the run does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// Wait for other sessions.
@@ -11,7 +10,7 @@ pub(super) enum Next {
     Heard(u64),
 }
 
-/// Sessions that set their watches at the same time. More would only wait for each other, and others for them.
+/// Sessions that set their watches concurrently. More would only queue, and delay other clients.
 const AT_ONCE: usize = 64;
 
 #[derive(Debug)]
@@ -29,7 +28,6 @@ impl FanOut {
         FanOut { sessions, asked: 0, watching: 0, change: None }
     }
 
-    /// Whether a change is under way.
     pub(super) fn is_busy(&self) -> bool {
         self.change.is_some()
     }

@@ -22,15 +22,14 @@ use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::xid;
 
 const TIMER: Token = Token(usize::MAX);
-/// Most bytes read at once.
 const BUFFER: usize = 256 << 10;
 /// Pause between two attempts to connect.
 const RETRY_NS: u64 = 5_000_000;
-/// The same while the first sessions are opened: a server that refuses thousands of them is not to be kept busy by that.
+/// The same while the first sessions are opened, so that a server that refuses thousands is not kept busy.
 const OPEN_RETRY_NS: u64 = 200_000_000;
 /// Time in which all sessions must be open.
 const OPEN_SECONDS: u64 = 30;
-/// If some are open, and no other one is granted for this long, no more will be.
+/// If some sessions are open and no other is granted for this long, the run gives up.
 const STUCK_NS: u64 = 5_000_000_000;
 /// How long to wait for the last answers at the end.
 const DRAIN_NS: u64 = 10_000_000_000;
@@ -41,7 +40,6 @@ const QUIET_NS: u64 = super::PING_SECONDS * 1_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Sessions are being opened.
     Opening,
     /// There is load, but nothing is measured.
     WarmUp,
@@ -50,7 +48,6 @@ enum Phase {
     Draining,
 }
 
-/// The state of a run.
 pub(super) struct Load<'a> {
     options: &'a BenchOptions,
     templates: Templates,
@@ -64,7 +61,7 @@ pub(super) struct Load<'a> {
     phase_until: u64,
     measuring_since: u64,
     next_sweep: u64,
-    /// How many sessions were open when that was looked at last, and since when it is so many.
+    /// Number of open sessions at the last check, and when it last changed.
     open: (usize, u64),
     /// Number of requests that may still be sent in this phase.
     left: u64,
@@ -398,7 +395,7 @@ impl<'a> Load<'a> {
                 self.flush(0, now)?;
             }
             Next::Heard(since) => {
-                // One that began before counts from its own beginning all the same.
+                // A change that began earlier is still measured from its own start.
                 if self.phase == Phase::Measuring && since >= self.measuring_since {
                     self.used.add(&Usage::read(self.options)?.since(&self.usage));
                     let change = InFlight { kind: Kind::Write, at: since, xid: 0 };

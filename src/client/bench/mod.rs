@@ -1,19 +1,4 @@
-//! A load generator: many sessions in one thread. Requests are encoded once and then copied, so that the generator
-//! itself takes little CPU time.
-//!
-//! | file | owns |
-//! |---|---|
-//! | `requests` | the encoded requests |
-//! | `replies` | finds the header of each reply in the received bytes |
-//! | `socket` | a socket, encrypted or not |
-//! | `connection` | one session: its socket and its requests in flight |
-//! | `load` | the main loop: sends requests and measures the answers |
-//! | `fan_out` | changes that all sessions watch |
-//! | `subtree` | creates and deletes the znodes of a run |
-//! | `null_server` | a server that does nothing, to measure the cost of the kernel and of the generator |
-//! | `usage` | reads CPU times |
-//! | `report` | the results, as a table and as JSON |
-//! | `scaling` | starts servers with more and more I/O threads, and compares them |
+//! A load generator: many sessions in one thread. Requests are encoded once and then copied, to save CPU time.
 
 mod connection;
 mod fan_out;
@@ -41,7 +26,6 @@ use std::time::Duration;
 use subtree::Subtree;
 use thiserror::Error;
 
-/// The operations of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mix {
     /// setData of random znodes.
@@ -79,7 +63,6 @@ impl Mix {
     }
 }
 
-/// Length of the measured part of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Length {
     Time(Duration),
@@ -87,7 +70,6 @@ pub enum Length {
     Operations(u64),
 }
 
-/// Options of a run.
 #[derive(Clone, Debug)]
 pub struct BenchOptions {
     /// `host:port` of the servers. Sessions are distributed among them evenly. Not used with `null`.
@@ -144,13 +126,10 @@ impl Default for BenchOptions {
     }
 }
 
-/// Why a run has no result.
 #[derive(Debug, Error)]
 pub enum BenchError {
-    /// An option has a value that is not allowed.
     #[error("{0}")]
     Option(String),
-    /// A host name cannot be resolved.
     #[error("{server}: {error}")]
     Address { server: String, error: io::Error },
     /// No session could be opened in time.
@@ -159,7 +138,6 @@ pub enum BenchError {
         /// The server that was tried last.
         server: SocketAddr,
         seconds: u64,
-        /// Why the last attempt failed.
         reason: String,
     },
     /// Servers grant some sessions and refuse the others.
@@ -172,10 +150,9 @@ pub enum BenchError {
         server: SocketAddr,
         open: usize,
         all: usize,
-        /// Why the last attempt failed.
         reason: String,
     },
-    /// An event will not come.
+    /// A connection was lost, so a watch event will not arrive.
     #[error("{server}: a session waits for an event in vain: {reason}")]
     Lost { server: SocketAddr, reason: String },
     /// The caller has stopped the run before measuring began.
@@ -183,15 +160,11 @@ pub enum BenchError {
     Interrupted,
     /// The znodes of the run could not be created or deleted.
     #[error("{what}: {reason}")]
-    Subtree {
-        /// What failed.
-        what: String,
-        reason: String,
-    },
+    Subtree { what: String, reason: String },
     /// The CPU time of a process in `server_pids` cannot be read.
     #[error("--server-pids: cannot look at process {pid} on this host: {error}")]
     Process { pid: u32, error: io::Error },
-    /// A server has sent something that is not allowed by the protocol.
+    /// A server has violated the protocol.
     #[error("{server} does not speak the protocol: {reason}")]
     Protocol { server: SocketAddr, reason: String },
     #[error(transparent)]
@@ -202,7 +175,7 @@ pub enum BenchError {
 const CONNECTIONS_MAX: usize = 50_000;
 /// File descriptors that a run needs besides those of its sessions.
 const OTHER_FILES: usize = 32;
-/// A session pings if it has sent nothing for so many seconds.
+/// A session pings after this much idle time.
 const PING_SECONDS: u64 = 8;
 /// Longest data that a server accepts by default, together with a path.
 const VALUE_MAX: usize = zkctl_proto::limits::JUTE_MAX_BUFFER - 1024;

@@ -21,7 +21,6 @@ const LISTENER: Token = Token(usize::MAX);
 const WAKER: Token = Token(usize::MAX - 1);
 const FRAME_MAX: usize = 64 << 20;
 
-/// Handle to the server's thread.
 #[derive(Debug)]
 pub(super) struct NullServer {
     address: SocketAddr,
@@ -108,7 +107,7 @@ struct NullClient {
     inbound: Vec<u8>,
     out: Vec<u8>,
     opened: bool,
-    /// It has asked for the end of its session.
+    /// The client has sent closeSession.
     ends: bool,
     /// It has changed something, and its watchers are not notified yet.
     changed: bool,

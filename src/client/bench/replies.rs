@@ -6,7 +6,6 @@ use zkctl_proto::wire::reply::REPLY_HEADER_LEN;
 /// Bytes of a reply's length and header.
 const HEAD: usize = 4 + REPLY_HEADER_LEN;
 
-/// The fields of a reply's header that the generator needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) xid: i32,
@@ -18,7 +17,6 @@ pub(super) struct Head {
 pub(super) struct Replies {
     /// The beginning of a header whose rest has not arrived.
     held: [u8; HEAD],
-    /// Number of bytes in `held`.
     have: usize,
     /// Bytes of the present body that are still to be skipped.
     skip: usize,
@@ -33,7 +31,7 @@ fn int(bytes: &[u8], at: usize) -> i32 {
 }
 
 impl Replies {
-    /// Reads the next bytes of the stream. Calls `each` for every reply whose header is complete.
+    /// Reads the next bytes of the stream. Calls `each` forevery reply whose header is complete.
     pub(super) fn push(&mut self, mut bytes: &[u8], mut each: impl FnMut(Head)) -> Result<(), BadLength> {
         loop {
             let skipped = self.skip.min(bytes.len());

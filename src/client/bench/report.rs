@@ -11,7 +11,6 @@ use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Longer latencies are counted as this one.
 const LATENCY_MAX_NS: u64 = 600_000_000_000;
-/// Number of significant decimal digits of a latency.
 const DIGITS: u8 = 3;
 
 fn histogram() -> Histogram<u64> {
@@ -20,7 +19,6 @@ fn histogram() -> Histogram<u64> {
         .unwrap_or_else(|e| unreachable!("a histogram's bounds: {e}"))
 }
 
-/// The measurements so far.
 #[derive(Debug)]
 pub(super) struct Counted {
     reads: Histogram<u64>,
@@ -40,12 +38,10 @@ impl Counted {
         Counted { reads, writes, errors, began: 0, last_answer: 0, longest_pause: 0, seconds }
     }
 
-    /// Must be called when measuring begins.
     pub(super) fn begin(&mut self, now: u64) {
         (self.began, self.last_answer) = (now, now);
     }
 
-    /// Must be called when measuring ends.
     pub(super) fn end(&mut self, now: u64) {
         self.longest_pause = self.longest_pause.max(now.saturating_sub(self.last_answer));
         // Seconds without an answer count, too.
@@ -53,7 +49,6 @@ impl Counted {
         self.seconds.resize(seconds.max(self.seconds.len()), 0);
     }
 
-    /// Counts an answer.
     pub(super) fn answer(&mut self, issued: InFlight, err: ErrorCode, now: u64) {
         if !err.is_ok() {
             *self.errors.entry(err.to_string()).or_default() += 1;
@@ -102,7 +97,7 @@ struct Used {
     pid: u32,
     seconds: f64,
     resident_kib: u64,
-    /// What sessions have added to it.
+    /// Growth of resident memory since the first session was opened.
     grown_kib: u64,
 }
 
@@ -160,10 +155,8 @@ impl Usage {
 /// Latencies in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Latency {
-    /// Number of latencies.
     pub count: u64,
     pub min: f64,
-    /// The median: half of the latencies are not longer.
     pub p50: f64,
     pub p90: f64,
     pub p99: f64,
@@ -214,18 +207,16 @@ pub struct ServerUsage {
     pub seconds: f64,
     /// CPU seconds per 100,000 operations of the whole run.
     pub per_100k: f64,
-    /// Its memory at the end, without what is on disk.
+    /// Resident memory at the end.
     pub resident_kib: u64,
     /// How much of that came after the first session was opened.
     pub grown_kib: u64,
 }
 
-/// Results of a run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BenchReport {
     /// Name of the operations (`Mix::name`).
     pub mix: &'static str,
-    /// Number of sessions.
     pub connections: usize,
     /// Largest number of requests in flight in each session.
     pub pipeline: usize,
@@ -238,11 +229,9 @@ pub struct BenchReport {
     /// Whether the connections were encrypted.
     pub tls: bool,
     pub opening: Opening,
-    /// Length of the measurement.
     pub seconds: f64,
     /// Number of operations answered without an error.
     pub operations: u64,
-    /// Operations per second.
     pub per_second: f64,
     /// Number of errors by the name of the error code.
     pub errors: BTreeMap<String, u64>,
@@ -312,13 +301,11 @@ impl BenchReport {
         }
     }
 
-    /// The report as a JSON object.
     pub fn to_json(&self) -> String {
         // Cannot fail: there are only strings, numbers, and lists and maps of them.
         serde_json::to_string_pretty(self).unwrap_or_else(|e| unreachable!("a report as JSON: {e}"))
     }
 
-    /// The report as text for the terminal.
     pub fn to_table(&self) -> String {
         let mut out = String::new();
         // Writing to a String cannot fail.
@@ -349,7 +336,7 @@ impl BenchReport {
         }
     }
 
-    /// Says what the figures alone would let the reader misunderstand.
+    /// Adds hints where the figures alone would mislead.
     fn write_hints(&self, out: &mut String) -> std::fmt::Result {
         if self.mix == Mix::Watch.name() {
             writeln!(

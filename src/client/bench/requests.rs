@@ -10,7 +10,6 @@ use zkctl_proto::wire::request::{CreateRequest, RequestHeader, SetDataRequest, W
 
 /// Number of digits that a key has in a path. A key is the number of a znode.
 const DIGITS: usize = 9;
-/// Number of different keys.
 pub(super) const KEYS_MAX: u64 = 10u64.pow(DIGITS as u32);
 /// Offset of the xid in a frame, after the length.
 const XID_AT: usize = 4;
@@ -55,12 +54,10 @@ pub(super) fn handshake(timeout_ms: i32) -> Vec<u8> {
     out
 }
 
-/// Appends a ping.
 pub(super) fn ping(out: &mut Vec<u8>) {
     framed(out, xid::PING, OpCode::Ping, |_| {});
 }
 
-/// Appends a closeSession.
 pub(super) fn close(out: &mut Vec<u8>, request_xid: i32) {
     framed(out, request_xid, OpCode::CloseSession, |_| {});
 }
@@ -69,7 +66,6 @@ pub(super) fn close(out: &mut Vec<u8>, request_xid: i32) {
 #[derive(Clone, Debug)]
 struct Template {
     bytes: Vec<u8>,
-    /// Offset of the digits of the key.
     key_at: usize,
 }
 
@@ -78,8 +74,7 @@ impl Template {
         let path = key_path(dir, 0);
         let mut bytes = Vec::new();
         framed(&mut bytes, 0, op, |out| body(&path, out));
-        // The path is the first field of every body. Before it are the header (8 bytes) and the path's length (4
-        // bytes).
+        // The path is the first field of every body, after the header (8 bytes) and its own length (4 bytes).
         let key_at = XID_AT + 8 + 4 + path.len() - DIGITS;
         Template { bytes, key_at }
     }
@@ -97,7 +92,6 @@ impl Template {
     }
 }
 
-/// The templates of a run.
 #[derive(Clone, Debug)]
 pub(super) struct Templates {
     get: Template,
@@ -138,7 +132,6 @@ impl Templates {
         }
     }
 
-    /// Appends a getData.
     pub(super) fn get(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
         self.get.put(out, request_xid, key);
     }
@@ -148,7 +141,6 @@ impl Templates {
         self.watch.put(out, request_xid, key);
     }
 
-    /// Appends a setData.
     pub(super) fn set(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
         self.set.put(out, request_xid, key);
     }

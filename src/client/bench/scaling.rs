@@ -27,7 +27,6 @@ const APART_FROM: usize = 4;
 const KEYS_BYTES: usize = 32 << 20;
 const KEYS_MAX: u64 = 100_000;
 const CLIENT_FAILED: &str = "a client failed; its message is above";
-/// How long a server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long clients may take to make their znodes and to open their sessions.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -133,7 +132,6 @@ impl Server {
         Ok(server)
     }
 
-    /// How many requests it has received so far.
     fn received(&self) -> Option<u64> {
         self.counter("Received: ")
     }
@@ -226,7 +224,7 @@ fn measure(
     };
     let mut running = clients.iter().map(start).collect::<io::Result<Vec<Process>>>()?;
     server.wait_for((each * clients.len()) as u64, &mut running, &options.stop)?;
-    // All of them are under way then, and none has ended.
+    // By then all clients are running, and none has finished.
     pause(Duration::from_secs(1) + length / 4, &options.stop)?;
     let (began, before) = (Instant::now(), server.sample()?);
     pause(length / 2, &options.stop)?;
@@ -273,7 +271,6 @@ pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Sca
     Ok(scaling)
 }
 
-/// The line above the rows.
 pub const HEAD: &str = "                                      CPU per operation, us
  fronts      ops/s   p50 ms   p99 ms   main loop  all fronts    serial";
 

@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// How to use TLS; `None`: not at all. The servers' certificates need not name them: what is sent is of no value.
+/// `None`: plaintext. Host names are not verified, since the load carries nothing of value.
 pub(super) type Encryption = Option<Arc<ClientConfig>>;
 
 pub(super) struct Socket<T> {

@@ -22,7 +22,6 @@ const BATCH: usize = 200;
 const BATCH_BYTES: usize = 1 << 20;
 /// Largest length of an answer: the names of a znode's children can take much space.
 const FRAME_MAX: usize = 1 << 30;
-/// How long to wait for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to try to open the first session.
 const FIRST: Duration = Duration::from_secs(10);
@@ -165,7 +164,6 @@ impl Subtree {
         made.map(|()| subtree)
     }
 
-    /// Path of the root.
     pub(super) fn root(&self) -> &str {
         &self.root
     }

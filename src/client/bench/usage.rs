@@ -8,8 +8,8 @@ use std::io;
 /// CPU seconds that a process has used with all its threads. The precision is one clock tick, usually 10 ms.
 pub(super) fn process_seconds(pid: u32) -> io::Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The second field is the command's name in brackets, and may contain blanks and brackets itself. Fields are
-    // counted after it: utime is the 12th, stime the 13th.
+    // The second field is the command's name in brackets, and may contain blanks and brackets itself. Fields are counted
+    // after it: utime is the 12th, stime the 13th.
     let fields: Vec<&str> = text.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |at: usize| {
         let bad = || io::Error::new(io::ErrorKind::InvalidData, "its stat file has no CPU times");
@@ -18,7 +18,6 @@ pub(super) fn process_seconds(pid: u32) -> io::Result<f64> {
     Ok((ticks(11)? + ticks(12)?) as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// Memory of a process that is not on disk, in KiB.
 pub(super) fn resident_kib(pid: u32) -> io::Result<u64> {
     let bad = || io::Error::new(io::ErrorKind::InvalidData, "its status has no VmRSS");
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -31,7 +30,7 @@ pub fn thread_seconds(pid: u32) -> io::Result<BTreeMap<String, f64>> {
     let mut threads = BTreeMap::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let dir = thread?.path();
-        // It may end meanwhile.
+        // The thread may exit meanwhile.
         let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
         let ran = read("schedstat").split_whitespace().next().and_then(|ns| ns.parse::<u64>().ok());
         *threads.entry(read("comm").trim().to_owned()).or_default() += ran.unwrap_or(0) as f64 / 1e9;
@@ -44,12 +43,10 @@ fn clock(id: ClockId) -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// CPU seconds that the calling thread has used.
 pub(super) fn this_thread_seconds() -> f64 {
     clock(ClockId::ThreadCPUTime)
 }
 
-/// CPU seconds that all threads of this process have used.
 pub(super) fn this_process_seconds() -> f64 {
     clock(ClockId::ProcessCPUTime)
 }

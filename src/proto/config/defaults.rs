@@ -7,7 +7,6 @@ use crate::limits;
 
 /// Values of settings that are not in zoo.cfg.
 pub struct Defaults {
-    /// `tickTime` in milliseconds.
     pub tick_ms: u32,
     /// `initLimit` of a standalone server in ticks. An ensemble must set it.
     pub init_limit: u32,
@@ -17,7 +16,6 @@ pub struct Defaults {
     pub min_session_ticks: u32,
     /// `maxSessionTimeout` in ticks.
     pub max_session_ticks: u32,
-    /// `maxClientCnxns`.
     pub max_client_cnxns: u32,
     /// `autopurge.snapRetainCount`. Lower values are raised to this one.
     pub snap_retain_count: u32,
@@ -25,15 +23,10 @@ pub struct Defaults {
     pub snap_size_limit_kb: i64,
     /// `txnLogSizeLimitInKb`; -1 means no limit.
     pub txn_log_size_limit_kb: i64,
-    /// `preAllocSize` in KB.
     pub prealloc_kb: u64,
-    /// `fsync.warningthresholdms`.
     pub fsync_warning_ms: u64,
-    /// `jute.maxbuffer`.
     pub jute_max_buffer: u32,
-    /// `globalOutstandingLimit`.
     pub global_outstanding: u32,
-    /// `cnxTimeout` in milliseconds.
     pub cnx_timeout_ms: u32,
     /// `leader.maxConcurrentSnapSyncs` and `leader.maxConcurrentDiffSyncs`.
     pub syncs_max: SyncsMax,
@@ -41,7 +34,6 @@ pub struct Defaults {
     pub multi_address_ms: u32,
     /// `znode.container.*`.
     pub containers: ContainerSettings,
-    /// `nio.sessionlessCnxnTimeout` in milliseconds.
     pub sessionless_ms: u64,
 }
 
@@ -235,7 +227,7 @@ pub(super) const KNOWN: &[&str] = &[
     "znode.container.maxPerMinute",
 ];
 
-/// Keys of the original that tune parts which zkctl does not have. They are accepted without a warning. A name that
+/// Keys of Apache ZooKeeper that tune parts which zkctl does not have. They are accepted without a warning. A name that
 /// ends with a dot stands for all keys that begin with it.
 pub(super) const WITHOUT_EFFECT: &[&str] = &[
     "admin.httpVersion",

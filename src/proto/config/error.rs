@@ -21,19 +21,16 @@ impl Problem {
         Problem { file: file.into(), line: None, key: None, reason: reason.into(), fix: None }
     }
 
-    /// Adds the line.
     pub fn at(mut self, line: usize) -> Problem {
         self.line = Some(line);
         self
     }
 
-    /// Adds the key.
     pub fn key(mut self, key: &str) -> Problem {
         self.key = Some(key.into());
         self
     }
 
-    /// Adds the correction.
     pub fn fix(mut self, fix: impl Into<String>) -> Problem {
         self.fix = Some(fix.into());
         self

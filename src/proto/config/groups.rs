@@ -33,7 +33,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Takes an entry. The error says what is wrong with it.
+    /// Parses one `group.G` or `weight.N` entry.
     pub(super) fn read(&mut self, key: &str, value: &str) -> Result<(), String> {
         let id = |text: &str| text.trim().parse().map_err(|_| format!("`{text}` is no number"));
         let (kind, number) = key.split_once('.').ok_or("there is no number after it: group.1, weight.1")?;
@@ -89,7 +89,6 @@ impl Groups {
         groups.complete(voters.iter().copied()).map(|()| Some(groups))
     }
 
-    /// The group and the weight of a server.
     pub fn vote_of(&self, sid: Sid) -> Option<(i64, u64)> {
         Some((*self.group_of.get(&sid)?, self.weights.get(&sid).copied().unwrap_or(1)))
     }
@@ -105,7 +104,7 @@ impl Groups {
     }
 }
 
-/// The lines in the original's order (`QuorumHierarchical.toString`).
+/// The lines in Apache ZooKeeper's order (`QuorumHierarchical.toString`).
 impl fmt::Display for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut groups: BTreeMap<i64, Vec<String>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Parses the file in which Java programs find their logins (JAAS). Only logins by DIGEST-MD5 can be used.
+//! Parses a JAAS login configuration file. Only DIGEST-MD5 authentication is supported.
 //!
 //! ```text
 //! Server {
@@ -18,7 +18,6 @@ pub struct JaasSection {
     options: BTreeMap<String, String>,
 }
 
-/// A file's sections by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Jaas {
     sections: BTreeMap<String, Result<JaasSection, Problem>>,
@@ -31,14 +30,14 @@ impl std::fmt::Debug for JaasSection {
 }
 
 impl JaasSection {
-    /// The users that may log in (`user_NAME="PASSWORD"`), with their passwords.
+    /// The users that may authenticate (`user_NAME="PASSWORD"`), with their passwords.
     pub fn users(&self) -> BTreeMap<String, String> {
         let user =
             |(key, value): (&String, &String)| Some((key.strip_prefix("user_")?.into(), value.clone()));
         self.options.iter().filter_map(user).collect()
     }
 
-    /// The name and password with which the owner of the file logs in itself (`username` and `password`).
+    /// The credentials with which the file's owner authenticates (`username` and `password`).
     pub fn own_login(&self) -> Option<(&str, &str)> {
         Some((self.options.get("username")?, self.options.get("password")?))
     }
@@ -61,13 +60,14 @@ impl Jaas {
         Ok(Jaas { sections })
     }
 
-    /// The section with this name, if there is one. Fails if its logins are not by DIGEST-MD5.
+    /// The section with this name, if there is one. Fails if it does not use DIGEST-MD5.
     pub fn section(&self, name: &str) -> Result<Option<&JaasSection>, Problem> {
         self.sections.get(name).map(Result::as_ref).transpose().map_err(Clone::clone)
     }
 }
 
-/// Parses a section up to its closing brace. The inner error is about its login modules: it matters only to whom it is for.
+/// Parses a section up to its closing brace. The inner error is about its login modules, and matters only if the section is
+/// used.
 fn section(tokens: &mut Tokens<'_>, name: &str) -> Result<Result<JaasSection, Problem>, Problem> {
     let mut found = Ok(JaasSection::default());
     loop {
@@ -125,7 +125,6 @@ impl Tokens<'_> {
         self.rest = &self.rest[bytes..];
     }
 
-    /// The next token; `None` at the end of the file.
     fn next(&mut self) -> Result<Option<Token>, Problem> {
         loop {
             self.skip(self.rest.len() - self.rest.trim_start().len());

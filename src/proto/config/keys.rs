@@ -23,7 +23,7 @@ pub(super) struct Setting<'a> {
     pub(super) line: Option<usize>,
     pub(super) key: &'a str,
     pub(super) value: &'a str,
-    /// The original reads this key as a Java property: a number may be hexadecimal or octal, and a value that cannot be
+    /// Apache ZooKeeper reads this key as a Java property: a number may be hexadecimal or octal, and a value that cannot be
     /// used is ignored. False for keys handled by `file_key`.
     pub(super) is_property: bool,
     pub(super) errors: &'a mut Vec<Problem>,
@@ -33,7 +33,7 @@ pub(super) struct Setting<'a> {
 /// The warning for a setting of a feature that zkctl does not have.
 const ABSENT_FEATURE: &str = "zkctl has no such feature yet; the line has no effect";
 
-/// Keys that the original reads from zoo.cfg only. All others can also be given as properties.
+/// Keys that Apache ZooKeeper reads from zoo.cfg only. All others can also be given as properties.
 const FILE_KEYS: &[&str] = &[
     "autopurge.purgeInterval",
     "autopurge.snapRetainCount",
@@ -85,8 +85,7 @@ pub fn is_secret(key: &str) -> bool {
         || key == "zkctl.session.key"
 }
 
-/// Applies a key to the configuration. Warns of an unknown key. Keys of the member list are skipped: `members` reads
-/// them.
+/// Applies a key, and warns if it is unknown. Keys of the member list are skipped: `members` reads them.
 pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     if members::is_membership_key(s.key) {
         return;
@@ -147,7 +146,7 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     s.warn("unknown key, ignored", fix);
 }
 
-/// Applies keys that the original's parser of zoo.cfg knows by name. Returns whether this is one of them.
+/// Applies keys that Apache ZooKeeper's parser of zoo.cfg knows by name. Returns whether this is one of them.
 fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
         "dataDir" => c.data_dir = s.path(),
@@ -238,7 +237,7 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
         "snapCount" => {
             let count = s.number::<i64>(i64::MIN..=i64::MAX, "a number of txns between snapshots");
-            // The original raises lower values to 2.
+            // Apache ZooKeeper raises lower values to 2.
             c.snap_count = count.map(|n| n.max(2) as u64).or(c.snap_count);
         }
         "snapSizeLimitInKb" => s.int(&mut c.snap_size_limit_kb, i64::MIN..=i64::MAX, "KB"),
@@ -376,7 +375,7 @@ impl Setting<'_> {
         self.value.split_once(['#', '!']).map(|(before, _)| before.trim())
     }
 
-    /// Reports a value that cannot be used: an error, or a warning if the original ignores such values too.
+    /// Reports a value that cannot be used: an error, or a warning if Apache ZooKeeper ignores such values too.
     pub(super) fn refuse(&mut self, expected: &str) {
         let (mut reason, fix) = match self.before_comment() {
             Some(before) => (
@@ -437,7 +436,7 @@ impl Setting<'_> {
         }
     }
 
-    /// Parses a secret. It is in no message.
+    /// Parses a secret, which no message may show.
     fn session_key(&mut self, into: &mut Option<String>) {
         if self.value.len() < SESSION_KEY_MIN {
             let fix = "let `openssl rand -hex 32` make one";

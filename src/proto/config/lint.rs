@@ -12,7 +12,6 @@ use crate::ids::Sid;
 /// One zoo.cfg, with the other files of its server.
 #[derive(Clone, Debug)]
 pub struct LintInput {
-    /// Name of the file.
     pub file: String,
     pub text: String,
     /// The text of `dataDir/myid`, if it could be read.
@@ -21,7 +20,6 @@ pub struct LintInput {
     pub dynamic: Option<(String, String)>,
 }
 
-/// The problems of all files.
 #[derive(Clone, Debug, Default)]
 pub struct LintReport {
     /// Problems that keep a server from starting, or the ensemble from electing a leader.
@@ -69,8 +67,7 @@ fn dedup(problems: &mut Vec<Problem>) {
     });
 }
 
-/// Reports an error if two files have different member lists, and a warning if settings differ that should be the same
-/// on every server.
+/// Different member lists are an error. Other settings that should agree on all servers give a warning.
 fn compare(first: &ServerConfig, other: &ServerConfig, report: &mut LintReport) {
     for member in &first.members.members {
         let key = format!("server.{}", member.sid);

@@ -1,5 +1,4 @@
-//! Settings about what clients show to prove who they are: SASL users, the names of ensembles, and how passwords in ACLs
-//! are hashed.
+//! Authentication settings: SASL users, ensemble names, and how passwords in ACLs are hashed.
 
 use std::collections::BTreeMap;
 
@@ -48,14 +47,14 @@ impl DigestAlgorithm {
     }
 }
 
-/// How servers log in at each other. The sections are those of the file with the users.
+/// Settings of quorum authentication. The sections are those of the JAAS file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerLoginSettings {
     /// `quorum.auth.enableSasl`.
     pub enabled: bool,
-    /// `quorum.auth.learnerRequireSasl`: whether this server logs in at others.
+    /// `quorum.auth.learnerRequireSasl`: whether this server authenticates to its peers.
     pub logs_in: bool,
-    /// `quorum.auth.serverRequireSasl`: whether others must log in here.
+    /// `quorum.auth.serverRequireSasl`: whether peers must authenticate to this server.
     pub demanded: bool,
     /// `quorum.auth.learner.saslLoginContext`: the section with this server's name and password. `None`: `QuorumLearner`.
     pub own_section: Option<String>,
@@ -63,12 +62,11 @@ pub struct PeerLoginSettings {
     pub users_section: Option<String>,
 }
 
-/// Settings about clients' proofs. Who may log in by SASL is in the file `jaas_file`, which the caller reads.
+/// Authentication settings. The SASL users are in `jaas_file`, which the caller reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Logins {
-    /// `enforce.auth.enabled`: whether only clients are served that have proven an identity of `schemes`.
+    /// `enforce.auth.enabled`: whether clients must authenticate by one of `schemes`.
     pub enforced: bool,
-    /// `enforce.auth.schemes`.
     pub schemes: Vec<String>,
     /// `DigestAuthenticationProvider.digestAlg`.
     pub digest_algorithm: DigestAlgorithm,
@@ -80,7 +78,7 @@ pub struct Logins {
     pub sasl_acls: bool,
     /// `sessionRequireClientSASLAuth`.
     pub requires_sasl: bool,
-    /// `allowSaslFailedClients`: whether a client whose login has failed may stay, without an identity.
+    /// `allowSaslFailedClients`: whether a client whose authentication has failed may stay, without an identity.
     pub keeps_failed: bool,
     /// `SASLAuthenticationProvider.superPassword`: the password of the user `super`, in the place of that in the file.
     pub super_password: Option<String>,
@@ -90,7 +88,6 @@ pub struct Logins {
     pub any_user: Option<String>,
     /// Whether clients can name the ensemble that they look for: an `authProvider.N` is the `EnsembleAuthenticationProvider`.
     pub checks_ensemble: bool,
-    /// Logins of servers at each other.
     pub peers: PeerLoginSettings,
     /// `ensembleAuthName`: the names of this ensemble. `None`: any is right.
     pub ensemble_names: Option<Vec<String>>,
@@ -98,7 +95,7 @@ pub struct Logins {
 
 const PROVIDERS: &str = "org.apache.zookeeper.server.auth.";
 
-/// Applies properties about logins. Returns whether this is one of them.
+/// Applies a property of client authentication. Returns whether the key is one.
 pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
     let text = || Some(s.value.to_owned());
     match s.key {
@@ -124,7 +121,7 @@ pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
         key if key.starts_with("authProvider.") => match s.value.strip_prefix(PROVIDERS) {
             Some("SASLAuthenticationProvider") => l.sasl_acls = true,
             Some("EnsembleAuthenticationProvider") => l.checks_ensemble = true,
-            // They are there without a setting.
+            // These providers are built in.
             Some(
                 "DigestAuthenticationProvider" | "IPAuthenticationProvider" | "X509AuthenticationProvider",
             ) => {}
@@ -135,7 +132,7 @@ pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
     true
 }
 
-/// Applies settings about logins of servers at each other. Returns whether this is one of them.
+/// Applies a setting of quorum authentication. Returns whether the key is one.
 pub(super) fn apply_to_peers(p: &mut PeerLoginSettings, s: &mut Setting<'_>) -> bool {
     match s.key {
         "quorum.auth.enableSasl" => s.bool(&mut p.enabled),

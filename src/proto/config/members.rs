@@ -10,7 +10,6 @@ use super::server_line::{Member, Role};
 use crate::ids::Sid;
 use crate::zxid::Zxid;
 
-/// The members of an ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
     /// In ascending order of ids, each id once.
@@ -106,8 +105,8 @@ impl MemberList {
         self.members.iter().filter(|m| m.role == Role::Observer)
     }
 
-    /// Whether both lists have the same members, with the same votes and at the same places. Where clients connect may differ: zoo.cfg
-    /// says it elsewhere.
+    /// Whether both lists have the same members, votes and peer addresses. Client addresses may differ, since zoo.cfg has
+    /// separate settings for them.
     pub fn is_same_but_for_clients(&self, other: &MemberList) -> bool {
         let all = |list: &MemberList| -> Vec<_> {
             list.members.iter().map(|m| (m.sid, m.role, m.addresses.clone())).collect()
@@ -144,7 +143,7 @@ impl MemberList {
     }
 
     /// The text form of the list: a line for each member, group and weight, then the version without a line end. It must be the same as
-    /// that of the original's `QuorumVerifier.toString()`, since servers compare and store it.
+    /// that of Apache ZooKeeper's `QuorumVerifier.toString()`, since servers compare and store it.
     pub fn to_dynamic_text(&self) -> String {
         let mut out = String::new();
         for member in
@@ -161,7 +160,7 @@ impl MemberList {
     }
 }
 
-/// How many servers of a group can fail at least until it has no majority of its weight: the heaviest ones.
+/// The fewest failures that cost a group the majority of its weight: those of its heaviest servers.
 fn failures_to_lose(group: &BTreeMap<Sid, u64>) -> usize {
     let mut weights: Vec<u64> = group.values().copied().collect();
     weights.sort_unstable();
@@ -173,7 +172,7 @@ fn failures_to_lose(group: &BTreeMap<Sid, u64>) -> usize {
     group.len() - weights.len()
 }
 
-/// Ids in the order in which the original writes them. It is that of a Java `HashMap<Long, _>`: by the bucket of the id's hash,
+/// Ids in the order in which Apache ZooKeeper writes them. It is that of a Java `HashMap<Long, _>`: by the bucket of the id's hash,
 /// then by id.
 pub(super) fn java_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
     let mut ids: Vec<i64> = ids.collect();

@@ -1,21 +1,4 @@
-//! Reads zoo.cfg and the dynamic configuration file into typed values, and checks them.
-//!
-//! | file | owns |
-//! |---|---|
-//! | `properties` | the syntax of Java's properties files |
-//! | `server_line` | the value of a `server.N` line, parsed and written |
-//! | `members` | the member list, and the text of the dynamic file |
-//! | `groups` | groups and weights of voters, and what a quorum is |
-//! | `server` | `ServerConfig`, and the two steps that make one |
-//! | `keys` | what each key sets |
-//! | `throttles` | the settings of throttles |
-//! | `tls` | the settings of TLS |
-//! | `logins` | the settings about what clients show to prove who they are |
-//! | `jaas` | the syntax of the file with SASL users |
-//! | `observation` | the settings of the admin server and of the metrics |
-//! | `defaults` | tables of all defaults and all known keys |
-//! | `lint` | checks several zoo.cfg files as one ensemble |
-//! | `nearest` | finds the known word that a mistyped one resembles |
+//! Reads zoo.cfg and the dynamic configuration file into typed values, and checks them. Start with [`Draft`].
 //!
 //! Deliberately absent: reading files (callers pass their texts), resolving host names, and writing zoo.cfg
 //! (`ops::render`).

@@ -1,7 +1,6 @@
 //! Finds the known word that a mistyped one resembles most, for "did you mean".
 
-/// The candidate that differs least from `word`. `None` if it differs in more than one to three characters, depending
-/// on the length of `word`.
+/// The closest candidate; `None` if it differs in more than one to three characters, by the length of `word`.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
     let allowed = match word.chars().count() {

@@ -1,4 +1,4 @@
-//! The settings of the admin server (`admin.*`) and of the page for Prometheus (`metricsProvider.*`).
+//! The settings of the admin server (`admin.*`) and of the Prometheus endpoint (`metricsProvider.*`).
 
 use super::keys::Setting;
 use super::server_line::HostPort;
@@ -9,11 +9,8 @@ use super::tls::{ClientAuth, TlsSettings};
 pub struct Observation {
     /// `admin.enableServer`. `None`: the admin server is on if another setting below says where.
     admin_enabled: Option<bool>,
-    /// `admin.serverAddress`.
     admin_address: Option<String>,
-    /// `admin.serverPort`.
     admin_port: Option<u16>,
-    /// `admin.commandURL`.
     command_url: Option<String>,
     /// `admin.portUnification`: the admin server also speaks TLS.
     admin_accepts_tls: bool,
@@ -21,7 +18,7 @@ pub struct Observation {
     pub admin_demands_tls: bool,
     /// `admin.needClientAuth`: its clients must show a certificate then.
     admin_needs_certificate: bool,
-    /// Whether `metricsProvider.className` names the original's provider for Prometheus.
+    /// Whether `metricsProvider.className` names Apache ZooKeeper's provider for Prometheus.
     has_metrics: bool,
     metrics: HostPort,
     /// `metricsProvider.exportJvmInfo`: here, whether there are metrics of the process.

@@ -5,7 +5,6 @@
 
 use super::error::Problem;
 
-/// One key with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The key, without escapes and surrounding blanks.
@@ -16,7 +15,6 @@ pub struct Entry {
     pub line: usize,
 }
 
-/// The content of a properties file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
     /// In the order of their lines, each key once.

@@ -22,7 +22,6 @@ use crate::format::compressed::Compression;
 use crate::ids::Sid;
 use crate::limits;
 
-/// Address and port on which a server accepts clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientAddress {
     /// The address to bind; `None` binds all addresses.
@@ -72,17 +71,16 @@ pub enum KeyedSessions {
 /// Settings that only zkctl has: the `zkctl.*` lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZkctlSettings {
-    /// `zkctl.disk.softMb`: free disk space in MB below which a leader hands over to a voter that has more. 0 turns
-    /// this off; `None` leaves the limit to the server.
+    /// `zkctl.disk.softMb`: free disk space below which a leader transfers leadership to a voter that has more. 0 turns
+    /// this off; `None` leaves the threshold to the server.
     pub disk_soft_mb: Option<u64>,
-    /// `zkctl.disk.hardMb`: free disk space in MB below which a follower or observer leaves the ensemble, and a leader
-    /// hands over or refuses writes. 0 turns this off; `None` leaves the limit to the server.
+    /// `zkctl.disk.hardMb`: free disk space below which a learner leaves the ensemble, and a leader transfers leadership or
+    /// refuses writes. 0 turns this off; `None` leaves the threshold to the server.
     pub disk_hard_mb: Option<u64>,
     /// `zkctl.slowOperationMs`: a write that takes longer is logged, with where its time went. `None`: as
     /// `fsync.warningthresholdms`.
     pub slow_operation_ms: Option<u64>,
-    /// `zkctl.fronts`: how many threads serve connections and reads of clients, besides the main loop. `None`: as many as the
-    /// machine suggests, once they are needed.
+    /// `zkctl.fronts`: number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub fronts: Option<u64>,
     /// `zkctl.leader.silenceMs`: how long a leader may say nothing, or wait for its disk, before the others elect another one. `None`:
     /// as `syncLimit`.
@@ -96,7 +94,7 @@ pub struct ZkctlSettings {
     pub session_key_file: Option<String>,
     /// `zkctl.session.keyFrom`: which sessions have such passwords.
     pub keyed_sessions: KeyedSessions,
-    /// `zkctl.session.keyOptional`: whether the original's passwords are accepted, too.
+    /// `zkctl.session.keyOptional`: whether Apache ZooKeeper's passwords are accepted, too.
     pub session_key_optional: bool,
 }
 
@@ -120,7 +118,6 @@ pub struct ContainerSettings {
     pub never_used_ms: i64,
 }
 
-/// The complete configuration of a server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServerConfig {
     /// Name of the zoo.cfg file, as given by the caller.
@@ -135,7 +132,6 @@ pub struct ServerConfig {
     pub data_dir: String,
     /// Directory of txn logs; `data_dir` if not set.
     pub data_log_dir: String,
-    /// Length of a tick in milliseconds.
     pub tick_ms: u32,
     /// Ticks in which a learner must connect to the leader and synchronise.
     pub init_limit: u32,
@@ -143,9 +139,7 @@ pub struct ServerConfig {
     pub sync_limit: u32,
     /// `connectToLearnerMasterLimit` in ticks; `init_limit` if not set.
     pub connect_limit: u32,
-    /// Shortest session timeout.
     pub min_session_ms: u32,
-    /// Longest session timeout.
     pub max_session_ms: u32,
     /// Largest number of connections from one client address; 0 means no limit.
     pub max_client_cnxns: u32,
@@ -162,7 +156,6 @@ pub struct ServerConfig {
     /// `jute.maxbuffer.extrasize`: how much longer than `jute_max_buffer` a txn may be, in bytes.
     pub jute_extra: u32,
     pub autopurge: Autopurge,
-    /// Four-letter words that are answered.
     pub whitelist: Whitelist,
     /// Number of txns between two snapshots; `None` if only the size of the log counts.
     pub snap_count: Option<u64>,
@@ -176,7 +169,6 @@ pub struct ServerConfig {
     pub force_sync: bool,
     /// `fsync.warningthresholdms`: how long a write to the log may take without a warning.
     pub fsync_warning_ms: u64,
-    /// `snapshot.compression.method`.
     pub snapshot_compression: Option<Compression>,
     /// `snapshotSizeFactor`: how long a DIFF from the log on disk may be, as a part of the tree's size. `None`: not set.
     pub snapshot_size_factor: Option<f64>,
@@ -195,7 +187,7 @@ pub struct ServerConfig {
     pub skip_acl: bool,
     /// `super:` and the digest of its password. This user may do everything.
     pub super_digest: Option<String>,
-    /// What clients show to prove who they are.
+    /// Authentication settings.
     pub logins: Logins,
     /// `audit.enable`: whether the writes of clients are recorded.
     pub audit: bool,
@@ -209,11 +201,10 @@ pub struct ServerConfig {
     pub upgrade_local_sessions: bool,
     /// `readonlymode.enabled`: whether clients that accept it are served while there is no quorum.
     pub read_only_mode: bool,
-    /// `DigestAuthenticationProvider.enabled`.
     pub digest_auth: bool,
     /// Milliseconds in which a connection to an election port must be established.
     pub cnx_timeout_ms: u32,
-    /// `electionPortBindRetry`: how often to try again, every second, when the election port is taken; 0 for ever. `None`: never.
+    /// `electionPortBindRetry`: how often to try again, every second, when the election port is taken; 0 forever. `None`: never.
     pub election_bind_retry: Option<u32>,
     /// Where followers serve observers, and observers look for such followers.
     pub observer_master_port: Option<u16>,
@@ -221,7 +212,6 @@ pub struct ServerConfig {
     pub quorum_listen_on_all_ips: bool,
     /// Whether a single voter runs standalone, without elections.
     pub standalone_enabled: bool,
-    /// `reconfigEnabled`.
     pub reconfig_enabled: bool,
     /// `oraclePath`: the file that lets one of two voters decide alone.
     pub oracle_path: Option<String>,
@@ -239,10 +229,9 @@ pub struct ServerConfig {
     /// Server id, as in `myid`. A standalone server may have none.
     pub my_sid: Option<Sid>,
     pub role: Role,
-    /// `dynamicConfigFile`.
     pub dynamic_config_file: Option<String>,
     pub zkctl: ZkctlSettings,
-    /// Keys that tune parts of the original that zkctl does not have.
+    /// Keys that tune parts of Apache ZooKeeper that zkctl does not have.
     pub unused: Vec<String>,
     /// All other keys, as written. Properties from the command line are included, without the prefix `zookeeper.`.
     pub properties: BTreeMap<String, String>,
@@ -343,7 +332,6 @@ impl ServerConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MyId<'a> {
     Missing,
-    /// The text of the file.
     Text(&'a str),
     /// The caller has not looked, for example because it checks the zoo.cfg of another host.
     Unchecked,
@@ -488,7 +476,7 @@ impl Draft {
             c.whitelist.words.push("isro".into());
         }
         if c.jute_extra == 0 {
-            // As in the original, so that small requests make valid txns.
+            // As in Apache ZooKeeper, so that small requests make valid txns.
             c.jute_extra = c.jute_max_buffer.max(1024);
         }
         let (min, max) = (c.min_session_ms, c.max_session_ms);
@@ -703,7 +691,7 @@ impl Draft {
         const KEY: &str = "zkctl.leader.silenceMs";
         let Some(ms) = self.config.zkctl.leader_silence_ms else { return };
         let tick_ms = u64::from(self.config.tick_ms);
-        // Apache's leaders say something each half a tick.
+        // Apache ZooKeeper's leaders ping every half tick.
         let least = tick_ms * 3 / 4;
         let sync_ms = tick_ms * u64::from(self.config.sync_limit);
         if ms < least {
@@ -715,7 +703,7 @@ impl Draft {
         }
     }
 
-    /// Without a scheme that clients can use, nobody could connect.
+    /// Without a scheme that clients can use, no client could connect.
     fn check_enforced_auth(&mut self) {
         let c = &mut self.config;
         if c.logins.requires_sasl {
@@ -874,7 +862,7 @@ impl Draft {
     }
 }
 
-/// What a server needs whose clients log in by SASL.
+/// The settings that SASL authentication of clients needs.
 const SASL_FIX: &str = "set authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider, and \
                         java.security.auth.login.config to the file with the users";
 

@@ -1,6 +1,6 @@
 //! The value of a `server.N` line: addresses, ports, role and client address. It is parsed and written here.
 //!
-//! It is written exactly as by the original's `QuorumServer.toString`, since servers exchange this text. Deliberately
+//! It is written exactly as by Apache ZooKeeper's `QuorumServer.toString`, since servers exchange this text. Deliberately
 //! absent: resolving host names.
 
 use std::fmt;
@@ -8,7 +8,6 @@ use std::net::IpAddr;
 
 use crate::ids::Sid;
 
-/// Role of a member in its ensemble.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Votes in elections and on proposals.
@@ -63,11 +62,9 @@ pub struct PeerAddress {
     pub host: String,
     /// Port on which a leader accepts learners.
     pub quorum_port: u16,
-    /// Port for election messages.
     pub election_port: u16,
 }
 
-/// One member of an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub sid: Sid,
@@ -116,7 +113,6 @@ impl Member {
         Ok(Member { sid, addresses, role: role.unwrap_or_default(), client, secure_client })
     }
 
-    /// The first address.
     pub fn address(&self) -> &PeerAddress {
         &self.addresses[0]
     }

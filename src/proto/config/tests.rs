@@ -271,7 +271,7 @@ fn a_server_without_a_client_port_is_refused() {
     assert!(config.client.is_none() && warnings.is_empty(), "{warnings:?}");
 }
 
-/// What a server is locked with must be complete, and of a kind that it can read.
+/// The TLS settings must name all stores, in formats that the server can read.
 #[test]
 fn tls_needs_its_files() {
     let key = "ssl.keyStore.location=/k.p12\n";

@@ -2,7 +2,7 @@
 
 use super::keys::Setting;
 
-/// How many sessions may begin in a time: a bucket of tokens, from which each new session takes some.
+/// A token bucket that limits the rate of new sessions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SessionThrottle {
     /// `connection_throttle_tokens`: how many tokens the bucket holds; 0 turns the throttle off.
@@ -24,7 +24,6 @@ pub struct SessionThrottle {
     pub weights: [u32; 3],
 }
 
-/// Limits for sessions and requests.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Throttles {
     pub sessions: SessionThrottle,

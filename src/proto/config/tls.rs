@@ -11,11 +11,10 @@ pub struct Store {
     pub password: String,
     /// A file whose text replaces `password`.
     pub password_path: String,
-    /// What the file is written as. `None`: its name says it.
+    /// The file's format. `None`: given by its extension.
     pub kind: Option<StoreKind>,
 }
 
-/// How a store is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreKind {
     Jks,
@@ -40,7 +39,7 @@ impl StoreKind {
 }
 
 impl Store {
-    /// How the file is written; `None` if neither `type` nor its name says it.
+    /// The file's format; `None` if neither `type` nor the extension gives it.
     pub fn kind(&self) -> Option<StoreKind> {
         self.kind.or_else(|| StoreKind::of_file(&self.location))
     }
@@ -62,17 +61,16 @@ impl Store {
     }
 }
 
-/// Whether who connects must show a certificate.
+/// Whether the connecting side must present a certificate (mTLS).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientAuth {
     #[default]
     Need,
-    /// One that is shown must be valid.
+    /// A certificate is optional, but must be valid if presented.
     Want,
     None,
 }
 
-/// A version of TLS that zkctl speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TlsVersion {
     V1_2,
@@ -90,7 +88,7 @@ pub struct TlsSettings {
     pub ciphers: Vec<String>,
     /// `hostnameVerification`: whether a certificate must name the host that shows it.
     pub checks_names: bool,
-    /// `clientHostnameVerification`: whether this also holds for who connects. `None`: for servers only.
+    /// `clientHostnameVerification`: whether this also holds for the connecting side. `None`: for servers only.
     pub checks_client_names: Option<bool>,
     /// `handshakeDetectionTimeoutMillis`.
     pub hello_ms: u64,
@@ -137,7 +135,7 @@ pub struct Tls {
     pub with_servers: bool,
     /// `portUnification`: whether servers may connect with and without TLS.
     pub servers_may_choose: bool,
-    /// `X509AuthenticationProvider.superUser`: who shows a certificate of this name may do everything.
+    /// `X509AuthenticationProvider.superUser`: the certificate subject that has all permissions.
     pub super_user: Option<String>,
 }
 
@@ -193,7 +191,7 @@ impl TlsSettings {
                 "none" => self.client_auth = ClientAuth::None,
                 _ => s.refuse("need, want or none"),
             },
-            // The original enables the versions up to this one, too.
+            // Apache ZooKeeper enables the versions up to this one, too.
             "protocol" => self.allow_versions(s, |wanted| match wanted {
                 "TLS" | "TLSv1.3" => Some(vec![TlsVersion::V1_2, TlsVersion::V1_3]),
                 "TLSv1.2" => Some(vec![TlsVersion::V1_2]),
@@ -241,7 +239,7 @@ impl TlsSettings {
         }
     }
 
-    /// Ciphers that zkctl lacks are left out, as the original leaves out those that Java lacks. One must remain.
+    /// Ciphers that zkctl lacks are left out, as Apache ZooKeeper leaves out those that Java lacks. One must remain.
     fn allow_ciphers(&mut self, s: &mut Setting<'_>) {
         let listed = s.value.split(',').map(str::trim);
         let (known, missing): (Vec<_>, Vec<_>) = listed.partition(|name| CIPHERS.contains(name));

@@ -18,7 +18,6 @@ const SNAPPY_HEADER: [u8; 16] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0,
 /// Bytes that snappy-java compresses at a time.
 const SNAPPY_BLOCK: usize = 32 << 10;
 
-/// How a file is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Compression {
     Gzip,
@@ -34,7 +33,6 @@ impl Compression {
         }
     }
 
-    /// Compresses a part of a file.
     pub fn part(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Compression::Gzip => deflate(bytes),
@@ -62,7 +60,6 @@ impl Compression {
         }
     }
 
-    /// See `is_complete`.
     pub const COMPLETE_LEN: usize = END_MARK.len() + GZIP_END_LEN;
 }
 
@@ -138,10 +135,7 @@ impl Expander {
         }
     }
 
-    /// Takes the next bytes of the file, and returns what they expand to.
-    ///
-    /// # Errors
-    /// Why this is no such file.
+    /// Returns what the next bytes of the file expand to. Fails if they are not in this format.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<u8>, String> {
         match self {
             Expander::Gzip(decoder) => {
@@ -161,10 +155,7 @@ impl Expander {
         }
     }
 
-    /// The file has ended. Returns the rest.
-    ///
-    /// # Errors
-    /// The file is incomplete.
+    /// Returns the rest at the end of the file. Fails if the file is incomplete.
     pub fn end(self) -> Result<Vec<u8>, String> {
         match self {
             Expander::Gzip(decoder) => decoder.finish().map_err(|e| e.to_string()),
@@ -206,7 +197,6 @@ mod tests {
         Ok(out)
     }
 
-    /// Writes a file in parts of this size.
     fn compressed(compression: Compression, content: &[u8], part: usize) -> Vec<u8> {
         let mut file = Vec::new();
         let mut compressor = Compressor::begin(compression, &mut file);

@@ -12,7 +12,7 @@ pub const MEMBERS: &str = "zkctl.members";
 /// the data directory.
 pub const UNTRUSTED: &str = "zkctl.untrusted";
 
-/// Stands in `myid` while `zkctl restore` exchanges databases. It keeps servers from starting, which then show it.
+/// Content of `myid` while `zkctl restore` replaces databases. Servers then refuse to start, and print it.
 pub const RESTORING: &str = "an unfinished zkctl restore";
 
 /// `log.<hex>`: the file name of the segment whose first record has this zxid.
@@ -29,7 +29,6 @@ pub struct SnapshotName {
 }
 
 impl SnapshotName {
-    /// The name of an uncompressed snapshot.
     pub fn plain(zxid: Zxid) -> SnapshotName {
         SnapshotName { zxid, compression: None }
     }
@@ -84,7 +83,7 @@ pub fn all(names: &[String], prefix: &str) -> Vec<Zxid> {
     zxids
 }
 
-/// A purge keeps at least this many snapshots, as the original does.
+/// A purge keeps at least this many snapshots, as Apache ZooKeeper does.
 pub const RETAIN_MIN: usize = 3;
 
 /// The snapshots and log segments that a purge deletes. It keeps the newest `retain` complete snapshots, all newer

@@ -18,7 +18,6 @@ use thiserror::Error as ThisError;
 
 /// `ZKSN`.
 pub const MAGIC: i32 = 0x5a4b_534e;
-/// Version of the snapshot format.
 pub const VERSION: i32 = 2;
 /// Length of the file header, in bytes.
 pub const HEADER_LEN: usize = 16;
@@ -33,7 +32,6 @@ pub const OPEN_ACL_ID: i64 = -1;
 
 const SEAL_LEN: usize = 8 + END_MARK.len();
 
-/// Why a file is not a valid snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ThisError)]
 pub enum SnapshotError {
     /// The file does not begin with the magic number and version of a snapshot.
@@ -41,12 +39,7 @@ pub enum SnapshotError {
     Header,
     /// A seal holds another checksum than that of the bytes before it.
     #[error("checksum {found:#x} where the bytes give {computed:#x}")]
-    Checksum {
-        /// Checksum stored in the seal.
-        found: i64,
-        /// Checksum computed from the bytes.
-        computed: i64,
-    },
+    Checksum { found: i64, computed: i64 },
     /// A record or a seal is malformed or cut short.
     #[error("{0}")]
     Jute(#[from] Error),
@@ -170,7 +163,6 @@ pub fn read_session(reader: &mut Reader<'_>) -> Result<(i64, i32), Error> {
     Ok((reader.i64()?, reader.i32()?))
 }
 
-/// Writes one entry of the session list.
 pub fn write_session(out: &mut Vec<u8>, session: i64, timeout_ms: i32) {
     jute::put_i64(out, session);
     jute::put_i32(out, timeout_ms);
@@ -181,7 +173,6 @@ pub fn read_acl<'a>(reader: &mut Reader<'a>) -> Result<(i64, AclList<'a>), Error
     Ok((reader.i64()?, AclList::read(reader)?))
 }
 
-/// Writes one entry of the ACL table.
 pub fn write_acl(out: &mut Vec<u8>, id: i64, acl: AclList<'_>) {
     jute::put_i64(out, id);
     out.extend_from_slice(acl.raw());
@@ -196,7 +187,6 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Appends the header to `out`.
     pub fn begin(out: &mut Vec<u8>) -> Writer {
         let from = out.len();
         jute::put_i32(out, MAGIC);

@@ -3,7 +3,7 @@
 //! A log file consists of a header, records, and zeros up to its preallocated length. A record consists of the Adler-32
 //! of its body (long), the body's length (int), the body, and the byte `B`.
 //!
-//! Deliberately absent: which damage may be cut off (`storage` knows how far the log was durable), and the format of
+//! Deliberately absent: which corruption may be cut off (`storage` knows how far the log was durable), and the format of
 //! the body (`wire::txn`).
 
 use crate::jute::{self, Error, Reader};
@@ -13,7 +13,6 @@ use crate::wire::txn::TxnHeader;
 
 /// `ZKLG`.
 pub const MAGIC: i32 = 0x5a4b_4c47;
-/// Version of the log format.
 pub const VERSION: i32 = 2;
 /// Length of the file header, in bytes.
 pub const HEADER_LEN: usize = 16;
@@ -46,7 +45,6 @@ pub fn read_header(bytes: &[u8]) -> Result<i64, Error> {
     reader.i64()
 }
 
-/// Checksum of a record's body.
 fn checksum(body: &[u8]) -> u32 {
     simd_adler32::adler32(&body)
 }
@@ -78,27 +76,13 @@ pub enum EndKind {
         len: usize,
     },
     /// The length field is negative or larger than `limits::RECORD_BYTES_MAX`.
-    BadLength {
-        /// Value of the length field.
-        len: i32,
-    },
-    /// The length field is 0, but other bytes follow: a crash can leave a record whose beginning never reached the
-    /// disk.
+    BadLength { len: i32 },
+    /// The length field is 0, but other bytes follow: a crash kept the record's beginning from the disk.
     Hole,
     /// The body is not followed by the end byte.
-    NoEndByte {
-        /// Length of the body.
-        len: usize,
-    },
+    NoEndByte { len: usize },
     /// The stored checksum is not that of the body.
-    Checksum {
-        /// Length of the body.
-        len: usize,
-        /// Checksum stored in the record.
-        found: i64,
-        /// Checksum computed from the record's body.
-        computed: u32,
-    },
+    Checksum { len: usize, found: i64, computed: u32 },
 }
 
 /// What follows the place where the records end, as far as the bytes were passed to `step`.
@@ -106,12 +90,11 @@ pub enum EndKind {
 pub enum Follows {
     /// Only zeros, or nothing.
     Nothing,
-    /// A valid record, directly after the damaged one. So the damage is not at the end of the log.
+    /// A valid record, directly after the corrupt one. So the corruption is not at the end of the log.
     ValidRecord {
         /// Offset of the valid record in the file.
         offset: u64,
     },
-    /// Other bytes.
     Bytes,
 }
 
@@ -121,27 +104,24 @@ pub struct End {
     /// Offset in the file after the last valid record, where the next record would be appended.
     pub offset: u64,
     pub kind: EndKind,
-    /// What follows the damaged record.
+    /// What follows the corrupt record.
     pub follows: Follows,
 }
 
 impl End {
-    /// Whether the log ends without damage.
+    /// Whether the log ends without corruption.
     pub fn is_clean(&self) -> bool {
         self.kind == EndKind::Clean
     }
 }
 
-/// Result of reading one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// A valid record.
     Record {
         /// The serialised txn.
         body: &'a [u8],
         /// Length of the whole record, in bytes.
         used: usize,
-        /// Checksum of the body.
         checksum: u32,
     },
     /// The record is not complete yet: pass at least this many more bytes.
@@ -190,7 +170,7 @@ pub fn step(bytes: &[u8], offset: u64, at_eof: bool) -> Step<'_> {
     Step::Record { body, used, checksum: computed }
 }
 
-/// The end of the records at `offset`. The damaged record, if any, takes the first `next` of `bytes`.
+/// The end of the records at `offset`. The corrupt record, if any, takes the first `next` of `bytes`.
 fn end(bytes: &[u8], offset: u64, kind: EndKind, next: usize) -> Step<'static> {
     let rest = bytes.get(next..).unwrap_or_default();
     let follows = if is_zero(rest) {
@@ -211,7 +191,7 @@ fn is_record(bytes: &[u8]) -> bool {
 }
 
 /// Position of the first valid record in `bytes`, which may begin in the middle of a record. If one is found after a
-/// damaged place, the damage is not at the end of the log.
+/// corrupt place, the corruption is not at the end of the log.
 pub fn find_record(bytes: &[u8]) -> Option<usize> {
     let at_least = RECORD_OVERHEAD + TxnHeader::LEN;
     let candidates = 0..(bytes.len() + 1).saturating_sub(at_least);
@@ -224,7 +204,6 @@ pub fn find_record(bytes: &[u8]) -> Option<usize> {
     })
 }
 
-/// Whether all bytes are zero.
 pub fn is_zero(bytes: &[u8]) -> bool {
     let (blocks, rest) = bytes.as_chunks::<64>();
     blocks.iter().all(|b| b == &[0; 64]) && rest.iter().all(|&b| b == 0)

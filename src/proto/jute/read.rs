@@ -2,7 +2,6 @@
 
 use thiserror::Error as ThisError;
 
-/// Why a record cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ThisError)]
 pub enum Error {
     /// The input ends before the record does. At least this many bytes are missing.
@@ -13,10 +12,9 @@ pub enum Error {
     Length(i32),
     #[error("a string is not UTF-8")]
     Utf8,
-    /// A field has a value that is not allowed.
     #[error("unexpected value {value} in field {field}")]
     Value {
-        /// Name of the field in the original's jute file.
+        /// Name of the field in Apache ZooKeeper's jute file.
         field: &'static str,
         value: i64,
     },
@@ -43,12 +41,10 @@ impl<'a> Reader<'a> {
         Reader { bytes, at: 0, field_max }
     }
 
-    /// Number of bytes that have been read.
     pub fn position(&self) -> usize {
         self.at
     }
 
-    /// The bytes that have not been read yet.
     pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.at..]
     }
@@ -65,7 +61,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the next `n` bytes.
     pub fn take(&mut self, n: usize) -> Result<&'a [u8], Error> {
         let rest = self.rest();
         if rest.len() < n {

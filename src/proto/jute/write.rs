@@ -30,10 +30,7 @@ pub fn put_buffer(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Writes a byte string, or null for `None`.
-///
-/// # Panics
-/// As `put_buffer`.
+/// Writes a byte string, or null for `None`. Panics like `put_buffer`.
 pub fn put_buffer_or_null(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         Some(bytes) => put_buffer(out, bytes),
@@ -53,10 +50,7 @@ pub fn put_strings<'a>(out: &mut Vec<u8>, texts: impl ExactSizeIterator<Item = &
     }
 }
 
-/// Writes the count of a vector, or the length of a byte string.
-///
-/// # Panics
-/// As `put_buffer`.
+/// Writes the count of a vector, or the length of a byte string. Panics like `put_buffer`.
 pub fn put_vec_len(out: &mut Vec<u8>, len: usize) {
     assert!(len <= i32::MAX as usize, "a jute length must fit an int");
     put_i32(out, len as i32);

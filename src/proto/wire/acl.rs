@@ -1,6 +1,6 @@
 //! ACL lists in the encoding that requests, txns and snapshots share. They are read in place.
 //!
-//! Two lists are equal if their encoded bytes are equal, as in the original. Schemes and ids are bytes, not strings:
+//! Two lists are equal if their encoded bytes are equal, as in Apache ZooKeeper. Schemes and ids are bytes, not strings:
 //! files may hold ones that are not UTF-8. Deliberately absent: checking permissions (`auth`).
 
 use crate::jute::{self, Error, Reader};
@@ -11,17 +11,14 @@ pub mod perms {
     pub const READ: i32 = 1;
     /// Replace the data.
     pub const WRITE: i32 = 2;
-    /// Create children.
     pub const CREATE: i32 = 4;
     /// Delete children.
     pub const DELETE: i32 = 8;
     /// Replace the ACL.
     pub const ADMIN: i32 = 16;
-    /// All of them.
     pub const ALL: i32 = 31;
 }
 
-/// `world:anyone` with all permissions, as a jute vector.
 const OPEN: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
 /// `world:anyone` with READ, as a jute vector: the ACL of `/zookeeper/config`.
 const READ_ONLY: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x06anyone";
@@ -29,7 +26,6 @@ const READ_ONLY: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x06anyone";
 const CLOSED: &[u8] = b"\0\0\0\x01\0\0\0\0\0\0\0\x05world\0\0\0\x06anyone";
 const NULL: &[u8] = b"\xff\xff\xff\xff";
 
-/// One entry of an ACL list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AclEntry<'a> {
     /// Bits defined in the module `perms`.
@@ -97,7 +93,6 @@ impl<'a> AclList<'a> {
     }
 }
 
-/// The entries of an `AclList`.
 #[derive(Clone, Debug)]
 pub struct AclEntries<'a> {
     reader: Reader<'a>,
@@ -134,18 +129,15 @@ impl AclBuf {
         self.raw[..4].copy_from_slice(&(self.count as i32).to_be_bytes());
     }
 
-    /// Number of entries.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// The list so far.
     pub fn list(&self) -> AclList<'_> {
         AclList { raw: &self.raw }
     }
 }
 
-/// Writes one entry.
 pub fn put_entry(out: &mut Vec<u8>, entry: AclEntry<'_>) {
     jute::put_i32(out, entry.perms);
     jute::put_buffer(out, entry.scheme);

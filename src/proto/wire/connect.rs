@@ -5,7 +5,6 @@
 
 use crate::jute::{self, Error, Reader};
 
-/// Length of a session password in bytes.
 pub const PASSWORD_LEN: usize = 16;
 
 /// The first frame that a client sends.
@@ -26,7 +25,7 @@ pub struct ConnectRequest<'a> {
 }
 
 impl<'a> ConnectRequest<'a> {
-    /// Reads a frame's payload. Ignores bytes after the record, as the original does.
+    /// Reads a frame's payload. Ignores bytes after the record, as Apache ZooKeeper does.
     pub fn decode(payload: &'a [u8]) -> Result<ConnectRequest<'a>, Error> {
         let mut reader = Reader::new(payload);
         Ok(ConnectRequest {
@@ -51,7 +50,6 @@ impl<'a> ConnectRequest<'a> {
     }
 }
 
-/// The server's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectResponse {
     /// The session timeout in milliseconds; 0 if the session has expired.
@@ -70,7 +68,6 @@ impl ConnectResponse {
         ConnectResponse { timeout_ms: 0, session: 0, password: [0; PASSWORD_LEN], read_only }
     }
 
-    /// Reads a frame's payload.
     pub fn decode(payload: &[u8]) -> Result<ConnectResponse, Error> {
         let mut reader = Reader::new(payload);
         reader.i32()?;

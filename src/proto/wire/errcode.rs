@@ -11,7 +11,7 @@ macro_rules! codes {
         impl ErrorCode {
             $($(#[$doc])* pub const $name: ErrorCode = ErrorCode($number);)*
 
-            /// The original's name of the code, without underscores; `None` for a number without a name.
+            /// Apache ZooKeeper's name of the code, without underscores; `None` for a number without a name.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 { $($number => Some(stringify!($name)),)* _ => None }
             }
@@ -37,7 +37,7 @@ codes! {
     OPERATIONTIMEOUT = -7;
     /// A path or flag is not valid.
     BADARGUMENTS = -8;
-    /// Used inside the original's servers; never sent.
+    /// Used inside Apache ZooKeeper's servers; never sent.
     UNKNOWNSESSION = -12;
     /// reconfig: no quorum of the new member list is connected and synchronised.
     NEWCONFIGNOQUORUM = -13;
@@ -45,7 +45,6 @@ codes! {
     RECONFIGINPROGRESS = -14;
     /// Marks where the codes of client errors begin: they are lower than this one. Never sent.
     APIERROR = -100;
-    /// The znode does not exist.
     NONODE = -101;
     /// The ACL does not permit this.
     NOAUTH = -102;
@@ -53,9 +52,7 @@ codes! {
     BADVERSION = -103;
     /// Ephemerals cannot have children.
     NOCHILDRENFOREPHEMERALS = -108;
-    /// The znode exists.
     NODEEXISTS = -110;
-    /// The znode has children.
     NOTEMPTY = -111;
     /// The session has expired or was closed.
     SESSIONEXPIRED = -112;

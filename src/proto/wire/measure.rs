@@ -1,13 +1,10 @@
-//! What a server measures, and the two texts that show it: the answer to `mntr`, and the page that Prometheus reads.
-//!
-//! Both have the names and types of the original's metrics.
+//! A server's metrics, as the answer to `mntr` and in Prometheus's format, with Apache ZooKeeper's names and types.
 
 use std::fmt::{Display, Write};
 
 /// The shares of values for which a summary has quantiles.
 pub const SHARES: [f64; 5] = [0.5, 0.9, 0.95, 0.99, 0.999];
 
-/// Many measurements in a few numbers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Summary {
     pub count: u64,
@@ -27,11 +24,9 @@ pub enum Value {
     /// Only `mntr` shows it.
     Text(String),
     Gauge(i64),
-    /// A gauge that is no whole number.
     Fraction(f64),
     /// It never decreases, except when the server restarts or its counters are reset.
     Counter(u64),
-    /// A counter of seconds.
     Seconds(f64),
     Summary(Summary),
     /// One gauge for each key, such as a znode.
@@ -89,7 +84,7 @@ pub fn mntr(measures: &[Measure]) -> String {
 /// The `Content-Type` of what `prometheus` returns.
 pub const PROMETHEUS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The page that Prometheus reads.
+/// The metrics in Prometheus's text format.
 pub fn prometheus(measures: &[Measure]) -> String {
     let mut out = String::new();
     for Measure { name, value } in measures {

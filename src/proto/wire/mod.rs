@@ -1,7 +1,4 @@
-//! Encoding and decoding of what servers and clients exchange: requests and replies, txns, quorum packets, election
-//! messages, four-letter words, metrics, quotas, orders of operators.
-//!
-//! Deliberately absent: sockets, state, and any decision.
+//! Encoding and decoding of what servers and clients exchange. Nothing here has state or makes a decision.
 
 pub mod acl;
 pub mod connect;

@@ -8,12 +8,11 @@ macro_rules! opcodes {
         pub enum OpCode { $($(#[$doc])* $name = $number,)* }
 
         impl OpCode {
-            /// The operation with this number; `None` for an unknown number.
             pub fn from_wire(number: i32) -> Option<OpCode> {
                 match number { $($number => Some(OpCode::$name),)* _ => None }
             }
 
-            /// The original's name of the operation.
+            /// Apache ZooKeeper's name of the operation.
             pub fn name(self) -> &'static str {
                 match self { $(OpCode::$name => $text,)* }
             }
@@ -84,7 +83,6 @@ opcodes! {
 }
 
 impl OpCode {
-    /// The operation's number on the wire.
     pub fn wire(self) -> i32 {
         self as i32
     }

@@ -1,7 +1,6 @@
-//! What operators ask of a running server, on the local socket in its `run` directory: one line, and one line in answer.
+//! Admin commands on the control socket in a server's `run` directory: one line, and one line in answer.
 //!
-//! The socket needs no password: only the server's user and root can use it. Deliberately absent: the socket itself, and what
-//! an order does.
+//! The socket needs no password: only the server's user and root can use it.
 
 use super::words::{self, Word};
 use crate::ids::Sid;
@@ -17,13 +16,12 @@ pub fn socket_through(directory: i32) -> String {
     format!("/proc/self/fd/{directory}/{SOCKET}")
 }
 
-/// The longest line, in bytes.
 pub const LINE_MAX: u64 = 1 << 20;
 
-/// An order to a running server.
+/// An admin command for a running server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// The leader lets this server lead; `None`: any that can.
+    /// Transfer leadership to this server; `None`: to any that can lead.
     Lead(Option<Sid>),
     /// The ensemble has these members from now on: the complete list, as dynamic configuration.
     Members(String),
@@ -35,17 +33,14 @@ pub enum Order {
     Snapshot,
     /// Write log lines from this level on: `error`, `warn`, `info`, `debug` or `trace`.
     LogLevel(String),
-    /// Say what a four-letter word lists, such as `cons`. The whitelist is for those who ask over the network.
+    /// The answer to a four-letter word, such as `cons`. The whitelist applies only to the network.
     List(Word),
-    /// Say what was measured after this second, counted from 1970.
+    /// The load samples after this second, counted from 1970.
     History(u64),
 }
 
 impl Order {
-    /// Reads a line that `Display` has written.
-    ///
-    /// # Errors
-    /// What is wrong with the line.
+    /// Parses a line that `Display` has written. The error says what is wrong with it.
     pub fn parse(line: &str) -> Result<Order, String> {
         let (name, rest) = line.trim_end().split_once(' ').unwrap_or((line.trim_end(), ""));
         match (name, rest) {
@@ -112,7 +107,7 @@ pub fn members_version(answer: &str) -> Option<u64> {
     u64::from_str_radix(answer.strip_prefix(MEMBERS_CHANGED)?, 16).ok()
 }
 
-/// The answer to an order: what was done, or why nothing was.
+/// The answer to an admin command: what was done, or why nothing was.
 pub type Outcome = Result<String, String>;
 
 /// The line for an answer.
@@ -124,7 +119,7 @@ pub fn answer(outcome: &Outcome) -> String {
     format!("{word} {}\n", text.replace('\n', " "))
 }
 
-/// Reads a line that `answer` has written. `None` if the server ended before it had answered.
+/// Parses a line that `answer` has written. `None` if the server exited before it answered.
 pub fn outcome(line: &str) -> Option<Outcome> {
     let (word, text) = line.strip_suffix('\n')?.split_once(' ')?;
     match word {

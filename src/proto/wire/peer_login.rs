@@ -1,14 +1,12 @@
-//! The packets by which a server logs in at another one (`quorum.auth.enableSasl`). On the quorum port they come before all
-//! others, on the election port after the hello.
+//! Packets of quorum authentication (`quorum.auth.enableSasl`). On the quorum port they come before all others, on the
+//! election port after the hello.
 
 use crate::jute::{self, Error, Reader};
 
 /// Begins each packet. No other message begins so: the first four bytes would be an unknown type, or a length of a gigabyte.
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;
-/// Longest token that is read.
 const TOKEN_MAX: usize = 4096;
 
-/// How far a login is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// The other side has to answer.

@@ -110,7 +110,6 @@ fn decode_whole(bytes: &[u8], body_max: usize) -> Result<(QuorumPacket<'_>, usiz
     Ok((QuorumPacket { kind, zxid, data, auth }, reader.position()))
 }
 
-/// Appends a packet to `out`.
 pub fn encode(out: &mut Vec<u8>, packet: &QuorumPacket<'_>) {
     jute::put_i32(out, packet.kind);
     jute::put_i64(out, packet.zxid);
@@ -158,7 +157,6 @@ pub fn decode_auth(bytes: &[u8]) -> Result<Vec<AuthInfo>, Error> {
 /// The body of FOLLOWERINFO and OBSERVERINFO.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LearnerInfo {
-    /// Id of the learner.
     pub sid: Sid,
     /// The learner's protocol version; 0 for servers before 3.4.
     pub protocol: i32,
@@ -172,8 +170,7 @@ pub struct LearnerInfo {
 }
 
 impl LearnerInfo {
-    /// Reads the body in any length that servers have sent: 8, 12 or 20 bytes, or 20 and `ZKCTL_MARK`, and perhaps
-    /// `joined`.
+    /// Reads any body that servers have sent: 8, 12 or 20 bytes, or 20 with `ZKCTL_MARK` and perhaps `joined`.
     pub fn decode(bytes: &[u8]) -> Result<LearnerInfo, Error> {
         let mut reader = Reader::new(bytes);
         let sid = Sid(reader.i64()?);

@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Parent of all znodes that hold quotas.
 pub const ROOT: &str = "/zookeeper/quota";
-/// Name of the znode that holds the limits.
 pub const LIMITS: &str = "zookeeper_limits";
-/// Name of the znode that holds the usage.
 pub const USAGE: &str = "zookeeper_stats";
 
 /// The four limits that a quota may have. Servers refuse writes above the hard ones only.
@@ -37,7 +34,6 @@ impl Limit {
         matches!(self, Limit::Znodes | Limit::ZnodesHard)
     }
 
-    /// Whether servers can refuse writes above it.
     pub fn is_hard(self) -> bool {
         matches!(self, Limit::ZnodesHard | Limit::BytesHard)
     }

@@ -8,7 +8,6 @@ use super::frame;
 use super::opcode::xid;
 use crate::jute::{self, Error, Reader};
 
-/// Length of a reply header in bytes.
 pub const REPLY_HEADER_LEN: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +20,6 @@ pub struct ReplyHeader {
 }
 
 impl ReplyHeader {
-    /// Reads the header at the beginning of a payload.
     pub fn read(reader: &mut Reader<'_>) -> Result<ReplyHeader, Error> {
         Ok(ReplyHeader { xid: reader.i32()?, zxid: reader.i64()?, err: ErrorCode(reader.i32()?) })
     }
@@ -65,7 +63,6 @@ impl ReplyFrame {
     }
 }
 
-/// Appends a reply without a body.
 pub fn put_header_only(out: &mut Vec<u8>, header: ReplyHeader) {
     jute::put_i32(out, REPLY_HEADER_LEN as i32);
     header.write(out);
@@ -98,7 +95,6 @@ pub struct Stat {
 }
 
 impl Stat {
-    /// Length of a stat in bytes.
     pub const LEN: usize = 68;
 
     pub fn read(reader: &mut Reader<'_>) -> Result<Stat, Error> {
@@ -134,7 +130,6 @@ impl Stat {
     }
 }
 
-/// Kinds of watch events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i32)]
 pub enum EventKind {
@@ -146,7 +141,6 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// The kind with this number on the wire; `None` for an unknown number.
     pub fn from_wire(number: i32) -> Option<EventKind> {
         match number {
             1 => Some(EventKind::Created),
@@ -161,7 +155,6 @@ impl EventKind {
 /// The state that servers put into every watch event: SyncConnected.
 pub const STATE_CONNECTED: i32 = 3;
 
-/// The body of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatcherEvent<'a> {
     /// Number of the event's kind (see `EventKind::from_wire`).
@@ -196,7 +189,6 @@ pub fn put_multi_header(out: &mut Vec<u8>, kind: i32, done: bool, err: ErrorCode
     jute::put_i32(out, err.0);
 }
 
-/// Appends the header that ends the results of a multi.
 pub fn put_multi_end(out: &mut Vec<u8>) {
     put_multi_header(out, -1, true, ErrorCode(-1));
 }

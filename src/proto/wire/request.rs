@@ -1,7 +1,7 @@
 //! Client requests: the header, and a type for the body of each operation.
 //!
 //! Servers use `decode`, which reads a body without copying it; clients use `encode`. Bytes after a body are ignored,
-//! as in the original. Deliberately absent: checking paths, flags and versions (`pipeline`).
+//! as in Apache ZooKeeper. Deliberately absent: checking paths, flags and versions (`pipeline`).
 
 use super::acl::AclList;
 use super::errcode::ErrorCode;
@@ -18,7 +18,6 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Splits a frame's payload into header and body.
     pub fn split(payload: &[u8]) -> Result<(RequestHeader, &[u8]), Error> {
         let mut reader = Reader::new(payload);
         let header = RequestHeader { xid: reader.i32()?, op: reader.i32()? };
@@ -54,7 +53,6 @@ impl<'a> CreateRequest<'a> {
         })
     }
 
-    /// Reads the body of the operation `op`.
     pub fn decode(op: OpCode, body: &'a [u8]) -> Result<CreateRequest<'a>, Error> {
         CreateRequest::read(&mut Reader::new(body), op == OpCode::CreateTtl)
     }
@@ -97,7 +95,6 @@ impl<'a> PathIntRequest<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchedRequest<'a> {
     pub path: &'a str,
-    /// Whether to set a watch.
     pub watch: bool,
 }
 
@@ -126,7 +123,6 @@ pub fn decode_path(body: &[u8]) -> Result<&str, Error> {
     Reader::new(body).string()
 }
 
-/// The body of setData.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetDataRequest<'a> {
     pub path: &'a str,
@@ -151,7 +147,6 @@ impl<'a> SetDataRequest<'a> {
     }
 }
 
-/// The body of setACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetAclRequest<'a> {
     pub path: &'a str,
@@ -173,7 +168,6 @@ impl<'a> SetAclRequest<'a> {
     }
 }
 
-/// The body of reconfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconfigRequest<'a> {
     /// Servers to add: `server.N=...`, separated by commas.
@@ -205,7 +199,6 @@ impl<'a> ReconfigRequest<'a> {
     }
 }
 
-/// The body of auth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthPacket<'a> {
     /// `digest`, `ip` and so on.

@@ -28,7 +28,6 @@ pub struct TxnHeader {
 }
 
 impl TxnHeader {
-    /// Length of a header in bytes.
     pub const LEN: usize = 32;
 
     /// Reads a header. Refuses a negative zxid and an unknown operation.
@@ -47,7 +46,6 @@ impl TxnHeader {
         })
     }
 
-    /// `time` in the bytes of a header.
     pub fn time_in(bytes: &[u8]) -> Option<i64> {
         Some(i64::from_be_bytes(bytes.get(20..28)?.try_into().ok()?))
     }
@@ -71,7 +69,6 @@ pub struct TxnDigest {
 }
 
 impl TxnDigest {
-    /// A digest of version `DIGEST_VERSION`.
     pub fn new(tree: u64) -> TxnDigest {
         TxnDigest { version: DIGEST_VERSION, tree }
     }
@@ -82,15 +79,17 @@ impl TxnDigest {
     }
 }
 
-/// Kinds of znodes that a txn creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateKind {
     /// By create and create2: persistent or ephemeral.
-    Plain { ephemeral: bool },
-    /// By createContainer.
+    Plain {
+        ephemeral: bool,
+    },
     Container,
     /// By createTTL. `ms` is the time to live.
-    Ttl { ms: i64 },
+    Ttl {
+        ms: i64,
+    },
 }
 
 /// The change made by create, create2, createContainer and createTTL.
@@ -127,7 +126,7 @@ pub enum Txn<'a> {
         acl: AclList<'a>,
         version: i32,
     },
-    /// Changes nothing; occurs in a multi only. `version` is the znode's version plus one, as the original writes it.
+    /// Changes nothing; occurs in a multi only. `version` is the znode's version plus one, as Apache ZooKeeper writes it.
     Check {
         path: &'a str,
         version: i32,
@@ -281,7 +280,6 @@ impl<'a> MultiTxn<'a> {
         Ok(MultiTxn { raw: &rest[..reader.position() - from], failed })
     }
 
-    /// Number of operations.
     pub fn len(self) -> usize {
         Reader::new(self.raw).i32().map_or(0, |n| n.max(0) as usize)
     }
@@ -336,7 +334,7 @@ pub struct TxnRecord<'a> {
 }
 
 impl<'a> TxnRecord<'a> {
-    /// Reads a record. Ignores bytes after the digest, as the original does.
+    /// Reads a record. Ignores bytes after the digest, as Apache ZooKeeper does.
     pub fn decode(bytes: &'a [u8]) -> Result<TxnRecord<'a>, Error> {
         let mut reader = Reader::new(bytes);
         let header = TxnHeader::read(&mut reader)?;

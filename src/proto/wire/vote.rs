@@ -14,7 +14,6 @@ pub const HELLO_V2: i64 = -65535;
 /// The first message of an election link, sent by the server that opened the connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Id of the sender.
     pub sid: Sid,
     /// The sender's election addresses as `host:port`; empty from servers before 3.5.
     pub addresses: Vec<String>,
@@ -50,10 +49,8 @@ impl Hello {
     }
 }
 
-/// The state of a notification's sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerState {
-    /// Taking part in an election.
     Looking = 0,
     Following = 1,
     Leading = 2,
@@ -80,7 +77,7 @@ pub struct Notification {
     pub leader: Sid,
     /// The candidate's last zxid; -1 if the candidate's database is not trusted.
     pub zxid: i64,
-    /// The sender's election round (the original's `electionEpoch`).
+    /// The sender's election round (Apache ZooKeeper's `electionEpoch`).
     pub round: i64,
     /// The candidate's epoch.
     pub peer_epoch: i64,
@@ -94,7 +91,6 @@ pub struct Notification {
     pub is_new: bool,
 }
 
-/// The format's version that we send.
 pub const NOTIFICATION_VERSION: i32 = 2;
 
 impl Notification {

@@ -1,6 +1,4 @@
-//! Spreads clients over the fronts by the work that they cause.
-//!
-//! Work is counted in calls of the system: one for each read or write of a socket, and one more for each 2 KB.
+//! Spreads clients over the fronts by their work: one unit for each socket read or write, and one for each 2 KB.
 
 use foldhash::fast::FixedState;
 use std::cmp::Reverse;
@@ -15,8 +13,7 @@ const BYTES_PER_CALL: usize = 2 << 10;
 const MOVES_MAX: usize = 64;
 /// A smaller difference between two fronts is not worth a move.
 const GAP_MIN: u64 = 500;
-/// With less work at all fronts together, about a tenth of a core, clients return to the main loop. Their writes then pass one thread
-/// fewer.
+/// Below this total work, about a tenth of a core, clients return to the main loop, which saves their writes a hop.
 const LITTLE_WORK: u64 = 20_000;
 
 /// The work of one front in one span.
@@ -27,7 +24,6 @@ pub(crate) struct Workload {
     pub(crate) busiest: Vec<(ConnId, u64)>,
 }
 
-/// Counts the work of a front.
 #[derive(Default)]
 pub(super) struct Meter {
     work: HashMap<ConnId, u64, FixedState>,

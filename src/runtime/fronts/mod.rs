@@ -21,11 +21,11 @@ use zkctl_proto::ids::ConnId;
 
 /// The longest that the main loop waits for a front at a time. The front may hang.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// After so many bytes for a front's clients, the main loop waits until the front has taken its earlier orders. Else watch events could
-/// pile up without limit: a write costs the main loop less than its events cost the front.
+/// After this many bytes for a front's clients, the main loop waits until the front has taken its earlier orders. Otherwise
+/// watch events could pile up without limit: a write costs the main loop less than its events cost the front.
 const ORDER_BYTES_MAX: usize = 4 << 20;
-/// A front hangs if it has left its orders lying at so many checks, a second or more apart. Checks are counted instead of time, because
-/// the whole process may be paused.
+/// A front hangs if it has not taken its orders at this many checks, a second or more apart. Checks are counted instead of
+/// time, because the whole process may be paused.
 const HANGS_AFTER_CHECKS: u32 = 20;
 
 /// A connection on its way from one thread to another.
@@ -72,11 +72,10 @@ pub(super) enum Happened {
     Drained,
     /// The client sends nothing more, and may wait for an answer. The connection stays until `Order::Close`.
     Finished,
-    /// The connection is lost.
     Lost,
 }
 
-/// What a turn of a front has brought, in this order.
+/// The result of one turn of a front, to be handled in this order.
 #[derive(Debug, Default)]
 pub(super) struct Report {
     pub(super) front: usize,
@@ -89,9 +88,9 @@ pub(super) struct Report {
     pub(super) has_many_notes: bool,
     /// Comes once in each `balance::SPAN` while the front works.
     pub(super) workload: Option<Workload>,
-    /// Whether one of the clients asks for much.
+    /// Whether one of the clients gets long answers.
     has_long: bool,
-    /// The front has ended, and its clients with it.
+    /// Why the front has terminated. Its connections are lost.
     pub(super) failure: Option<String>,
 }
 
@@ -105,7 +104,7 @@ struct Handle {
     new: Vec<Message>,
     /// Bytes to be sent in the orders since the main loop last waited for this front.
     ordered_bytes: usize,
-    /// Connections that it has.
+    /// Number of its connections.
     clients: usize,
     /// At how many checks in a row it had not taken its orders.
     missed_checks: u32,
@@ -135,7 +134,6 @@ pub(super) struct Fronts {
     reports: Arc<Mailbox<Report>>,
     /// Kept between turns for its memory.
     new: Vec<Report>,
-    /// When `check` last looked at the fronts.
     checked: Instant,
 }
 
@@ -249,7 +247,6 @@ impl Fronts {
         Arrival::AtFront(front)
     }
 
-    /// Hands out the orders of this turn.
     pub(super) fn flush(&mut self) {
         for front in self.all.iter_mut().filter(|front| !front.new.is_empty()) {
             if front.ordered_bytes > ORDER_BYTES_MAX {
@@ -266,7 +263,6 @@ impl Fronts {
         into.extend(self.new.drain(..));
     }
 
-    /// The main loop has handled a report.
     pub(super) fn handled(&self, report: &Report) {
         let front = &self.all[report.front];
         front.unhandled.handled(report.bytes.len(), &front.orders);
@@ -275,7 +271,7 @@ impl Fronts {
         }
     }
 
-    /// Fails if a front hangs. The server must end then: it would seem healthy, and leave a part of its clients unanswered.
+    /// Fails if a front hangs. The server must then exit: it would seem healthy, and leave some clients unanswered.
     pub(super) fn check(&mut self, now: Instant) -> Result<(), String> {
         if now < self.checked + Duration::from_secs(1) {
             return Ok(());
@@ -361,7 +357,7 @@ mod tests {
         (fronts, orders)
     }
 
-    /// Such a server once said `imok`, gave new clients to that front, and did not end at SIGTERM.
+    /// Otherwise the server would answer `imok`, give new clients to that front, and ignore SIGTERM.
     #[test]
     fn a_front_that_hangs_is_noticed_and_not_waited_for() {
         let began = Instant::now();
@@ -383,7 +379,7 @@ mod tests {
         fronts.end(VecDeque::new());
     }
 
-    /// A burst of writes with 200 watchers once piled up 1.5 GB of events.
+    /// Without the wait, a burst of writes with 200 watchers piles up 1.5 GB of events.
     #[test]
     fn the_main_loop_waits_for_a_front_that_lags() {
         let (mut fronts, _orders) = with_a_front_that_hangs(Instant::now());

@@ -20,11 +20,10 @@ const WAKER: Token = Token(0);
 /// Streams read in one turn before the main loop gets what they have brought.
 const STREAMS_PER_TURN: usize = 64;
 
-/// A client of a front.
 #[derive(Debug)]
 struct Client {
     token: usize,
-    /// It is not read for now, or never again.
+    /// Reading is paused, or has stopped permanently.
     waits: bool,
     state: FrontClient,
 }
@@ -39,7 +38,6 @@ pub(super) struct Worker {
     pub(super) unhandled: Arc<Unhandled>,
     /// Counts reports with clients that ask for much. The main loop gets the next one when it has handled the last one.
     pub(super) unhandled_long: Arc<Unhandled>,
-    /// What this turn has brought.
     report: Report,
     /// Bytes of the answers that this front has made in this `read_some`.
     answered: usize,
@@ -142,7 +140,7 @@ impl Worker {
             return self.report.happened.push((conn, Happened::Lost));
         };
         self.clients.insert(conn, Client { token, waits: false, state });
-        // What it has sent before brings no event.
+        // Bytes that arrived before the move cause no event.
         self.streams.mark_readable(token, false);
     }
 
@@ -255,7 +253,7 @@ impl Worker {
         self.reports.put(&mut vec![Report { front: self.report.front, failure, ..Report::default() }]);
     }
 
-    /// Gives the main loop what this turn has brought.
+    /// Sends this turn's report to the main loop.
     fn pass_on(&mut self) {
         let Report { happened, returned, has_many_notes, workload, .. } = &self.report;
         if happened.is_empty() && returned.is_empty() && !has_many_notes && workload.is_none() {
@@ -285,7 +283,7 @@ mod tests {
     use super::*;
     use crate::sockets::Stream;
 
-    /// During a long turn of the main loop, a front once read all of them. The next turn then took even longer.
+    /// A front that read all of them during a long turn of the main loop would make the next turn even longer.
     #[test]
     fn clients_with_long_answers_come_one_at_a_time() {
         let waker = Poll::new().and_then(|poll| Waker::new(poll.registry(), WAKER)).unwrap();
@@ -323,7 +321,7 @@ mod tests {
         assert_eq!(read(&mut front), 1);
     }
 
-    /// Two threads answer each other, and each sleeps in between. Without a wake-up that was due, it takes for ever.
+    /// Two threads answer each other, and each sleeps in between. Without a wake-up that was due, it takes forever.
     #[test]
     fn no_message_is_slept_through() {
         const ROUNDS: u32 = 20_000;

@@ -21,7 +21,6 @@ const SUGGESTED_MAX: usize = 16;
 pub(super) enum Socket {
     /// In the main loop, with this token.
     Here(usize),
-    /// With this front.
     AtFront(usize),
 }
 
@@ -31,7 +30,7 @@ pub(super) struct Held {
     bytes: Vec<u8>,
     /// How many of these bytes the server has.
     taken: usize,
-    /// Nothing follows.
+    /// The client has closed its side.
     is_all: bool,
 }
 
@@ -48,7 +47,6 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// `fronts` as in `Parts`.
     pub(super) fn new(fronts: Option<usize>) -> Load {
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
         let suggested = if cores < CORES_MIN { 0 } else { (cores / 2).min(SUGGESTED_MAX) };
@@ -62,7 +60,6 @@ impl Load {
         }
     }
 
-    /// How many fronts there are to be.
     pub(super) fn threads(&self) -> usize {
         self.fronts
     }

@@ -38,7 +38,7 @@ pub(crate) struct Encryption {
     client_handshakes: Option<Handshakes<Whose>>,
     /// These have threads of their own: servers must find each other also while thousands of clients return.
     server_handshakes: Option<Handshakes<Whose>>,
-    /// Where the members are, and servers that are about to join. A server's certificate names one of these hosts.
+    /// Hosts of members, and of servers that are about to join. A peer's certificate must name one of them.
     members: Arc<[String]>,
     expected: Vec<String>,
     /// Handshakes that others have begun, by where they come from.
@@ -78,14 +78,13 @@ impl Encryption {
         })
     }
 
-    /// Those for connections of clients.
     pub(crate) fn client_keys(&self) -> Option<Arc<Keys>> {
         self.clients.clone()
     }
 
     pub(super) fn follow(&mut self, list: &MemberList) {
         let mut hosts = hosts(list);
-        // Who was a member and has left is not expected any more.
+        // A host that has become a member is no longer expected, so it is refused after it leaves.
         self.expected.retain(|host| !hosts.contains(host));
         hosts.extend(self.expected.iter().cloned());
         self.members = hosts.into();
@@ -158,7 +157,6 @@ impl Encryption {
     }
 }
 
-/// Where the members of a list are.
 fn hosts(list: &MemberList) -> Vec<String> {
     let addresses = list.members.iter().flat_map(|member| &member.addresses);
     let hosts: BTreeSet<&String> = addresses.map(|address| &address.host).collect();

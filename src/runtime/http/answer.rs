@@ -12,10 +12,9 @@ pub(super) struct Answer<'a> {
     stream: &'a mut Connection,
     status: &'static str,
     kind: &'static str,
-    /// Further header fields.
     fields: &'static [(&'static str, &'static str)],
     body: Vec<u8>,
-    /// Whether the client can read a body in pieces that say how long they are.
+    /// Whether the client supports chunked transfer encoding.
     takes_chunks: bool,
     has_begun: bool,
     has_body: bool,
@@ -48,7 +47,6 @@ impl Answer<'_> {
         self.fields = fields;
     }
 
-    /// Whether some of it is sent.
     pub(super) fn has_begun(&self) -> bool {
         self.has_begun
     }

@@ -124,8 +124,8 @@ impl AdminServer {
         start("admin", "admin.serverPort", &place, https, server)
     }
 
-    /// Whether a browser may have been led here by a name of strangers, whose page could then read the answers. Numbers cannot
-    /// lead elsewhere than they say.
+    /// Whether the name may be used for DNS rebinding, by which a foreign page could read the answers. An IP address cannot
+    /// be rebound.
     fn is_strange(&self, host: &str) -> bool {
         let name = host_name(host).trim_matches(['[', ']']);
         name.parse::<IpAddr>().is_err() && name != "localhost" && name != self.host

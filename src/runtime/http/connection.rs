@@ -14,7 +14,6 @@ const HEAD_WAIT: Duration = Duration::from_secs(5);
 /// How long to wait until the client reads more of an answer.
 const WRITE_WAIT: Duration = Duration::from_secs(10);
 
-/// How a port speaks TLS.
 #[derive(Clone, Debug)]
 pub(crate) struct Https {
     keys: Arc<Keys>,
@@ -23,7 +22,7 @@ pub(crate) struct Https {
 }
 
 impl Https {
-    /// Reads the keys of the admin server, if it speaks TLS. As in the original, they are those between servers.
+    /// Reads the keys of the admin server, if it speaks TLS. As in Apache ZooKeeper, they are those between servers.
     pub(crate) fn load(config: &ServerConfig) -> Result<Option<Https>, ServeFailure> {
         let observation = &config.observation;
         let Some(settings) = observation.admin_tls(&config.tls.servers) else { return Ok(None) };

@@ -24,7 +24,6 @@ pub(super) fn name(sid: Sid) -> String {
     format!("server {sid}")
 }
 
-/// What one server knows of its ensemble.
 pub(super) struct Seen {
     me: Sid,
     leader: Option<Sid>,
@@ -93,7 +92,7 @@ fn put_own(row: &mut Row, seen: &Seen) {
     row.uptime_ms = Some(((now - facts::process().started).max(0.0) * 1000.0) as u64);
     row.state = NodeState::NoQuorum;
     if let Some(report) = &seen.own {
-        // Nobody has opened a connection to ask for it.
+        // The local report is not fetched over a connection.
         put(row, &ServerReport { connections: report.connections + 1, ..report.clone() });
     }
 }

@@ -1,4 +1,4 @@
-//! The page `/metrics` for Prometheus.
+//! The endpoint `/metrics` for Prometheus.
 
 use super::answer::Answer;
 use super::server::{Request, Site, start};
@@ -12,7 +12,7 @@ use zkctl_proto::wire::measure::{Measure, PROMETHEUS_TYPE, Value, prometheus};
 pub(crate) struct MetricsPage {
     inspector: Inspector,
     dirs: Directories,
-    /// Whether it also has the metrics of the process, as the original has those of its JVM.
+    /// Whether it also has the metrics of the process, as Apache ZooKeeper has those of its JVM.
     has_process: bool,
 }
 

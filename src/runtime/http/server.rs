@@ -19,10 +19,8 @@ use zkctl_proto::config::HostPort;
 const CONNECTIONS_MAX: usize = 8;
 /// How long to wait for a connection to end when there are too many.
 const CROWDED_WAIT: Duration = Duration::from_millis(100);
-/// The shortest time between two connections. Each has one request, so many requests cannot take the processor from the
-/// server.
+/// The shortest time between two connections. Each has one request, so a flood cannot starve the server of CPU.
 const ACCEPT_EVERY: Duration = Duration::from_millis(10);
-/// Connections that the system holds until they are accepted.
 const BACKLOG: i32 = 16;
 /// The longest request line with all header fields, in bytes.
 const HEAD_MAX: usize = 8 << 10;
@@ -31,12 +29,10 @@ const LISTEN_RETRY: Duration = Duration::from_secs(5);
 /// The stack of a connection's thread, in bytes. TLS needs most of it.
 const STACK: usize = 512 << 10;
 
-/// What a client asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Request {
     method: String,
     pub(super) path: String,
-    /// What follows the path after `?`.
     pub(super) query: String,
     /// The field `Host`: the name by which the client reached this server.
     pub(super) host: Option<String>,

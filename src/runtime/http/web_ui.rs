@@ -1,7 +1,7 @@
-//! The page of `zkctl ui` on a server's admin port: its ensemble, as this server sees it.
+//! The web UI on a server's admin port: its ensemble, as this server sees it.
 //!
-//! The admin port does not know who asks. So the page reads what anyone may read without a login, and changes nothing. What only
-//! the other hosts know is left out.
+//! The admin port has no authentication, so the web UI shows only what an unauthenticated client may read, and changes
+//! nothing. What only the other hosts know is left out.
 
 use super::answer::Answer;
 use super::members::{self, Seen};
@@ -38,12 +38,11 @@ const NAMES_MAX: usize = 10_000;
 const SEARCHED: usize = 2000;
 /// Paths whose permissions one look checks.
 const PATHS: usize = 1000;
-/// How long an answer is used, however many ask.
+/// How long an answer is cached.
 const FRESH: Duration = Duration::from_secs(1);
 /// The same for the long lists of sessions.
 const SESSIONS_FRESH: Duration = Duration::from_secs(4);
 
-/// Why a question is not answered.
 pub(super) enum Refused {
     /// The server gave no answer in time.
     Busy(io::Error),
@@ -59,7 +58,7 @@ impl From<io::Error> for Refused {
 
 type Reply<T = Value> = Result<T, Refused>;
 
-/// A value that is made again when it is old.
+/// A cached value that expires.
 struct Recent<T>(Mutex<Option<(Instant, T)>>);
 
 impl<T> Recent<T> {
@@ -130,7 +129,7 @@ impl WebUi {
         }
     }
 
-    /// Answers if `path` belongs to the page. Returns whether it does.
+    /// Answers if `path` belongs to the web UI. Returns whether it does.
     pub(super) fn answer(&self, path: &str, query: &str, answer: &mut Answer<'_>) -> io::Result<bool> {
         let file = FILES.iter().find(|file| file.path == path);
         if file.is_none() && !path.starts_with("/api/") {
@@ -224,7 +223,7 @@ impl WebUi {
         self.sessions.with(SESSIONS_FRESH, make, |sessions| sessions.answer(wanted, None))
     }
 
-    /// Refuses to read znodes where clients must show first who they are.
+    /// Refuses to read znodes if clients must authenticate.
     fn admit(&self) -> Reply<()> {
         if self.is_open && self.rules.admits(&[]) {
             return Ok(());

@@ -31,13 +31,12 @@ pub(crate) fn pending() -> u64 {
     PENDING.load(Ordering::Relaxed)
 }
 
-/// What is to become of a connection.
 #[derive(Debug)]
 pub(crate) enum Ask {
-    /// Somebody has connected from this address.
+    /// An incoming connection from this address.
     Accept {
         from: IpAddr,
-        /// The connection may also stay as it is.
+        /// Plaintext is accepted, too.
         or_plain: bool,
         /// The certificate must name one of these hosts; without hosts, the address that the connection comes from. `None`: it need
         /// name neither.
@@ -57,7 +56,6 @@ pub(crate) struct Secured {
     pub(crate) subject: Option<String>,
 }
 
-/// How a handshake ended, or why it failed.
 pub(crate) type Outcome = Result<Secured, String>;
 
 struct Task<T> {
@@ -167,7 +165,6 @@ struct Handshake<T> {
     until: Instant,
 }
 
-/// How far a handshake has come.
 enum Step {
     Waits,
     Plain,
@@ -270,7 +267,6 @@ impl<T> Thread<T> {
     }
 }
 
-/// The certificate that the peer has shown.
 fn certificate(connection: &Connection) -> Option<&CertificateDer<'static>> {
     connection.peer_certificates()?.first()
 }
@@ -311,7 +307,7 @@ impl<T> Handshake<T> {
             Ask::Accept { hosts: Some(hosts), from, .. } if hosts.is_empty() => {
                 check_names(certificate, &[from.to_string()])
             }
-            // A name server, or whoever can take an address, must not decide who is a member.
+            // Neither DNS nor the holder of an address may decide who is a member.
             Ask::Accept { hosts: Some(hosts), .. } => check_names(certificate, hosts)
                 .map_err(|why| format!("{why}. `zkctl add` lets another server join")),
             Ask::Dial { hosts } if self.task.keys.settings.checks_names => check_names(certificate, hosts),
@@ -396,7 +392,7 @@ mod tests {
         }
     }
 
-    /// A thread once began thousands of handshakes, and those that it had begun before were given up meanwhile.
+    /// If a thread began thousands of handshakes at once, the earlier ones would time out meanwhile.
     #[test]
     fn handshakes_that_are_begun_end_before_others_begin() {
         let (mut storm, mut events) = (Storm::new(), Events::with_capacity(8));

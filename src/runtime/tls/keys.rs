@@ -17,10 +17,10 @@ use zkctl_security::Secrets;
 /// How often the files are looked at, at most.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// When each certificate in use ends, in seconds since 1970, by whose connections it is for.
+/// When each certificate in use expires, in seconds since 1970, by kind of connection.
 static ENDS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());
 
-/// Seconds until the first certificate ends.
+/// Seconds until the first certificate expires.
 pub(crate) fn certificate_left_s() -> Option<u64> {
     let first = *ENDS.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).values().min()?;
     Some(first.saturating_sub(now()))
@@ -30,14 +30,13 @@ fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs())
 }
 
-/// Refuses to exchange a certificate for one that others do not accept yet, or no more.
+/// Refuses to replace a certificate with one that is not valid yet, or has expired.
 fn check_time(valid: Option<&Range<u64>>, now: u64) -> Result<(), String> {
     let Some(valid) = valid.filter(|valid| !valid.contains(&now)) else { return Ok(()) };
     let [from, until, now] = [valid.start, valid.end, now].map(rfc3339);
     Err(format!("the new one is valid from {from} to {until}, and by this host's clock it is {now}"))
 }
 
-/// Notes when a certificate ends.
 fn note_end(of: &'static str, secrets: &Secrets) {
     if let Some(until) = secrets.valid.as_ref().map(|valid| valid.end) {
         ENDS.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).insert(of, until);
@@ -143,7 +142,7 @@ fn stamps(settings: &TlsSettings) -> Vec<Option<(u64, SystemTime)>> {
 mod tests {
     use super::*;
 
-    /// An operator's clock was two days ahead. After the next election no server could reach another one.
+    /// If the operator's clock is two days ahead, no server could reach another after the next election.
     #[test]
     fn a_certificate_that_is_not_valid_yet_takes_no_other_ones_place() {
         let valid = 1_795_366_861..1_826_902_861;

@@ -1,11 +1,4 @@
-//! TLS on the server's sockets. Handshakes have threads of their own, so that thousands of clients that return at once do not slow
-//! the others down.
-//!
-//! | file | owns |
-//! |---|---|
-//! | `keys` | keys and certificates, read again when their files change |
-//! | `handshakes` | the threads, and connections until they are encrypted |
-//! | `session` | the bytes of a connection from then on |
+//! TLS on the server's sockets. Handshakes have their own threads, so that a reconnect storm slows no other client.
 
 mod handshakes;
 mod keys;

@@ -8,14 +8,12 @@ use std::io::{self, ErrorKind, Read, Write};
 /// that was left over.
 const READ: usize = 32 << 10;
 
-/// Result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     /// This number of bytes was read. More may be available.
     Bytes(usize),
     /// This number of bytes was read. More bytes bring an event.
     Last(usize),
-    /// No bytes are available now.
     Nothing,
     /// The peer has closed the connection, or it is broken.
     End,

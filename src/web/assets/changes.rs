@@ -17,7 +17,6 @@ const FILES_MAX: usize = 3;
 /// Bytes that are read from the end of each.
 const TAIL: u64 = 4 << 20;
 
-/// What happened to a znode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// In milliseconds since 1970.
@@ -31,10 +30,7 @@ pub struct Change {
     pub path: String,
 }
 
-/// The last `count` changes, oldest first. `names` are the files of a log directory, one of which `open` opens.
-///
-/// # Errors
-/// A file cannot be read.
+/// The last `count` changes, oldest first. `names` are the files of a log directory. Fails if one cannot be read.
 pub fn last<F: Read + Seek>(
     names: &[String],
     count: usize,

@@ -7,19 +7,16 @@ pub const EXIT_DEGRADED: u8 = 10;
 /// Exit code of `zkctl status` when no quorum serves.
 pub const EXIT_NO_QUORUM: u8 = 11;
 
-/// What one node is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeState {
-    /// It serves.
     Serving,
     /// It runs, but has no leader. It may serve reads.
     NoQuorum,
     /// It runs, but does not answer.
     Silent,
-    /// It does not run.
     Stopped,
-    /// Nothing is there.
+    /// Nothing is installed on its host.
     NotDeployed,
     /// Something else listens on its client port.
     Foreign,
@@ -30,26 +27,22 @@ pub enum NodeState {
     Unknown,
 }
 
-/// One node's line.
+/// Status of one node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Row {
-    /// Its name.
     pub node: String,
-    /// Its id.
     pub id: i64,
-    /// How ssh reaches it.
+    /// The ssh destination.
     pub host: String,
-    /// What the inventory says it is.
+    /// The role in the inventory.
     pub role: String,
-    /// What it says it is.
+    /// The mode that the server reports.
     pub mode: Option<String>,
-    /// What it is.
     pub state: NodeState,
     /// Whether a write was acknowledged through it; absent when it was not asked.
     pub writes: Option<bool>,
-    /// How long that took.
+    /// Latency of that write.
     pub write_ms: Option<u64>,
-    /// Its last zxid.
     pub zxid: Option<String>,
     /// Client connections.
     pub clients: Option<u64>,
@@ -59,21 +52,15 @@ pub struct Row {
     pub received: Option<u64>,
     /// Least, average and greatest latency, ms.
     pub latency_ms: Option<[f64; 3]>,
-    /// Its version.
     pub version: Option<String>,
-    /// How long it has run.
     pub uptime_ms: Option<u64>,
-    /// Its client port.
     pub client_port: u16,
-    /// Its quorum port.
     pub quorum_port: u16,
-    /// Its election port.
     pub election_port: u16,
-    /// What is worth a second look.
+    /// A warning for the operator.
     pub remark: Option<String>,
 }
 
-/// How the ensemble is as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Health {
@@ -93,7 +80,7 @@ pub enum Health {
 pub enum TlsState {
     Off,
     Accepted,
-    /// Servers connect with it, and accept others without.
+    /// Servers connect with TLS, and still accept plaintext.
     Used,
     Required,
     /// The servers differ: a change is not complete.
@@ -103,32 +90,25 @@ pub enum TlsState {
 /// Where the ensemble uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct TlsStates {
-    /// Between servers.
     pub servers: TlsState,
-    /// From clients.
     pub clients: TlsState,
 }
 
-/// The state of an ensemble.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Status {
-    /// The version of this form.
+    /// Version of this JSON schema.
     pub schema: u32,
-    /// Its name.
     pub cluster: String,
-    /// As a whole.
     pub health: Health,
     /// That in words.
     pub summary: String,
     /// Absent if no running server uses TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStates>,
-    /// Its nodes.
     pub nodes: Vec<Row>,
 }
 
 impl NodeState {
-    /// The word for people.
     pub fn word(self) -> &'static str {
         match self {
             NodeState::Serving => "serving",
@@ -144,7 +124,6 @@ impl NodeState {
 }
 
 impl TlsState {
-    /// For people.
     pub fn word(self) -> &'static str {
         match self {
             TlsState::Off => "off",
@@ -157,7 +136,6 @@ impl TlsState {
 }
 
 impl Status {
-    /// The exit code of `status`.
     pub fn exit(&self) -> u8 {
         match self.health {
             Health::Healthy | Health::Unknown => 0,

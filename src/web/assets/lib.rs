@@ -1,22 +1,13 @@
-//! The web UI of an ensemble, which `zkctl ui` and a server's admin port both serve: its files, the form of the answers that it
-//! reads, and the header fields that keep other sites away from it.
+//! The web UI, which `zkctl ui` and a server's admin port both serve: its files (`files/`, embedded as they are), the JSON
+//! that it reads, and the header fields that keep other sites away from it.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `files/` | what the browser is sent, embedded as it is |
-//! | `ensemble` | the state of an ensemble and of its servers |
-//! | `sessions` | connections with their watches and ephemerals, from the servers' lists |
-//! | `znode` | names of children, and the numbers of a znode |
-//! | `changes` | the last changes of znodes, from the end of a txn log |
-//!
-//! Deliberately absent: where the facts come from. `ui` asks servers and agents, `runtime::http` looks at its own server.
+//! Deliberately absent: gathering the data. `zkctl ui` asks servers and agents, `runtime::http` looks at its own server.
 
 pub mod changes;
 pub mod ensemble;
 pub mod sessions;
 pub mod znode;
 
-/// A file of the web UI.
 #[derive(Clone, Copy, Debug)]
 pub struct File {
     pub path: &'static str,
@@ -33,7 +24,7 @@ macro_rules! file {
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// All of them. The first is the HTML page.
+/// The first is the HTML page.
 pub const FILES: &[File] = &[
     file!("/", "index.html", "text/html; charset=utf-8"),
     file!("/style.css", "style.css", "text/css; charset=utf-8"),

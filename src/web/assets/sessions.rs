@@ -24,7 +24,6 @@ impl Paths {
     }
 }
 
-/// A client's connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Connection {
     pub node: String,
@@ -113,7 +112,7 @@ fn by_session(text: &str) -> BTreeMap<String, Paths> {
     out
 }
 
-/// What `/api/sessions` is asked.
+/// Query of `/api/sessions`.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct SessionsWanted {
     /// Only connections with this text in their session, address or server, or in a path.
@@ -156,7 +155,6 @@ impl Sessions {
             .sort_by(|a, b| (&a.node, &a.session, &a.address).cmp(&(&b.node, &b.session, &b.address)));
     }
 
-    /// All paths that are listed.
     pub fn paths(&self) -> BTreeSet<String> {
         self.connections.iter().flat_map(Connection::paths).cloned().collect()
     }
@@ -172,9 +170,7 @@ impl Sessions {
         open.flat_map(Connection::paths).cloned().collect()
     }
 
-    /// The answer: as many connections as are shown, and how many there are.
-    ///
-    /// `known`: only these paths are listed.
+    /// The answer: the connections to show, and their total number. Only paths in `known` are listed.
     pub fn answer(&self, wanted: &SessionsWanted, known: Option<&BTreeSet<String>>) -> Value {
         let found: Vec<&Connection> = self.connections.iter().filter(|c| c.has(&wanted.find)).collect();
         let row = |connection: &&Connection| {

@@ -17,7 +17,7 @@ const SEARCHED_MAX: usize = 200_000;
 const SEARCH_MS: u64 = 300;
 const LONG_SEARCH_MS: u64 = 20_000;
 
-/// What `/api/children` is asked.
+/// Query of `/api/children`.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct ChildrenWanted {
     pub path: String,
@@ -29,13 +29,13 @@ pub struct ChildrenWanted {
     pub find: String,
 }
 
-/// What `/api/znode` is asked.
+/// Query of `/api/znode`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ZnodeWanted {
     pub path: String,
 }
 
-/// What `/api/find` is asked.
+/// Query of `/api/find`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct FindWanted {
     pub find: String,
@@ -142,7 +142,6 @@ impl Chosen<'_> {
     }
 }
 
-/// The numbers of a znode.
 pub fn stat(stat: &Stat) -> Value {
     json!({
         "czxid": hex(stat.czxid),

@@ -28,7 +28,6 @@ const FRESH: Duration = Duration::from_secs(1);
 const RECENT: Duration = Duration::from_secs(60);
 /// How long the agent on a host may take.
 const ANSWER: Duration = Duration::from_secs(5);
-/// How many changes of znodes are shown.
 const CHANGES: usize = 1000;
 
 /// Asks the servers while a page is open.
@@ -78,14 +77,13 @@ impl Observer {
         Ok((status, fleet))
     }
 
-    /// Asks the agent on a node's host.
     async fn ask(&self, ensemble: &Ensemble, node: &Node, request: &Request) -> Result<Response, String> {
         // Where the agents are does not change while servers run.
         let (_, fleet) = self.look(RECENT).await.map_err(|refusal| refusal.1)?;
         fleet.ask(ensemble, node, request, ANSWER).await
     }
 
-    /// What a running server says to the operator of its host, which is JSON.
+    /// Sends an admin command to a running server, and parses its JSON answer.
     pub(super) async fn tell<T: DeserializeOwned>(
         &self,
         ensemble: &Ensemble,

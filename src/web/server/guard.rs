@@ -18,10 +18,8 @@ use sha2::{Digest, Sha256};
 use zkctl_ops::verbs::random_digits;
 use zkctl_web_assets::{HEADERS, host_name};
 
-/// Names of this machine that a browser may use. A foreign name can lead here, too, and its owner's page would then count as
-/// ours.
+/// Names of this machine that a browser may use. Any other name could be a DNS rebinding attack.
 const HOSTS: [&str; 3] = ["127.0.0.1", "localhost", "[::1]"];
-/// The path before the token.
 const OPEN: &str = "/open/";
 
 pub(super) struct Guard {
@@ -32,7 +30,6 @@ pub(super) struct Guard {
     key: String,
 }
 
-/// What a request may have.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     Answer,
@@ -43,7 +40,7 @@ enum Verdict {
     Refuse(&'static str),
 }
 
-/// Whether two secrets are the same. How long this takes says nothing about them.
+/// Compares two secrets in constant time.
 fn is_same(one: &str, other: &str) -> bool {
     Sha256::digest(one) == Sha256::digest(other)
 }

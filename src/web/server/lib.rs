@@ -1,15 +1,6 @@
-//! `zkctl ui`: a page about an ensemble, for a browser on this machine.
+//! `zkctl ui`: serves the web UI (`zkctl_web_assets`) to a browser on this machine.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `guard` | who may ask: the address that works once, the cookie, `Host` and `Origin` |
-//! | `ensemble` | the state of all servers, their last hour, and the last changes |
-//! | `tree` | znodes: reading them, and changing them if that is allowed |
-//! | `sessions` | sessions with their watches and ephemerals |
-//!
-//! The web UI itself is `zkctl_web_assets`, which the servers' admin ports have, too.
-//!
-//! Deliberately absent: any way to change the servers themselves. The commands do that, which show a plan first.
+//! Deliberately absent: any way to change the servers themselves. Commands do that, and show a plan first.
 
 mod ensemble;
 mod guard;
@@ -41,7 +32,6 @@ use zkctl_ops::inventory::Ensemble;
 use zkctl_ops::verbs::Context;
 use zkctl_web_assets::FILES;
 
-/// What the answers are made from.
 struct Site {
     ensemble: Ensemble,
     observer: Observer,

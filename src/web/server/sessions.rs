@@ -1,6 +1,5 @@
-//! Sessions with what they watch and which ephemerals they have.
-//!
-//! zkctl's servers tell that to the operator of their host. Apache's do if their whitelist allows the four-letter words.
+//! Sessions with their watches and ephemerals. zkctl's servers list them on the control socket; Apache ZooKeeper does if
+//! its whitelist allows the four-letter words.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +17,6 @@ use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{NOT_SERVING, Word, refusal};
 use zkctl_web_assets::sessions::{Sessions, SessionsWanted};
 
-/// How long a server may take to answer a word.
 const ANSWER: Duration = Duration::from_secs(3);
 /// How long an answer of the servers is used: a search sends a request for each key.
 const FRESH: Duration = Duration::from_secs(4);
@@ -29,7 +27,6 @@ const REST: u32 = 10;
 #[derive(Default)]
 pub(super) struct Told(Mutex<Option<(Instant, Arc<Sessions>)>>);
 
-/// Asks one server.
 async fn ask(site: Arc<Site>, node: &Node, (host, port): (String, u16)) -> Sessions {
     let word = async |word: Word| match site.observer.tell(&site.ensemble, node, &Order::List(word)).await {
         Ok(text) => Ok(text),

@@ -29,7 +29,6 @@ const AT_ONCE: usize = 64;
 /// How long a page waits for a server.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// The client behind the web UI.
 pub(super) struct Tree {
     servers: Vec<(String, u16)>,
     tls: Option<Tls>,

@@ -1,4 +1,4 @@
-//! Four-letter words: recognising them, and writing their answers in the original's format.
+//! Four-letter words: recognising them, and writing their answers in Apache ZooKeeper's format.
 //!
 //! The answer to `srvr` can also be parsed (`report`): this is how the operator's commands learn a server's state.
 //! Deliberately absent: collecting the data for the answers.
@@ -11,14 +11,12 @@ use std::fmt::Write;
 
 macro_rules! words {
     ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-        /// A four-letter word.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Word { $($(#[$doc])* $name,)* }
 
         pub const ALL: &[Word] = &[$(Word::$name,)*];
 
         impl Word {
-            /// The word's four letters.
             pub fn text(self) -> &'static str {
                 match self { $(Word::$name => $text,)* }
             }
@@ -111,7 +109,6 @@ pub fn isro(read_only: Option<bool>) -> &'static str {
     }
 }
 
-/// The answer to `envi`.
 pub fn envi<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut out = String::from("Environment:\n");
     for (key, value) in entries {
@@ -120,7 +117,6 @@ pub fn envi<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> String
     out
 }
 
-/// The data for the answer to `conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfReport<'a> {
     /// -1 for none.
@@ -135,13 +131,10 @@ pub struct ConfReport<'a> {
     pub data_log_dir: &'a str,
     /// Total size of the files there, in bytes.
     pub data_log_size: u64,
-    /// `tickTime` in milliseconds.
     pub tick_time: u64,
     /// Largest number of connections from one client address.
     pub max_client_cnxns: i32,
-    /// The shortest session timeout in milliseconds.
     pub min_session_timeout: u64,
-    /// The longest session timeout in milliseconds.
     pub max_session_timeout: u64,
     /// Backlog of the client port; -1 for the system's default.
     pub listen_backlog: i32,
@@ -164,7 +157,6 @@ pub struct QuorumConf<'a> {
     pub election_port: &'a str,
     /// Quorum ports of this server, separated by `|`.
     pub quorum_port: &'a str,
-    /// Whether this server is an observer.
     pub observer: bool,
     /// The member list, as in `/zookeeper/config`.
     pub members: &'a str,

@@ -22,12 +22,10 @@ pub enum Mode {
 impl Mode {
     const ALL: [Mode; 5] = [Mode::Leader, Mode::Follower, Mode::Observer, Mode::Standalone, Mode::ReadOnly];
 
-    /// The mode with this name.
     pub fn parse(text: &str) -> Option<Mode> {
         Mode::ALL.into_iter().find(|m| m.text() == text)
     }
 
-    /// Name of the mode in answers.
     pub fn text(self) -> &'static str {
         match self {
             Mode::Leader => "leader",
@@ -56,32 +54,27 @@ pub struct Latency {
 /// A client connection, as `stat` and `cons` list it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientLine {
-    /// Address of the client.
     pub peer: SocketAddr,
     /// What the server waits for at the socket: 1 for data to read, 4 for room to write.
     pub interest: u32,
     /// Requests that are not answered yet.
     pub queued: i64,
-    /// Packets received.
     pub received: i64,
-    /// Packets sent.
     pub sent: i64,
     /// What `cons` lists in addition, if the connection has a session.
     pub session: Option<SessionPart>,
-    /// Whether it uses TLS. Only the operator of the server's host is told.
+    /// Whether the connection uses TLS. Reported on the control socket only.
     pub is_secure: Option<bool>,
 }
 
 /// What `cons` lists of a connection with a session, in addition to what `stat` lists. Times are in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionPart {
-    /// Id of the session.
     pub session: i64,
     /// The last operation, abbreviated (`OpCode::letters`); `NA` before the first.
     pub last_operation: &'static str,
     /// When this server took over the session, in milliseconds since 1970.
     pub established: i64,
-    /// Timeout of the session.
     pub timeout: i32,
     /// Xid of the last request.
     pub last_cxid: Option<i32>,
@@ -122,11 +115,8 @@ pub struct ServerReport {
     /// Version, revision and build date: everything after `Zookeeper version: `.
     pub version: String,
     pub latency: Latency,
-    /// Packets received.
     pub received: i64,
-    /// Packets sent.
     pub sent: i64,
-    /// Number of client connections.
     pub connections: i64,
     /// Requests that are not answered yet.
     pub outstanding: i64,
@@ -183,7 +173,7 @@ impl ServerReport {
 
     fn write_state(&self, out: &mut String) -> fmt::Result {
         let Latency { min, avg, max } = self.latency;
-        // The original rounds to four decimal places and always shows at least one.
+        // Apache ZooKeeper rounds to four decimal places and always shows at least one.
         let avg = (avg * 10_000.0).round() / 10_000.0;
         writeln!(out, "Latency min/avg/max: {min}/{avg:?}/{max}")?;
         writeln!(out, "Received: {}", self.received)?;

@@ -25,7 +25,6 @@ fn addresses(places: &[HostPort]) -> Json {
     Json::object(all)
 }
 
-/// What `zabstate` shows.
 struct ZabState {
     member: Option<Member>,
     mode: Option<Mode>,
