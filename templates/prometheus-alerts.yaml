@@ -35,7 +35,7 @@ groups:
         expr: increase(looking_count{job="zookeeper-@CLUSTER@"}[15m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has looked for a leader again and again. `zkctl logs` says why it lost the last ones: mostly the network, or a slow disk."
+          summary: "{{ $labels.instance }} has had repeated leader elections. `zkctl logs` says why it lost the last ones: mostly the network, or a slow disk."
       - alert: ZooKeeperSlowDisk
         expr: rate(fsynctime_sum{job="zookeeper-@CLUSTER@"}[5m]) / rate(fsynctime_count{job="zookeeper-@CLUSTER@"}[5m]) > 100
         for: 5m
@@ -64,9 +64,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has opened more than 80 % of the files that it may. `zkctl ui` shows under Sessions which clients have many connections; or raise the limit (`LimitNOFILE` in its unit)."
+          summary: "{{ $labels.instance }} uses more than 80 % of its file descriptors. `zkctl ui` shows under Sessions which clients have many connections; or raise the limit (`LimitNOFILE` in its unit)."
       - alert: ZooKeeperCertificateEnds
         expr: certificate_left_seconds{job="zookeeper-@CLUSTER@"} < @CERTIFICATE_DAYS@ * 86400
         labels: { severity: warning }
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}. `zkctl deploy` renews those that zkctl makes."
+          summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. `zkctl deploy` renews those that zkctl makes."

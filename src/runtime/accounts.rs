@@ -34,8 +34,7 @@ pub(super) fn read(config: &ServerConfig) -> Result<(Option<Accounts>, Option<Pe
         return Ok((None, None));
     }
     if config.properties.get("fips-mode").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        let problem =
-            Problem::in_file(&config.file, "forbids logins by DIGEST-MD5, the only ones that zkctl has");
+        let problem = Problem::in_file(&config.file, "forbids DIGEST-MD5, the only SASL mechanism in zkctl");
         let fix = "remove the line, or java.security.auth.login.config";
         return Err(refuse(&problem.key("fips-mode").fix(fix)));
     }
@@ -55,8 +54,10 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
     let Some(section) = section(jaas, name)? else {
         // The file may be there for other programs, or for servers only.
         if logins.jaas_section.is_some() || logins.schemes.iter().any(|scheme| scheme == "sasl") {
-            let problem =
-                Problem::in_file(file, format!("there is no section {name}, so no client could log in"));
+            let problem = Problem::in_file(
+                file,
+                format!("there is no section {name}, so no client could authenticate"),
+            );
             return Err(refuse(&problem.fix("add it, or name another one by sasl.serverconfig")));
         }
         return Ok(None);
@@ -67,11 +68,11 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
     }
     if !logins.sasl_acls {
         logging::warn(
-            "clients can log in by SASL, but no ACL can name them; set \
+            "clients can authenticate by SASL, but no ACL can name them; set \
              authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
         );
     }
-    tracing::info!("clients can log in by SASL; {file} has {} users for them", users.len());
+    tracing::info!("clients can authenticate by SASL; {file} has {} users for them", users.len());
     Ok(Some(Accounts { service: CLIENTS, users, secret: secret()? }))
 }
 

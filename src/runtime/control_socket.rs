@@ -52,7 +52,7 @@ impl ControlSocket {
             && let Err(e) = start(dir)
         {
             logging::warn(&format!(
-                "this server takes no orders, such as `zkctl lead`: {} cannot be opened: {e}",
+                "this server takes no admin commands, such as `zkctl lead`: {} cannot be opened: {e}",
                 dir.join(SOCKET).display()
             ));
         }
@@ -128,7 +128,7 @@ fn listen(
 fn serve(mut stream: UnixStream, orders: &Sender<Ordered>, waker: &Waker, views: &Views) -> io::Result<()> {
     let user = rustix::net::sockopt::socket_peercred(&stream)?.uid;
     if !user.is_root() && user != geteuid() {
-        let why = "only root and the user of this server may give it orders";
+        let why = "only root and the user of this server may use its control socket";
         return stream.write_all(answer(&Err(why.into())).as_bytes());
     }
     stream.set_read_timeout(Some(LINE_WAIT))?;
@@ -136,7 +136,7 @@ fn serve(mut stream: UnixStream, orders: &Sender<Ordered>, waker: &Waker, views:
     BufReader::new((&stream).take(LINE_MAX)).read_line(&mut line)?;
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {
-        tracing::info!("the operator orders: {}", line.trim_end());
+        tracing::info!("admin command: {}", line.trim_end());
     }
     let outcome = match order {
         Err(why) => Err(why),
@@ -148,7 +148,7 @@ fn serve(mut stream: UnixStream, orders: &Sender<Ordered>, waker: &Waker, views:
             // Both fail only when the server is ending.
             let _ = orders.send((order, send));
             waker.wake()?;
-            outcome.recv().unwrap_or_else(|_| Err("the server has ended".into()))
+            outcome.recv().unwrap_or_else(|_| Err("the server has exited".into()))
         }
     };
     stream.write_all(answer(&outcome).as_bytes())

@@ -230,7 +230,7 @@ fn cut_logs(disk: &mut FsDisk, names: &[String], until: Until) -> Result<Logged,
             && (next.is_some() || found.record_follows)
             && !storage::is_left_by_apache(disk, found, next).map_err(failed)?
         {
-            return Err(format!("{name} is damaged at byte {end}: {why}"));
+            return Err(format!("{name} is corrupt at byte {end}: {why}"));
         }
         let has_records = end > txn_log::HEADER_LEN as u64;
         let cut = if has_records { disk.set_len(&file, end) } else { disk.remove(&file) };
@@ -309,7 +309,7 @@ mod tests {
             let read = Database::read(&dir, Until::End).map(|database| database.contents().last_zxid);
             match is_torn {
                 true => assert!(read.unwrap() < Zxid(0x2_0000_0008)),
-                false => assert!(read.unwrap_err().starts_with(&format!("{file} is damaged at byte"))),
+                false => assert!(read.unwrap_err().starts_with(&format!("{file} is corrupt at byte"))),
             }
             fs::remove_dir_all(dir).unwrap();
         }

@@ -180,7 +180,7 @@ fn warn_unusable(what: &str, place: &ListenAddress, error: &io::Error, is_new: b
     if is_new {
         logging::warn(&format!(
             "a reconfig has given this server the {what} port {place}, and it cannot be bound: {error}. This server goes on at its \
-             old one, where nobody looks for it any more. Free the port, which is tried again every {} s, or correct the address by \
+             old one, which the others no longer use. Free the port, which is tried again every {} s, or correct the address by \
              another reconfig",
             RETRY.as_secs()
         ));

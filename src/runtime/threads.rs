@@ -183,7 +183,7 @@ impl Drop for PanicReport {
     fn drop(&mut self) {
         if thread::panicking() {
             let name = thread::current().name().unwrap_or_default().to_owned();
-            let _ = self.0.send(Err(io::Error::other(format!("thread {name} ended unexpectedly"))));
+            let _ = self.0.send(Err(io::Error::other(format!("thread {name} terminated unexpectedly"))));
         }
     }
 }
@@ -222,7 +222,7 @@ pub(super) fn run(
             let _ = report.0.send(shared.take_turns(first));
         })?;
     }
-    exit.recv().unwrap_or_else(|_| Err(io::Error::other("both serving threads ended unexpectedly")))
+    exit.recv().unwrap_or_else(|_| Err(io::Error::other("both serving threads terminated unexpectedly")))
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub(super) fn is_jks(bytes: &[u8]) -> bool {
 
 /// Reads a store. The sum at its end is not checked: TLS shows soon enough whether key and certificate belong together.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
-    parse(&bytes[MAGIC.len()..], password).unwrap_or_else(|| Err("it ends too early, or is damaged".into()))
+    parse(&bytes[MAGIC.len()..], password).unwrap_or_else(|| Err("it is truncated or corrupt".into()))
 }
 
 fn parse(bytes: &[u8], password: &str) -> Option<Result<Content, String>> {

@@ -63,7 +63,7 @@ impl Secrets {
 pub fn check_identity(pem: &str, authority: &str) -> Result<(), String> {
     let store =
         |location: &str| Store { location: location.into(), kind: Some(StoreKind::Pem), ..Store::default() };
-    let (own, trusted) = ("its key and certificate", "the authority");
+    let (own, trusted) = ("its key and certificate", "the CA certificate");
     let settings =
         TlsSettings { key_store: store(own), trust_store: store(trusted), ..TlsSettings::default() };
     let read = |name: &str| Ok(if name == own { pem } else { authority }.as_bytes().to_vec());
@@ -87,10 +87,10 @@ pub fn check_chain(pem: &str, authority: &str) -> Result<(), String> {
     trust.check(first, others).map_err(|e| match e {
         rustls::Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => "another authority has signed it".into(),
+        ) => "another CA has signed it".into(),
         rustls::Error::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        ) => "it has ended".into(),
+        ) => "it has expired".into(),
         e if e.to_string().contains("UnsupportedCertVersion") => {
             "it is of version 1, as openssl makes it without -extfile; it must name its host there".into()
         }

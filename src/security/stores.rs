@@ -49,13 +49,13 @@ fn encrypted_key(bytes: &[u8], password: &str) -> Result<Option<PrivateKeyDer<'s
     let body = rest.split_once(&format!("-----END {NAME}")).map_or(rest, |(body, _)| body);
     let plain = format!("-----BEGIN PRIVATE KEY-----{body}-----END PRIVATE KEY-----\n");
     let der =
-        PrivateKeyDer::from_pem_slice(plain.as_bytes()).map_err(|e| format!("its key is damaged: {e}"))?;
+        PrivateKeyDer::from_pem_slice(plain.as_bytes()).map_err(|e| format!("its key is corrupt: {e}"))?;
     decrypt(der.secret_der(), password).map(Some)
 }
 
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
     let encrypted =
-        EncryptedPrivateKeyInfoRef::try_from(der).map_err(|e| format!("its key is damaged: {e}"))?;
+        EncryptedPrivateKeyInfoRef::try_from(der).map_err(|e| format!("its key is corrupt: {e}"))?;
     let key = encrypted.decrypt(password).map_err(|_| "the password does not open its key".to_owned())?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }

@@ -294,7 +294,7 @@ fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
     make("ca", "-extfile <(echo subjectAltName=DNS:zk1)");
     assert!(project.expect("deploy --yes", 3).contains("does not name 127.0.0.1"));
     make("other", NAMED);
-    assert!(project.expect("deploy --yes", 3).contains("another authority has signed it"));
+    assert!(project.expect("deploy --yes", 3).contains("another CA has signed it"));
     make("ca", NAMED);
     // Some keep an authority's certificate and its key in one file. The key is no business of the hosts.
     let authority =

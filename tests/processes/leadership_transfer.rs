@@ -80,7 +80,7 @@ fn a_server_carries_out_orders_or_says_why_not() {
     assert_eq!(leads.admin_command(&format!("lead {}", leader + 1)), Ok("this server leads already".into()));
     assert_eq!(leads.admin_command("lead 9"), Err("server 9 is not connected to the leader".into()));
     assert_eq!(follows.admin_command("lead"), Err("this server does not lead".into()));
-    assert!(leads.admin_command("halt").unwrap_err().contains("does not know the order `halt`"));
+    assert!(leads.admin_command("halt").unwrap_err().contains("does not know the admin command `halt`"));
     assert_eq!(
         leads.admin_command("log-level loud").unwrap_err(),
         "`loud` is no log level: error, warn, info, debug, trace"

@@ -69,7 +69,7 @@ fn the_java_client_logs_in_by_sasl() {
 fn users_that_cannot_log_in_are_refused_at_the_start() {
     let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;";
     for (users, named) in [
-        (format!("Server {{ {kerberos} }};"), "Kerberos, which zkctl does not speak"),
+        (format!("Server {{ {kerberos} }};"), "Kerberos, which zkctl does not support"),
         (format!("Client {{ {MODULE} username=bob password=x; }};"), "there is no section Server"),
         ("Server {".into(), "jaas.conf:1: the file ends"),
     ] {

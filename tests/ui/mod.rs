@@ -228,7 +228,7 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
     runtime.block_on(client.set("/app/motd", b"No maintenance", -1)).unwrap();
     browser.fill("data", "Maintenance on Friday");
     browser.click("Replace the data");
-    browser.sees("Somebody else has changed /app/motd meanwhile. Nothing was done.");
+    browser.sees("Another client has changed /app/motd meanwhile. Nothing was done.");
     browser.click("Cancel");
     browser.sees("No maintenance");
 
@@ -246,7 +246,7 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
 
     browser.click("closed");
     browser.sees("The ACL does not permit this for /app/closed");
-    browser.click("Log in");
+    browser.click("Authenticate");
     browser.fill("user", "bob");
     browser.fill("password", "secret");
     browser.press("\u{e007}");

@@ -78,7 +78,7 @@ fn section(tokens: &mut Tokens<'_>, name: &str) -> Result<Result<JaasSection, Pr
         let module = tokens.word(token, "a login module or `}`")?;
         if !module.ends_with(".DigestLoginModule") {
             let reason = match module.contains("Krb5") {
-                true => format!("section {name} wants logins by Kerberos, which zkctl does not speak"),
+                true => format!("section {name} uses Kerberos, which zkctl does not support"),
                 false => format!("section {name} names the Java class {module}, which zkctl cannot run"),
             };
             let fix = "give each user a password: org.apache.zookeeper.server.auth.DigestLoginModule required user_NAME=\"PASSWORD\";";
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn kerberos_is_refused_where_it_is_asked_for() {
         let refused = Jaas::parse("jaas.conf", FILE).unwrap().section("Kerberos").unwrap_err();
-        assert!(refused.to_string().contains("Kerberos, which zkctl does not speak"), "{refused}");
+        assert!(refused.to_string().contains("Kerberos, which zkctl does not support"), "{refused}");
         assert_eq!(refused.line, Some(12));
     }
 

@@ -657,7 +657,7 @@ impl Draft {
             }
         }
         if voters == 0 && (observers > 0 || !self.config.standalone_enabled) && self.errors.is_empty() {
-            self.error("server.N", "nobody votes", "at least one server line must be a participant");
+            self.error("server.N", "no server is a voter", "at least one server line must be a participant");
         } else if voters == 1 && observers > 0 && self.config.standalone_enabled {
             self.error(
                 "server.N",
@@ -743,7 +743,11 @@ impl Draft {
             self.error(key, "is true, but quorum.auth.enableSasl is not", "set quorum.auth.enableSasl=true");
         } else if demanded && !logs_in {
             let fix = "set quorum.auth.learnerRequireSasl=true on every server first";
-            self.error("quorum.auth.serverRequireSasl", "servers that do not log in would be refused", fix);
+            self.error(
+                "quorum.auth.serverRequireSasl",
+                "servers that do not authenticate would be refused",
+                fix,
+            );
         } else if enabled && self.config.logins.jaas_file.is_none() {
             let fix = "set java.security.auth.login.config to the file with sections QuorumServer and QuorumLearner";
             self.error("quorum.auth.enableSasl", "is true, but there are no users", fix);
@@ -814,7 +818,7 @@ impl Draft {
                 "while one voter is gone, the other one accepts writes if this file begins with 1. If the files of both hosts do so \
                  at the same time, writes are lost"
                     .to_owned(),
-                "let one program write both files, and take the 1 away from one host before it gives it to the other".to_owned(),
+                "let one process write both files; it must remove the 1 on one host before it writes it on the other".to_owned(),
             ),
             n => (format!("an oracle is asked only by two voters, and there are {n}"), format!("remove the line and {path}")),
         };

@@ -56,7 +56,9 @@ impl Order {
                     Some((Sid(sid.parse().ok()?), at.parse().ok()?))
                 };
                 let entries = list.split(',').map(entry).collect::<Option<_>>();
-                entries.map(Order::Joined).ok_or_else(|| format!("`{list}` are no server ids with times"))
+                entries
+                    .map(Order::Joined)
+                    .ok_or_else(|| format!("`{list}` is not a list of server ids with times"))
             }
             ("expect", hosts) if !hosts.is_empty() => {
                 Ok(Order::Expect(hosts.split(',').map(str::to_owned).collect()))
@@ -64,14 +66,16 @@ impl Order {
             ("snapshot", "") => Ok(Order::Snapshot),
             ("list", word) => {
                 let known = words::ALL.iter().copied().find(|known| known.text() == word);
-                known.map(Order::List).ok_or_else(|| format!("`{word}` is no four-letter word"))
+                known.map(Order::List).ok_or_else(|| format!("`{word}` is not a four-letter word"))
             }
             ("history", after) => match after.parse() {
                 Ok(after) => Ok(Order::History(after)),
                 Err(_) => Err(format!("`{after}` is no time")),
             },
             ("log-level", level) if !level.is_empty() => Ok(Order::LogLevel(level.to_owned())),
-            _ => Err(format!("this server does not know the order `{name}`; it may be an earlier release")),
+            _ => Err(format!(
+                "this server does not know the admin command `{name}`; it may be an earlier release"
+            )),
         }
     }
 }

@@ -273,7 +273,7 @@ impl Drop for Worker {
     /// A server must not live on without one of its threads (ZOOKEEPER-2247).
     fn drop(&mut self) {
         if thread::panicking() {
-            self.fail("a thread that reads from clients ended unexpectedly".into());
+            self.fail("an I/O thread terminated unexpectedly".into());
         }
     }
 }

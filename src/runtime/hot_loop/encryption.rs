@@ -229,7 +229,7 @@ impl HotLoop {
     /// Takes connections back whose handshake has ended.
     pub(super) fn on_handshakes(&mut self, actions: &mut Vec<Action>) {
         if self.encryption.has_failed() {
-            let reason = "a thread for TLS handshakes ended unexpectedly".into();
+            let reason = "a thread for TLS handshakes terminated unexpectedly".into();
             self.exit = Some(Exit { code: exit_code::ERROR, reason });
         }
         while let Some((whose, outcome)) = self.encryption.take() {

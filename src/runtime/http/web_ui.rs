@@ -165,7 +165,7 @@ impl WebUi {
             "children" => self.children(&wanted(query)?),
             "find" => self.find(wanted(query)?),
             "znode" => self.znode(wanted(query)?),
-            _ => Err(Refused::For("404 Not Found", format!("this page has no `{what}`"))),
+            _ => Err(Refused::For("404 Not Found", format!("the web UI has no `{what}`"))),
         }
     }
 
@@ -228,7 +228,7 @@ impl WebUi {
         if self.is_open && self.rules.admits(&[]) {
             return Ok(());
         }
-        let why = "These servers show znodes only to clients that have logged in or have a certificate. `zkctl ui` can be one.";
+        let why = "These servers show znodes only to clients that have authenticated or have a certificate. `zkctl ui` can be one.";
         Err(Refused::For("403 Forbidden", why.into()))
     }
 
@@ -252,7 +252,7 @@ impl WebUi {
             Some((true, None)) => Err(Refused::For(
                 "403 Forbidden",
                 format!(
-                    "The ACL does not permit this for {path}. In `zkctl ui` you can log in as a user whom it names."
+                    "The ACL does not permit this for {path}. In `zkctl ui` you can authenticate as a user that it names."
                 ),
             )),
             Some((true, Some(seen))) => Ok(seen),

@@ -64,10 +64,10 @@ impl Guard {
         let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
         let host = text(&HOST).unwrap_or_default();
         if !HOSTS.contains(&host_name(host)) {
-            return Verdict::Refuse("This page is only at 127.0.0.1.");
+            return Verdict::Refuse("The web UI is served only at 127.0.0.1.");
         }
         if text(&ORIGIN).is_some_and(|origin| origin != format!("http://{host}")) {
-            return Verdict::Refuse("Another page asked for this.");
+            return Verdict::Refuse("Requests from other sites are refused.");
         }
         let cookies = text(&COOKIE).unwrap_or_default();
         let has_key = cookies.split("; ").any(|cookie| is_same(cookie, &self.cookie()));
@@ -83,7 +83,7 @@ impl Guard {
         let site = text(&HeaderName::from_static("sec-fetch-site"));
         match has_key {
             true if site.is_some_and(|site| !["same-origin", "none"].contains(&site)) => {
-                Verdict::Refuse("Another page asked for this.")
+                Verdict::Refuse("Requests from other sites are refused.")
             }
             true => Verdict::Answer,
             false => Verdict::Refuse("Open the address that `zkctl ui` has printed."),

@@ -112,10 +112,10 @@ fn explain(error: &ClientError, path: &str) -> Refusal {
         ClientError::Server(ErrorCode::NONODE) => (StatusCode::NOT_FOUND, format!("{path} does not exist")),
         ClientError::Server(ErrorCode::NOAUTH) => (
             StatusCode::FORBIDDEN,
-            format!("The ACL does not permit this for {path}. Log in as a user whom it names."),
+            format!("The ACL does not permit this for {path}. Authenticate as a user that it names."),
         ),
         ClientError::Server(ErrorCode::BADVERSION) => {
-            (StatusCode::CONFLICT, format!("Somebody else has changed {path} meanwhile. Nothing was done."))
+            (StatusCode::CONFLICT, format!("Another client has changed {path} meanwhile. Nothing was done."))
         }
         ClientError::Server(ErrorCode::NODEEXISTS) => {
             (StatusCode::CONFLICT, format!("{path} exists already"))
@@ -128,7 +128,7 @@ fn explain(error: &ClientError, path: &str) -> Refusal {
             (StatusCode::CONFLICT, "Ephemeral znodes cannot have children".into())
         }
         ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {
-            (StatusCode::FORBIDDEN, "These servers answer only those who have logged in".into())
+            (StatusCode::FORBIDDEN, "These servers answer only authenticated clients".into())
         }
         ClientError::Path(why) => (StatusCode::BAD_REQUEST, why.clone()),
         ClientError::ConnectionLoss => (
@@ -266,7 +266,7 @@ pub(super) async fn log_out(State(site): Shared) -> Reply {
 /// The client for a change. Authentication alone does not permit changes: it succeeds with any password.
 async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
     if !site.allow_changes {
-        let why = "This page only reads. `zkctl ui --allow-changes` lets it change znodes.";
+        let why = "The web UI is read-only. `zkctl ui --allow-changes` lets it change znodes.";
         return Err(Refusal(StatusCode::FORBIDDEN, why.into()));
     }
     // After a change the user expects to see it.

@@ -37,7 +37,7 @@ async function restart() {
   about = await ask("about");
   document.getElementById("cluster").textContent = about.cluster;
   identity.hidden = !about.can_log_in;
-  identity.textContent = about.user ? `${about.user} – log out` : "Log in";
+  identity.textContent = about.user ? `${about.user} – sign out` : "Authenticate";
   shown.ended.abort();
   shown = { name: "", ended: new AbortController(), go: undefined };
   show();
@@ -49,13 +49,13 @@ identity.addEventListener("click", async () => {
     return restart();
   }
   decide({
-    question: "Log in",
+    question: "Authenticate",
     text: "Znodes are then read and changed as this user. Servers do not check the password: a wrong one has no permissions.",
     fields: [
       field("User", el("input", { name: "user", required: true, autocomplete: "username" })),
       field("Password", el("input", { name: "password", type: "password", autocomplete: "current-password" })),
     ],
-    button: "Log in",
+    button: "Authenticate",
     act: async (login) => {
       await order("login", login);
       await restart();

@@ -20,7 +20,7 @@ export const prose = (text) => text.split("`").map((part, at) => (at % 2 ? el("c
 /// A cell of a table that becomes a card on a phone, where it has its own label.
 export const cell = (label, value) => el(value === "–" ? "td.none" : "td", { "data-label": label }, value);
 
-const ENDED = "There is no answer. If `zkctl ui` has ended, run it again, and open the address that it prints.";
+const ENDED = "There is no answer. If `zkctl ui` has exited, run it again, and open the address that it prints.";
 
 async function answer(request) {
   const response = await request.catch(() => { throw new Error(ENDED); });

@@ -119,7 +119,7 @@ export function znode(pane, about, signal, changed) {
   function edit(found, text) {
     decide({
       question: `Edit ${found.path}`,
-      text: `This replaces version ${found.stat.version}. If somebody else changes it meanwhile, nothing is done.`,
+      text: `This replaces version ${found.stat.version}. If another client changes it meanwhile, nothing is done.`,
       fields: [field("Data", el("textarea", { name: "data", rows: 12, spellcheck: "false" }, text))],
       button: "Replace the data",
       act: async ({ data }) => {
@@ -141,7 +141,7 @@ export function znode(pane, about, signal, changed) {
         el("label.check", {}, el("input", { name: "sequential", type: "checkbox" }), "Append a number to the name"),
         about.user
           ? el("label.check", {}, el("input", { name: "own", type: "checkbox", checked: is_closed(found.acl) }), `Only ${about.user} may read and change it`)
-          : el("p.muted", {}, "Anyone may read and change it. Log in to create znodes for one user."),
+          : el("p.muted", {}, "Anyone may read and change it. Authenticate to create znodes for one user."),
       ],
       button: "Create it",
       act: async ({ name, data, sequential, own }) => {
@@ -158,7 +158,7 @@ export function znode(pane, about, signal, changed) {
     const parent = path.slice(0, path.lastIndexOf("/")) || "/";
     decide({
       question: `Delete ${path}?`,
-      text: `Its ${bytes(stat.bytes)} of data are gone for good. Nothing is done if it has changed since version ${stat.version}.`,
+      text: `Its ${bytes(stat.bytes)} of data are deleted permanently. Nothing is done if it has changed since version ${stat.version}.`,
       button: "Delete it",
       danger: true,
       act: async () => {
