@@ -1,10 +1,10 @@
-//! Logins by SASL's mechanism DIGEST-MD5 (RFC 2831), as Java's programs carry them out.
+//! SASL DIGEST-MD5 authentication (RFC 2831), compatible with Java's.
 //!
-//! 1. The client begins. The server answers with a challenge: a nonce that is used once.
+//! 1. The client begins. The server answers with a challenge: a single-use nonce.
 //! 2. The client answers with its name and a hash of its password and that nonce.
-//! 3. The server answers with such a hash of its own, which proves that it knows the password, too.
+//! 3. The server answers with a hash of its own, which proves that it knows the password too.
 //!
-//! Deliberately absent: protection of what is sent after the login (`auth-int`, `auth-conf`), which no ZooKeeper client uses.
+//! Deliberately absent: `auth-int` and `auth-conf`, which no ZooKeeper client uses.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 
 /// Longest answer of a client, in bytes. RFC 2831 sets it.
 const ANSWER_MAX: usize = 4096;
-/// One login uses a nonce once.
+/// Each nonce is used once.
 const NONCE_COUNT: &str = "00000001";
 
-/// What a login is for. Both sides must name the same.
+/// The service to authenticate to. Both sides must name the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
     protocol: &'static str,
@@ -25,19 +25,16 @@ pub struct Service {
     realm: &'static str,
 }
 
-/// Logins of clients.
 pub const CLIENTS: Service = Service { protocol: "zookeeper", realm: "zk-sasl-md5" };
 
-/// Logins of servers at each other.
 pub const SERVERS: Service = Service { protocol: "zookeeper-quorum", realm: "zk-quorum-sasl-md5" };
 
-/// Who can log in.
+/// The users that can authenticate.
 #[derive(Clone)]
 pub struct Accounts {
     pub service: Service,
-    /// Passwords by name.
     pub users: BTreeMap<String, String>,
-    /// Random bytes that nobody else knows, from which nonces are made.
+    /// Random bytes from which nonces are derived.
     pub secret: [u8; 32],
 }
 
@@ -48,40 +45,39 @@ impl std::fmt::Debug for Accounts {
 }
 
 impl Accounts {
-    /// A nonce that nobody can foresee. `once` must differ for each login.
+    /// An unpredictable nonce. `once` must differ for each authentication.
     pub fn nonce(&self, once: u64) -> String {
         let hash = Sha256::new().chain_update(self.secret).chain_update(once.to_be_bytes()).finalize();
         STANDARD.encode(&hash[..30])
     }
 }
 
-/// Where the login of one connection stands. A connection can try once.
+/// Authentication state of one connection. A connection can try once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Login {
     #[default]
     NotBegun,
-    /// The client has to answer the challenge with this nonce.
-    Challenged { nonce: String },
-    /// The client is logged in, or has failed.
+    Challenged {
+        nonce: String,
+    },
     Over,
 }
 
-/// What the server answers to the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     Challenge(Vec<u8>),
-    /// The client is logged in as `user`, and gets this proof of the server's.
+    /// The client is authenticated as `user`, and gets the server's proof.
     Proven {
         user: String,
         proof: Vec<u8>,
     },
 }
 
-/// Why a login has failed, for the server's log. The client is not told.
+/// Why authentication has failed, for the server's log. The client is not told.
 pub type Refusal = &'static str;
 
 impl Login {
-    /// Handles what the client has sent. `once` must differ for each login, as the number of a connection does.
+    /// Handles a client's token. `once` must differ for each authentication, as a connection's number does.
     pub fn answer(&mut self, accounts: &Accounts, once: u64, token: &[u8]) -> Result<Reply, Refusal> {
         match std::mem::replace(self, Login::Over) {
             Login::NotBegun => {
@@ -156,7 +152,6 @@ impl Service {
     }
 }
 
-/// What the hashes of both sides are made from.
 struct Proof<'a> {
     user: &'a str,
     password: &'a str,
@@ -251,7 +246,6 @@ mod tests {
             .collect()
     }
 
-    /// The client's answer to the challenge with this nonce.
     fn login(service: Service, nonce: &str, answer: &str) -> Result<(String, String), Refusal> {
         let accounts = Accounts { service, users: users(), secret: [0; 32] };
         let mut login = Login::Challenged { nonce: nonce.into() };

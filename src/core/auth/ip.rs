@@ -1,7 +1,6 @@
-//! The `ip` scheme of ACLs: an address, or a range as `address/bits`, IPv4 or IPv6 (ZOOKEEPER-4240).
+//! The `ip` scheme of ACLs: an address or `address/bits`, IPv4 or IPv6 (ZOOKEEPER-4240).
 //!
-//! Addresses are parsed as the original does: IPv4 as four decimal numbers; IPv6 without a zone and without an embedded
-//! IPv4 part.
+//! As in Apache ZooKeeper, IPv4 is four decimal numbers, and IPv6 has no zone and no embedded IPv4 part.
 
 use std::net::IpAddr;
 
@@ -13,7 +12,6 @@ pub(super) fn text(address: IpAddr) -> String {
     }
 }
 
-/// The address's bytes, and how many of the 16 it uses: 4 or 16.
 fn parse(text: &str) -> Option<([u8; 16], usize)> {
     let mut bytes = [0; 16];
     if text.contains(':') {
@@ -50,7 +48,7 @@ fn parse_v6(text: &str, bytes: &mut [u8; 16]) -> Option<()> {
     Some(())
 }
 
-/// The address's bytes, how many of them it uses, and how many leading bits must match.
+/// The address's bytes, how many it uses (4 or 16), and how many leading bits must match.
 fn parse_range(id: &[u8]) -> Option<([u8; 16], usize, usize)> {
     let id = std::str::from_utf8(id).ok()?;
     let (address, bits) = match id.split_once('/') {
@@ -65,12 +63,10 @@ fn parse_range(id: &[u8]) -> Option<([u8; 16], usize, usize)> {
     Some((bytes, len, bits))
 }
 
-/// Whether an ACL entry's id is an address or a range.
 pub(super) fn is_valid(id: &[u8]) -> bool {
     parse_range(id).is_some()
 }
 
-/// Whether a client's `address` is in the `range` of an ACL entry.
 pub(super) fn matches(address: &str, range: &[u8]) -> bool {
     let Some((expected, len, bits)) = parse_range(range) else { return false };
     let Some((found, found_len)) = parse(address) else { return false };

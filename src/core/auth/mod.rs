@@ -1,9 +1,8 @@
 //! Identities of client connections, and the permissions that ACLs give them.
 //!
-//! Supported schemes: `world` and `auth` in ACLs; `ip`, `digest` and `sasl` for ACLs and connections; `super` for
-//! connections that have the password of `superDigest` or log in as one of the super users. By `ensemble` a client only
-//! asks whether it has found the right ensemble. `x509` is the subject of the certificate that a client showed; the TLS
-//! handshake itself is not done here. ACL entries of other schemes are kept and match no client.
+//! Schemes: `world` and `auth` in ACLs; `ip`, `digest`, `sasl` and `x509` (the subject of the client's certificate) for
+//! ACLs and connections; `super` for connections that have the password of `superDigest` or authenticate as a super
+//! user. `ensemble` only checks the ensemble's name. ACL entries of other schemes are kept and match no client.
 
 mod digest;
 pub mod digest_md5;
@@ -17,7 +16,6 @@ use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::quorum::AuthInfo;
 
-/// Settings for checking ACLs on this server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthRules {
     /// `DigestAuthenticationProvider.superDigest`: `super:<base64 of SHA-1>`.
@@ -26,11 +24,11 @@ pub struct AuthRules {
     pub digest: bool,
     /// `skipACL=yes`: every client may do everything.
     pub skip_acl: bool,
-    /// `enforce.auth.schemes`: clients are served once they have an identity of one of these schemes. `None`: all are served.
+    /// `enforce.auth.schemes`: a client needs an identity of one of these schemes. `None`: all are served.
     pub required: Option<Vec<String>>,
     /// Whether clients can show certificates, so that ACLs may name them.
     pub x509: bool,
-    /// `X509AuthenticationProvider.superUser`: who shows a certificate with this subject may do everything.
+    /// `X509AuthenticationProvider.superUser`: the certificate subject that may do everything.
     pub x509_super: Option<String>,
     pub logins: Logins,
 }
@@ -68,10 +66,9 @@ fn add(identities: &mut Vec<AuthInfo>, scheme: &str, id: String) {
 }
 
 impl AuthRules {
-    /// Handles `addauth`: adds the identities that `auth` proves to `identities`. Fails with `AUTHFAILED` for a scheme
-    /// that is unknown, disabled, or needs a login; the caller then closes the connection. Fails with `BADARGUMENTS` if the
-    /// client looks for another ensemble; the caller then closes the connection without an answer, so that the client tries
-    /// its next server.
+    /// Handles `addauth`: adds the identities that `auth` proves. After an error the caller closes the connection:
+    /// `AUTHFAILED` for a scheme that is unknown, disabled, or needs SASL; `BADARGUMENTS`, which is not answered so that
+    /// the client tries its next server, if the client looks for another ensemble.
     pub fn add_auth(
         &self,
         identities: &mut Vec<AuthInfo>,
@@ -99,7 +96,6 @@ impl AuthRules {
         Ok(())
     }
 
-    /// A client has shown a valid certificate with this subject.
     pub fn add_certificate(&self, identities: &mut Vec<AuthInfo>, subject: &str) {
         if self.x509_super.as_deref() == Some(subject) {
             identities.push(AuthInfo { scheme: "super".into(), id: subject.into() });
@@ -107,7 +103,6 @@ impl AuthRules {
         identities.push(AuthInfo { scheme: "x509".into(), id: subject.into() });
     }
 
-    /// Adds the identities of a user that has logged in by SASL.
     pub fn add_sasl_user(&self, identities: &mut Vec<AuthInfo>, user: String) {
         let is_super = self.logins.super_users.values().any(|name| *name == user);
         add(identities, "sasl", user);
@@ -116,7 +111,6 @@ impl AuthRules {
         }
     }
 
-    /// Whether clients are served only after a login by SASL.
     pub fn requires_sasl(&self) -> bool {
         self.required.as_ref().is_some_and(|schemes| schemes.iter().any(|scheme| scheme == "sasl"))
     }
@@ -231,7 +225,6 @@ impl AuthRules {
     }
 }
 
-/// The result of `AuthRules::fix_up`.
 #[derive(Debug)]
 pub enum FixedAcl {
     /// `world:anyone` with all permissions. It is by far the most common list and is not copied.
@@ -283,14 +276,13 @@ pub fn masked(acl: AclList<'_>) -> AclBuf {
 /// What `AuthRules::allows` costs at most beyond an ordinary check, in comparisons of an entry with an identity. 0 for up to 30 entries
 /// and two identities.
 pub fn check_cost(acl: AclList<'_>, identities: &[AuthInfo]) -> usize {
-    /// To parse an entry, such as an IP range, costs as much as so many comparisons.
+    /// The cost of parsing an entry, such as an IP range, in comparisons.
     const ENTRY: usize = 32;
     const ORDINARY: usize = 1024;
     (acl.len() * (ENTRY + identities.len())).saturating_sub(ORDINARY)
 }
 
-/// Whether a watch event may be sent to a client with these identities: it needs READ in `acl`, the one that
-/// `tree::Trigger` carries.
+/// Whether a client may get a watch event: it needs READ in the ACL that `tree::Trigger` carries.
 pub fn may_read(rules: &AuthRules, acl: AclList<'_>, identities: &[AuthInfo]) -> bool {
     rules.allows(acl, perms::READ, identities)
 }

@@ -1,6 +1,6 @@
 //! Changes that are proposed but not yet applied: the latest state of every znode that they touch.
 //!
-//! This is the original's `outstandingChanges`, keyed by path. `get` returns the state that a znode will have once all
+//! This is Apache ZooKeeper's `outstandingChanges`, keyed by path. `get` returns the state that a znode will have once all
 //! proposals are applied; the digest of the whole tree is predicted in the same way. The changes of the latest proposal
 //! can be rolled back, which a failed multi needs. Deliberately absent: the checks whether a change is allowed
 //! (`prepare`).
@@ -16,7 +16,6 @@ use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::zxid::Zxid;
 
-/// A znode's ACL. Copies of a `NodeState` share it.
 #[derive(Clone, Debug)]
 pub(super) enum SharedAcl {
     Open,
@@ -41,17 +40,14 @@ impl SharedAcl {
 pub(super) struct NodeState {
     pub(super) stat: StoredStat,
     pub(super) children: usize,
-    /// Bytes of data.
     pub(super) data_len: usize,
     pub(super) acl: SharedAcl,
-    /// See `tree::content_crc`.
     pub(super) content_crc: u32,
     /// The znode's share of the tree's digest; 0 below `/zookeeper`.
     pub(super) digest: u32,
 }
 
 impl NodeState {
-    /// Computes the digest again after `stat` or `content_crc` has changed.
     pub(super) fn refresh(&mut self, hidden: bool) {
         self.digest = if hidden { 0 } else { tree::node_digest(self.content_crc, &self.stat) };
     }
@@ -73,7 +69,6 @@ struct Undo {
     before: Option<(Zxid, Option<NodeState>)>,
 }
 
-/// The latest proposed state of each changed znode, and the predicted digest of the tree.
 pub(super) struct OutstandingChanges {
     records: Vec<Record>,
     free: Vec<u32>,
@@ -112,7 +107,6 @@ impl OutstandingChanges {
         }
     }
 
-    /// The number of changes that are proposed and not yet applied.
     pub(super) fn len(&self) -> usize {
         self.queue.len()
     }
@@ -163,7 +157,6 @@ impl OutstandingChanges {
         self.at_begin = (self.queue.len(), self.digest);
     }
 
-    /// Undoes all changes since `begin`.
     pub(super) fn roll_back(&mut self) {
         while let Some(undo) = self.undo.pop() {
             match undo.before {
@@ -179,8 +172,7 @@ impl OutstandingChanges {
         self.digest = digest;
     }
 
-    /// Sets the state that the current proposal gives a znode; `None` deletes it. `digest_before` is the znode's share
-    /// of the tree's digest before this change.
+    /// Sets a znode's proposed state; `None` deletes it. `digest_before` is its share of the tree's digest until now.
     pub(super) fn put(
         &mut self,
         tree: &Tree,
@@ -282,7 +274,6 @@ impl OutstandingChanges {
         }
     }
 
-    /// Drops all changes.
     pub(super) fn clear(&mut self) {
         self.records.clear();
         self.free.clear();

@@ -1,11 +1,11 @@
 //! On the leader: turns a write request into a txn.
 //!
-//! The result is always a txn: a request that fails becomes an error txn with its own zxid, as in the original. Paths,
+//! The result is always a txn: a request that fails becomes an error txn with its own zxid, as in Apache ZooKeeper. Paths,
 //! versions, parents and ACLs are checked against the tree and all outstanding changes, so every txn can be applied
 //! when its turn comes. No txn is longer than peers and logs accept. Deliberately absent: choosing zxids, the new
 //! member list of a reconfig.
 //!
-//! A client's check outside a multi and a client's deleteContainer become an error txn with UNIMPLEMENTED. The original
+//! A client's check outside a multi and a client's deleteContainer become an error txn with UNIMPLEMENTED. Apache ZooKeeper
 //! refuses the first before it reaches the leader, and carries out the second for any client.
 
 use super::outstanding::{NodeState, OutstandingChanges, SharedAcl};
@@ -33,15 +33,12 @@ use zkctl_proto::zxid::Zxid;
 #[derive(Clone, Copy, Debug)]
 pub struct WriteRequest<'a> {
     pub session: SessionId,
-    /// The xid that the client gave the request.
     pub cxid: i32,
     /// The operation. It must be a write (`OpCode::is_write`) or createSession.
     pub op: OpCode,
     pub body: &'a [u8],
-    /// The identities of the client's connection.
     pub identities: &'a [AuthInfo],
-    /// The server that the client is connected to. If another server owns the session, the request fails with
-    /// SESSIONMOVED.
+    /// The client's server. If another one owns the session, the request fails with SESSIONMOVED.
     pub owner: Sid,
 }
 
@@ -58,7 +55,6 @@ pub struct Prepare {
     quotas: QuotaCheck,
 }
 
-/// Whether writes are compared with quotas, and what was found.
 #[derive(Debug, Default)]
 struct QuotaCheck {
     /// `enforceQuota`.
@@ -67,7 +63,6 @@ struct QuotaCheck {
     exceeded: Option<ExceededLimit>,
 }
 
-/// One write request while its txn is written.
 struct Job<'a> {
     tree: &'a Tree,
     rules: &'a AuthRules,
@@ -81,8 +76,7 @@ struct Job<'a> {
 }
 
 impl Prepare {
-    /// Begins without outstanding changes. `tree` must be the one that requests will be prepared against; `seed` is for
-    /// a hash table.
+    /// `tree` must be the one that requests will be prepared against; `seed` is for a hash table.
     pub fn new(rules: AuthRules, seed: u64, tree: &Tree) -> Prepare {
         let outstanding = OutstandingChanges::new(seed, tree.options().extended_types);
         Prepare { rules, outstanding, txn_max: limits::TXN_BYTES_MAX, quotas: QuotaCheck::default() }
@@ -94,7 +88,6 @@ impl Prepare {
         Prepare { txn_max, ..self }
     }
 
-    /// Sets whether writes above the hard limit of a quota are refused.
     #[must_use]
     pub fn with_quotas(self, is_on: bool) -> Prepare {
         Prepare { quotas: QuotaCheck { is_on, exceeded: None }, ..self }
@@ -106,7 +99,7 @@ impl Prepare {
     }
 
     /// Turns a request into a serialised txn: header, change, and the digest of the tree after it. Error txns have no
-    /// digest, as in the original. `zxid` must be the next after the last proposal's.
+    /// digest, as in Apache ZooKeeper. `zxid` must be the next after the last proposal's.
     pub fn prepare(
         &mut self,
         tree: &Tree,
@@ -132,7 +125,7 @@ impl Prepare {
         self.run(tree, sessions, request, zxid, now, |job, out| job.reconfig(out, config))
     }
 
-    /// The txn of a reconfig that the operator wants, who has no session. `config` is the new member list as text.
+    /// The txn of a reconfig by the operator, who has no session. `config` is the new member list as text.
     pub fn prepare_members(
         &mut self,
         tree: &Tree,
@@ -201,24 +194,21 @@ impl Prepare {
         out
     }
 
-    /// Drops the outstanding changes up to `zxid`, which have been applied to the tree. Must be called before the next
-    /// `prepare`.
+    /// Drops the outstanding changes up to `zxid`, which are applied. Must be called before the next `prepare`.
     pub fn committed(&mut self, zxid: Zxid) {
         self.outstanding.committed(zxid);
     }
 
-    /// Drops all outstanding changes.
     pub fn clear(&mut self) {
         self.outstanding.clear();
     }
 
-    /// The number of changes that are proposed and not yet applied.
     pub fn pending(&self) -> usize {
         self.outstanding.len()
     }
 }
 
-/// What the leader does by itself.
+/// A request of the leader itself, without a client.
 fn by_server(op: OpCode) -> WriteRequest<'static> {
     WriteRequest { session: SessionId(0), cxid: 0, op, body: &[], identities: &[], owner: Sid(0) }
 }
@@ -239,7 +229,7 @@ fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     })
 }
 
-/// The kind of znode that a create makes. As in the original, the operation decides: a plain create with the container
+/// The kind of znode that a create makes. As in Apache ZooKeeper, the operation decides: a plain create with the container
 /// flag makes a persistent znode. A time to live is required with the TTL flags and refused with all others.
 fn create_kind(
     op: OpCode,
@@ -257,7 +247,7 @@ fn create_kind(
 
 /// The operation as which a multi's txn holds this part.
 ///
-/// The flag of a create decides what is created, not the operation, as in the original: some clients send every kind as
+/// The flag of a create decides what is created, not the operation, as in Apache ZooKeeper: some clients send every kind as
 /// a plain create. create2 becomes create, which differs in the reply only: Apache's 3.8 followers drop a whole multi
 /// that holds a create2.
 fn as_in_txn(op: MultiOp<'_>) -> MultiOp<'_> {
@@ -301,7 +291,6 @@ impl Job<'_> {
         if allowed { Ok(()) } else { Err(ErrorCode::NOAUTH) }
     }
 
-    /// Refuses a change that exceeds the hard limit of a quota.
     fn check_quota(&mut self, path: &str, znodes: i64, bytes: i64) -> Checked {
         if !self.quotas.is_on {
             return Ok(());
@@ -316,7 +305,6 @@ impl Job<'_> {
         self.outstanding.get(self.tree, path).ok_or(ErrorCode::NONODE)
     }
 
-    /// Proposes a new state for a znode that exists already.
     fn update(&mut self, path: &str, mut state: NodeState) {
         let before = state.digest;
         state.refresh(tree::is_outside_digest(path));

@@ -1,6 +1,6 @@
 //! Answers reads: from the tree directly into a connection's buffer. Registers the watches that the reads ask for.
 //!
-//! Permissions are those of the original's FinalRequestProcessor: reading data, children or their number needs READ;
+//! Permissions are those of Apache ZooKeeper's FinalRequestProcessor: reading data, children or their number needs READ;
 //! exists needs it only if the znode exists (ZOOKEEPER-2590); getACL needs READ or ADMIN. One rule is zkctl's own:
 //! setWatches sends no event for a znode that the client may not READ, and registers the watch instead. Deliberately
 //! absent: waiting for earlier writes of the session, and for the leader in a sync (`server`).
@@ -21,27 +21,21 @@ use zkctl_proto::wire::quorum::AuthInfo;
 use zkctl_proto::wire::reply::{self, EventKind, ReplyFrame, Stat};
 use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWatches, WatchedRequest};
 
-/// When the answer to a multiRead is longer than so many bytes, the size of the rest is checked before it is copied.
+/// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
 
-/// A request that needs no txn.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest<'a> {
-    /// The xid that the client gave the request.
     pub xid: i32,
     pub op: OpCode,
     pub body: &'a [u8],
     pub session: SessionId,
-    /// The client's connection. Watches are registered for it.
     pub conn: ConnId,
-    /// The identities of the connection.
     pub identities: &'a [AuthInfo],
 }
 
-/// What is needed to answer reads.
 pub struct Reads<'a, W> {
     pub tree: &'a Tree,
-    /// The watches of this server's clients.
     pub watches: &'a mut W,
     pub rules: &'a AuthRules,
     /// How many znodes were visited for the answers and are not in them.
@@ -80,7 +74,6 @@ impl<'a, W> Reads<'a, W> {
     }
 }
 
-/// Takes the watches that reads ask for.
 pub trait AddWatch {
     fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode);
 }
@@ -192,8 +185,7 @@ impl Reads<'_, WatchTable> {
         Ok(())
     }
 
-    /// Registers the watches that a client had before it reconnected. A one-shot watch whose event has happened
-    /// meanwhile is not registered; the event is sent at once.
+    /// Restores a reconnected client's watches. A one-shot watch whose event has happened meanwhile fires at once.
     fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
         let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
         let since = mutant!(set.relative_zxid, SetWatchesMissesChange => i64::MAX);

@@ -10,15 +10,13 @@ use zkctl_proto::wire::reply::{self, ReplyFrame};
 use zkctl_proto::wire::request::MultiOps;
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
-/// Whether the connection stays open after a reply.
+/// Whether the connection stays open, or is closed once everything written so far is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum After {
     Keep,
-    /// Close the connection after sending everything written so far.
     Close,
 }
 
-/// A write request that is answered.
 #[derive(Clone, Copy, Debug)]
 pub struct AnsweredRequest<'a> {
     pub xid: i32,
@@ -27,9 +25,8 @@ pub struct AnsweredRequest<'a> {
     pub body: &'a [u8],
 }
 
-/// Appends the reply to a request, whose txn is `record`, to `out` as one frame. `last_zxid` is that of the tree. Writes
-/// nothing for createSession. Writes nothing for SESSIONMOVED either: the connection is closed, so that the client
-/// reconnects.
+/// Appends the reply for the txn `record` as one frame. `last_zxid` is that of the tree. Writes nothing for
+/// createSession, nor for SESSIONMOVED: then the connection is closed, so that the client reconnects.
 pub fn answer(
     out: &mut Vec<u8>,
     request: &AnsweredRequest<'_>,

@@ -22,7 +22,6 @@ use zkctl_proto::zxid::Zxid;
 const ME: Sid = Sid(1);
 const OPTIONS: TreeOptions = TreeOptions { seed: 3, extended_types: ExtendedTypes::On };
 
-/// One write of a client.
 #[derive(Clone, Debug)]
 enum Write {
     Create(String, i32, bool),

@@ -1,11 +1,7 @@
 //! Client sessions: which exist, which server owns each, when they expire; their ids and passwords.
 //!
-//! `SessionTable` is replicated and changes only by txns. `SessionTracker` exists on the leader: deadlines, owners, and
-//! sessions whose closeSession is proposed. `Touches` exists on learners: sessions whose clients have sent something
-//! since the last PING. Deliberately absent: connections.
-//!
-//! A local session is known to its own server only, which tracks it in a `SessionTracker` of its own. The leader's tracker admits
-//! the writes of such sessions, as far as they need no global one.
+//! A local session is known only to its own server, which has a `SessionTracker` for these. The leader's tracker admits
+//! their writes, unless they need a global session. Deliberately absent: connections.
 
 mod closed;
 pub mod password;

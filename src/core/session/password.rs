@@ -1,9 +1,9 @@
-//! Session ids and session passwords. By default both follow the original's formulas: all members of a mixed ensemble must use
-//! the same.
+//! Session ids and session passwords. By default both follow Apache ZooKeeper's formulas: all members of a mixed
+//! ensemble must use the same.
 //!
-//! The original's password is the first 16 bytes of `java.util.Random`, seeded with the session id and a public constant. It
-//! protects against mistakes, not against attackers, since session ids are visible. With a secret key (`zkctl.session.key`)
-//! only the ensemble's servers can make a password. Deliberately absent: reading the key's file.
+//! Apache ZooKeeper's password is the first 16 bytes of `java.util.Random`, seeded with the session id and a public
+//! constant. It protects against mistakes, not against attackers, since session ids are visible. With a secret key
+//! (`zkctl.session.key`) only the ensemble's servers can make a password. Deliberately absent: reading the key's file.
 
 use sha2::{Digest, Sha256};
 use zkctl_proto::ids::{SessionId, Sid};
@@ -20,7 +20,7 @@ const TIME_MASK: u64 = (1 << 40) - 1;
 
 type Password = [u8; PASSWORD_LEN];
 
-/// The original's password of a session.
+/// Apache ZooKeeper's password of a session.
 pub fn of_original(session: SessionId) -> Password {
     let mut state = ((session.0 ^ SECRET) as u64 ^ MULTIPLIER) & MASK_48;
     let mut password = [0; PASSWORD_LEN];
@@ -32,18 +32,15 @@ pub fn of_original(session: SessionId) -> Password {
     password
 }
 
-/// The secret from which passwords are made, and for which sessions.
 #[derive(Clone)]
 struct Key {
     hash: [u8; 32],
-    /// Sessions of servers that had started before this time keep the original's password. `None`: all get that, and may show
-    /// either.
+    /// Sessions of servers started before this time keep Apache ZooKeeper's password. `None`: all do, and may show either.
     from_ms: Option<u64>,
-    /// Whether every session may show the original's password, too: servers are about to hand that out again.
+    /// Whether every session may also show Apache ZooKeeper's password, which servers are about to hand out again.
     is_optional: bool,
 }
 
-/// Makes and checks session passwords.
 #[derive(Clone, Default)]
 pub struct Passwords {
     key: Option<Key>,
@@ -57,7 +54,7 @@ impl std::fmt::Debug for Passwords {
 
 impl Key {
     fn password(&self, session: SessionId) -> Password {
-        // The input has a fixed length, and the hash is cut: nobody can extend it.
+        // The input has a fixed length and the hash is truncated, which rules out length extension.
         let hash = Sha256::new().chain_update(self.hash).chain_update(session.0.to_be_bytes()).finalize();
         let mut password = [0; PASSWORD_LEN];
         password.copy_from_slice(&hash[..PASSWORD_LEN]);
@@ -85,13 +82,12 @@ impl Passwords {
         Passwords { key: Some(Key { hash: Sha256::digest(secret).into(), from_ms, is_optional: false }) }
     }
 
-    /// The same, and the original's passwords are accepted for every session.
+    /// The same, and Apache ZooKeeper's passwords are accepted for every session.
     pub fn or_of_original(mut self) -> Passwords {
         self.key.iter_mut().for_each(|key| key.is_optional = true);
         self
     }
 
-    /// The password of a session.
     pub fn of(&self, session: SessionId) -> Password {
         match self.key.as_ref().filter(|key| key.applies_to(session)) {
             Some(key) => key.password(session),
@@ -109,7 +105,6 @@ impl Passwords {
     }
 }
 
-/// Allocates the ids of new sessions on one server.
 #[derive(Clone, Debug)]
 pub struct SessionIds {
     next: i64,

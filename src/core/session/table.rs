@@ -11,12 +11,10 @@ pub struct SessionTable {
 }
 
 impl SessionTable {
-    /// The table of an empty database.
     pub fn new() -> SessionTable {
         SessionTable::default()
     }
 
-    /// The table of a loaded snapshot.
     pub fn from_loaded(sessions: impl IntoIterator<Item = (SessionId, i32)>) -> SessionTable {
         SessionTable { timeouts: sessions.into_iter().collect() }
     }
@@ -34,7 +32,6 @@ impl SessionTable {
         }
     }
 
-    /// The session's timeout in milliseconds; `None` if the session does not exist.
     pub fn timeout_ms(&self, session: SessionId) -> Option<i32> {
         self.timeouts.get(&session).copied()
     }

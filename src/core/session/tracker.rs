@@ -31,8 +31,7 @@ pub struct SessionTracker {
 }
 
 impl SessionTracker {
-    /// Tracks the sessions of `table` from `now` on. `tick_ms` is `tickTime` in milliseconds; `seed` is for the hash
-    /// table.
+    /// Tracks the sessions of `table` from `now` on. `tick_ms` is `tickTime`; `seed` is for the hash table.
     pub fn new(tick_ms: u64, seed: u64, table: &SessionTable, now: Millis) -> SessionTracker {
         let mut tracker = SessionTracker {
             tick_ms: tick_ms.max(1),
@@ -53,8 +52,7 @@ impl SessionTracker {
         SessionTracker { closed: Some(ClosedSessions::new(closed_ms)), ..self }
     }
 
-    /// The first multiple of `tickTime` after `now` plus the timeout: a session expires up to one tick late, never
-    /// early.
+    /// The first multiple of `tickTime` after the timeout: a session expires up to one tick late, never early.
     fn deadline(&self, now: Millis, timeout_ms: i32) -> Millis {
         let timeout_ms = timeout_ms.max(0) as u64;
         let at = mutant!(now + timeout_ms, SessionExpiresEarly => now + timeout_ms / 2);
@@ -72,8 +70,7 @@ impl SessionTracker {
         }
     }
 
-    /// Renews the deadline of a session whose client has sent something. Returns false if the session is unknown or
-    /// closing.
+    /// Renews a session's deadline. False if the session is unknown or closing.
     pub fn touch(&mut self, session: SessionId, timeout_ms: i32, now: Millis) -> bool {
         match self.sessions.get(&session) {
             Some(tracked) if !tracked.closing => {
@@ -104,7 +101,6 @@ impl SessionTracker {
         }
     }
 
-    /// Lets every session begin its timeout anew.
     pub fn renew_all(&mut self, now: Millis) {
         let sessions: Vec<SessionId> = self.buckets.values().flatten().copied().collect();
         for session in sessions {
@@ -118,7 +114,6 @@ impl SessionTracker {
         self.buckets.iter().map(|(at, sessions)| (*at, sessions))
     }
 
-    /// The earliest deadline; `None` without sessions.
     pub fn next_deadline(&self) -> Option<Millis> {
         self.buckets.keys().next().copied()
     }
@@ -172,8 +167,7 @@ impl SessionTracker {
         self.closed.as_ref().is_some_and(|closed| !closed.contains(session))
     }
 
-    /// Makes `owner`, the server that the client has reconnected to, the owner of the session. Fails with
-    /// `SESSIONEXPIRED` if the session does not exist or is closing.
+    /// Gives the session to the server that its client has reconnected to. `SESSIONEXPIRED` if it is unknown or closing.
     pub fn set_owner(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&session) {
             Some(tracked) if !tracked.closing => {
@@ -191,12 +185,11 @@ impl SessionTracker {
         }
     }
 
-    /// Whether the session exists, even if it is closing.
+    /// True for a closing session too.
     pub fn is_tracked(&self, session: SessionId) -> bool {
         self.sessions.contains(&session)
     }
 
-    /// Whether the session exists and is not closing.
     pub fn is_alive(&self, session: SessionId) -> bool {
         self.sessions.get(&session).is_some_and(|t| !t.closing)
     }
@@ -216,7 +209,6 @@ impl SessionTracker {
         }
     }
 
-    /// The number of tracked sessions, including closing ones.
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
@@ -233,12 +225,10 @@ pub struct Touches {
 }
 
 impl Touches {
-    /// Records that the client of this session has sent something. `timeout_ms` is the session's timeout.
     pub fn touch(&mut self, session: SessionId, timeout_ms: i32) {
         self.sessions.insert(session, timeout_ms);
     }
 
-    /// Removes a session that has been closed.
     pub fn forget(&mut self, session: SessionId) {
         self.sessions.remove(&session);
     }

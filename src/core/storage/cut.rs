@@ -39,7 +39,7 @@ pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Resu
     if rest == Rest::History && !is_held {
         return Err(missing_last(after, kept));
     }
-    // The marks are deleted first. Otherwise recovery would report the deleted records as lost.
+    // The durable mark is deleted first. Otherwise recovery would report the deleted records as lost.
     mutant!(disk.remove(&FileRef::log(names::DURABLE))?, MarkOutlivesCut => ());
     disk.remove(&FileRef::log(names::BEGUN))?;
     disk.sync_dir(Dir::Log)?;
@@ -62,23 +62,18 @@ pub(super) fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Resu
     disk.sync_dir(Dir::Log)
 }
 
-/// The error for files that do not hold `after`, the last txn to keep.
 fn missing_last(after: Zxid, kept: Option<KeptSegment>) -> DiskError {
     let (file, offset) = kept.map_or((names::log_name(after), 0), |kept| (kept.file.name, kept.len));
     let why = format!("it does not hold {after}, the last txn that must stay");
     RecoveryError::Corrupt { file, offset, why, durable: offset }.into()
 }
 
-/// The last segment that is kept, and where it is cut.
 struct KeptSegment {
     file: FileRef,
-    /// Its new length.
     len: u64,
-    /// Whether it holds the last txn to keep.
     holds_last: bool,
 }
 
-/// Finds the end of the txns up to `after` in the segment that begins with `first`.
 fn find_cut(disk: &mut dyn Disk, first: Zxid, after: Zxid, rest: Rest) -> Result<KeptSegment, DiskError> {
     let file = FileRef::log(names::log_name(first));
     let mut reader = LogReader::open(disk, file.clone())?;

@@ -21,7 +21,6 @@ use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
-/// A directory of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Dir {
     /// `dataDir/version-2`: snapshots and epoch files.
@@ -32,44 +31,35 @@ pub enum Dir {
     Base,
 }
 
-/// A file of a server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileRef {
     pub dir: Dir,
-    /// File name without a path.
     pub name: String,
 }
 
 impl FileRef {
-    /// A file in the data directory.
     pub fn data(name: impl Into<String>) -> FileRef {
         FileRef { dir: Dir::Data, name: name.into() }
     }
 
-    /// A file in the log directory.
     pub fn log(name: impl Into<String>) -> FileRef {
         FileRef { dir: Dir::Log, name: name.into() }
     }
 }
 
-/// Why a disk operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DiskError {
-    /// An IO error.
     #[error("{what}: {why}")]
     Io {
         /// The operation and the path.
         what: String,
-        /// The operating system's error message.
         why: String,
     },
-    /// The disk cannot read this part of a file any more (EIO), or it cannot be expanded. Its content is lost, so callers
-    /// treat it like damage.
+    /// The disk cannot read this part of a file (EIO), or it cannot be decompressed. Callers treat it as corruption.
     #[error("{what}: {why}")]
     Unreadable {
         /// The operation and the path.
         what: String,
-        /// The operating system's error message.
         why: String,
     },
     /// The files can be read, but do not hold a usable database.
@@ -77,11 +67,10 @@ pub enum DiskError {
     Recovery(#[from] RecoveryError),
 }
 
-/// File operations. Errors name the file.
 pub trait Disk {
     /// File names in a directory, in no particular order.
     fn list(&mut self, dir: Dir) -> Result<Vec<String>, DiskError>;
-    /// Length of a file; `None` if it does not exist.
+    /// `None` if the file does not exist.
     fn len(&mut self, file: &FileRef) -> Result<Option<u64>, DiskError>;
     /// Reads into `buffer` from `offset` on; returns the number of bytes read, 0 at the end of the file. Fails with
     /// `Unreadable` where the disk has lost data.
@@ -105,11 +94,9 @@ pub trait Disk {
     fn sync_dir(&mut self, dir: Dir) -> Result<(), DiskError>;
     /// Renames a file within a directory; replaces an existing file.
     fn rename(&mut self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError>;
-    /// Deletes a file, if it exists.
     fn remove(&mut self, file: &FileRef) -> Result<(), DiskError>;
-    /// Truncates or extends a file.
     fn set_len(&mut self, file: &FileRef, len: u64) -> Result<(), DiskError>;
-    /// Free disk space; `None` if it is unlimited or cannot be measured.
+    /// `None` if disk space is unlimited or cannot be measured.
     fn spaces(&mut self) -> Option<Spaces> {
         None
     }
@@ -139,7 +126,6 @@ pub enum Rest {
     Replaced,
 }
 
-/// One disk operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskOp {
     /// Write at the end of a file, which is created if it is missing.
@@ -166,22 +152,14 @@ pub enum DiskOp {
     /// Replace the content of a small file. After a crash it has either the old or the new content.
     Replace { file: FileRef, bytes: Bytes },
     /// Delete all log records and snapshots after a zxid.
-    DeleteAfter {
-        /// The last zxid to keep.
-        after: Zxid,
-        rest: Rest,
-    },
+    DeleteAfter { after: Zxid, rest: Rest },
     /// Read the database back in a running server.
     Recover(RecoveryOptions),
     /// Mark the database as untrusted. Reasons that an existing mark gives are kept.
     MarkUntrusted,
     /// Replace the database by the received snapshot. After a crash the old database is there, or the next start
     /// completes the replacement.
-    Install {
-        /// Zxid of the snapshot.
-        zxid: Zxid,
-        old: OldFiles,
-    },
+    Install { zxid: Zxid, old: OldFiles },
     /// Create a trusted, empty database in an empty directory.
     Initialise {
         /// Seed of the new database id.
@@ -204,19 +182,17 @@ pub enum DiskOp {
         from: LogPosition,
         /// The last txn that the learner will get from the log.
         upto: Zxid,
-        /// How many bytes of txns to read.
         bytes: usize,
     },
 }
 
-/// The result of an operation that reads.
 #[derive(Debug)]
 pub enum Found {
     /// Result of `DiskOp::Recover`.
     Database(Box<Recovered>),
     /// Result of `DiskOp::Measure`.
     Spaces(Spaces),
-    /// Result of `DiskOp::ReadLog`, or why the log cannot be sent.
+    /// The error says why the log cannot be sent.
     Log(Result<LogPart, String>),
 }
 
@@ -229,11 +205,9 @@ pub struct Batch {
     pub ops: Vec<DiskOp>,
 }
 
-/// The result of a batch.
 #[derive(Debug)]
 pub struct BatchDone {
     pub lane: Lane,
-    /// As in `Batch`.
     pub id: u64,
     /// What the last operation of the batch that reads has found, or the first error.
     pub result: Result<Option<Found>, DiskError>,
@@ -245,7 +219,6 @@ pub const TEMPORARY: &str = ".zkctl-tmp";
 const COPIED_AT_ONCE: u64 = 1 << 20;
 static ZEROS: [u8; 256 << 10] = [0; 256 << 10];
 
-/// Executes a batch.
 pub fn execute(disk: &mut dyn Disk, batch: Batch) -> BatchDone {
     let mut last = None;
     for op in batch.ops {
@@ -344,14 +317,13 @@ pub(super) fn replace(disk: &mut dyn Disk, file: &FileRef, bytes: &[u8]) -> Resu
     mutant!(disk.sync_dir(file.dir), EpochNameNotSynced => Ok(()))
 }
 
-/// Size of the buffer for the next read at `offset`: the rest of the file, but at least 1 byte (so that the read shows
-/// the end of the file) and at most 1 MB.
+/// Buffer size for a read at `offset`: the rest of the file, at least 1 byte (to see its end) and at most 1 MB.
 pub(super) fn read_size(disk: &mut dyn Disk, file: &FileRef, offset: u64) -> Result<usize, DiskError> {
     let left = disk.len(file)?.unwrap_or(0).saturating_sub(offset);
     Ok(left.clamp(1, 1 << 20) as usize)
 }
 
-/// Reads a whole file; `None` if it does not exist.
+/// `None` if the file does not exist.
 pub fn read_all(disk: &mut dyn Disk, file: &FileRef) -> Result<Option<Vec<u8>>, DiskError> {
     let Some(len) = disk.len(file)? else { return Ok(None) };
     let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];

@@ -1,41 +1,33 @@
 //! Free disk space: when to measure it, and how to judge what was measured.
 //!
-//! Each file system has two marks. Below the *soft* mark log segments are preallocated in small parts, and another
-//! server should lead. Below the *hard* mark nothing is preallocated and no snapshot is written; what is left is the
-//! reserve for writes that have already begun. Deliberately absent: what the ensemble does about it (`zab`), and the
-//! measuring itself (`Disk::spaces`).
+//! Each file system has two thresholds. Below the *soft* one log segments are preallocated in small parts, and another
+//! server should lead. Below the *hard* one nothing is preallocated and no snapshot is written; the rest is the reserve
+//! for writes that have begun. Deliberately absent: the ensemble's reaction (`zab`), and the measuring (`Disk::spaces`).
 
 use crate::zab::DiskSpace;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
 
-/// Size of a file system, and how much of it this server can still use.
+/// Size of a file system and its free space, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// Size of the file system, in bytes.
     pub total: u64,
     /// Free bytes that are available to a user without privileges.
     pub free: u64,
 }
 
-/// Disk space of a server's two directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Spaces {
     /// File system of the data directory: snapshots and epochs.
     pub data: Space,
-    /// File system of the log directory.
     pub log: Space,
-    /// Both directories are on the same file system.
     pub shared: bool,
 }
 
-/// The configured marks, in bytes. `None`: computed from the file system's size and from what the server writes.
-/// 0: the mark is never reached.
+/// The configured thresholds in bytes; 0 turns one off. `None`: computed from the sizes of file system and files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskSpaceMarks {
-    /// Below this the free space is `DiskSpace::Low`.
     pub soft: Option<u64>,
-    /// Below this the free space is `DiskSpace::Full`.
     pub hard: Option<u64>,
 }
 
@@ -52,7 +44,6 @@ pub(super) struct FileSizes {
 #[derive(Debug)]
 pub(super) struct DiskSpaceGauge {
     marks: DiskSpaceMarks,
-    /// A measurement is in progress.
     measuring: bool,
     next_measurement: Millis,
     /// After so many more log bytes, space is measured without waiting for `next_measurement`.
@@ -61,12 +52,11 @@ pub(super) struct DiskSpaceGauge {
     log: DiskSpace,
     /// Free bytes for the log above its reserve; `None` before the first measurement and after a failed one.
     above_reserve: Option<u64>,
-    /// The log's hard mark at the last measurement.
+    /// The log's hard threshold at the last measurement.
     reserve: u64,
     fits_snapshot: bool,
-    /// The free space for snapshots was below its hard mark at the last measurement.
+    /// The free space for snapshots was below its hard threshold at the last measurement.
     is_data_below_reserve: bool,
-    /// The last measurement failed.
     has_failed: bool,
     /// Log bytes that the last measurement does not include, and those that the one in progress will not include.
     unmeasured: (u64, u64),
@@ -98,14 +88,12 @@ impl DiskSpaceGauge {
         self.data.min(self.log)
     }
 
-    /// Counts bytes that will be written to the log.
     pub(super) fn count_log_bytes(&mut self, bytes: u64) {
         self.bytes_until_due = self.bytes_until_due.saturating_sub(bytes);
         self.unmeasured = (self.unmeasured.0 + bytes, self.unmeasured.1 + bytes);
     }
 
-    /// Whether the log may have reached the reserve since the last measurement. A burst of writes can be faster than
-    /// any measurement.
+    /// Whether the log may have reached the reserve since the last measurement, which a burst of writes can outrun.
     pub(super) fn may_have_reached_reserve(&self) -> bool {
         self.marks.hard != Some(0) && self.has_outgrown(0)
     }
@@ -120,8 +108,7 @@ impl DiskSpaceGauge {
         self.above_reserve.is_some_and(|above| self.unmeasured.0 > above + self.preallocated.0 + reserved)
     }
 
-    /// Whether there is space for a snapshot above the reserve. This is independent of the soft mark, since a new
-    /// snapshot allows a purge to delete old files.
+    /// Whether a snapshot fits above the reserve. The soft threshold does not count: a new snapshot lets a purge free space.
     pub(super) fn fits_snapshot(&self) -> bool {
         self.fits_snapshot
     }
@@ -146,7 +133,6 @@ impl DiskSpaceGauge {
         self.bytes_until_due = 0;
     }
 
-    /// Whether it is time to measure.
     pub(super) fn is_due(&self, now: Millis) -> bool {
         !self.measuring && (now >= self.next_measurement || self.bytes_until_due == 0)
     }
@@ -161,7 +147,6 @@ impl DiskSpaceGauge {
         self.bytes_until_due = u64::MAX;
     }
 
-    /// Time of the next measurement, unless one is in progress.
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         (!self.measuring).then_some(self.next_measurement)
     }
@@ -184,7 +169,6 @@ impl DiskSpaceGauge {
         (len > 0).then_some(len)
     }
 
-    /// Judges a finished measurement.
     pub(super) fn on_measured(&mut self, spaces: &Spaces, sizes: FileSizes) {
         self.measuring = false;
         self.has_failed = false;
@@ -207,7 +191,7 @@ impl DiskSpaceGauge {
         self.bytes_until_due = (above_reserve / 2).max(limits::DISK_SPACE_BYTES_MIN);
     }
 
-    /// The marks of a file system that must hold `large_files` more bytes. Configured marks take precedence.
+    /// The thresholds of a file system that must hold `large_files` more bytes. Configured ones take precedence.
     fn marks_for(&self, space: Space, large_files: u64) -> Marks {
         let hard = limits::DISK_SPACE_HARD_BYTES.min(space.total / limits::DISK_SPACE_HARD_SHARE);
         let hard = self.marks.hard.unwrap_or(hard);
@@ -216,15 +200,15 @@ impl DiskSpaceGauge {
     }
 }
 
-/// The marks that apply to a file system, in bytes.
+/// The thresholds of a file system, in bytes.
 #[derive(Clone, Copy, Debug)]
 struct Marks {
     soft: u64,
     hard: u64,
 }
 
-/// Judges `free` bytes; `before` is the result of the last measurement. `Low` ends at 1.25 times the soft mark and
-/// `Full` at twice the hard mark, so that a single file does not change the state back and forth.
+/// Judges `free` bytes; `before` is the result of the last measurement. `Low` ends at 1.25 times the soft threshold and
+/// `Full` at twice the hard threshold, so that a single file does not change the state back and forth.
 fn judge(free: u64, marks: Marks, before: DiskSpace) -> DiskSpace {
     let soft = if before < DiskSpace::Ample { marks.soft + marks.soft / 4 } else { marks.soft };
     let hard = if before == DiskSpace::Full { 2 * marks.hard } else { marks.hard };
@@ -265,10 +249,11 @@ mod tests {
         let own = DiskSpaceMarks::default();
         let set = |soft, hard| DiskSpaceMarks { soft: Some(soft * MB), hard: Some(hard * MB) };
         let table: &[(DiskSpaceMarks, u64, &[u64], &[DiskSpace])] = &[
-            // A large disk. The soft mark is two segments, a snapshot and the reserve: 244 MB. The hard mark is 16 MB.
+            // A large disk. The soft threshold is two segments, a snapshot and the reserve: 244 MB. The hard threshold
+            // is 16 MB.
             (own, 100_000, &[244, 243, 300, 305], &[Ample, Low, Low, Ample]),
             (own, 100_000, &[16, 15, 31, 32, 15, 400], &[Low, Full, Full, Low, Full, Ample]),
-            // A small disk: the marks are a part of its size.
+            // A small disk: the thresholds are a part of its size.
             (own, 40, &[4, 3, 1, 0, 1, 2, 5], &[Ample, Low, Low, Full, Full, Low, Ample]),
             (set(20, 10), 40, &[20, 19, 9, 19, 20, 25], &[Ample, Low, Full, Full, Low, Ample]),
             (set(0, 10), 40, &[10, 9, 20], &[Ample, Full, Ample]),

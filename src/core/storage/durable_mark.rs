@@ -4,7 +4,6 @@
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::zxid::Zxid;
 
-/// The first bytes of the file.
 const MAGIC: &[u8; 8] = b"zkctldm1";
 
 /// The durable mark: everything before this point of the log was synced.
@@ -19,7 +18,6 @@ pub struct DurableMark {
 }
 
 impl DurableMark {
-    /// The content of the file.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         jute::put_i64(&mut out, self.segment.wire());
@@ -30,7 +28,6 @@ impl DurableMark {
         out
     }
 
-    /// Reads the content of the file; `None` if it is damaged.
     pub fn decode(bytes: &[u8]) -> Option<DurableMark> {
         let mut reader = Reader::new(bytes);
         if reader.take(MAGIC.len()).ok()? != MAGIC {

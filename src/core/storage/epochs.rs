@@ -8,12 +8,10 @@ use super::recovery_error::RecoveryError;
 use crate::zab::DatabaseState;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// Reads one of the two files; `None` if it does not exist.
 fn read(disk: &mut dyn Disk, name: &str) -> Result<Option<Epoch>, DiskError> {
     let Some(bytes) = read_small(disk, &FileRef::data(name))? else { return Ok(None) };
     let text = String::from_utf8_lossy(&bytes);
-    // Written by a server or by hand: one line that holds only digits. A blank is refused: `10` with a damaged last
-    // digit would be read as 1.
+    // One line of digits, from a server or by hand. A blank is refused: `10` with a corrupt last digit would read as 1.
     let line = text.lines().next().filter(|line| line.bytes().all(|b| b.is_ascii_digit()));
     match line.and_then(|line| line.parse::<u32>().ok()) {
         Some(epoch) => Ok(Some(Epoch(epoch))),
@@ -26,7 +24,7 @@ fn read(disk: &mut dyn Disk, name: &str) -> Result<Option<Epoch>, DiskError> {
 /// A txn of an epoch in the log proves that this server has accepted that epoch, even if a crash prevented the update
 /// of the file (ZOOKEEPER-2307, -1653, -2354). The current epoch is never taken from the log: txns received before
 /// NEWLEADER may be deleted again, and the current epoch must not remain without them. In an election, the epoch of the
-/// log's last txn counts as well (`Shared::credentials`).
+/// log's last txn counts as well (`Shared::own_state`).
 pub(super) fn read_both(disk: &mut dyn Disk, last: Zxid) -> Result<(Epoch, Epoch), DiskError> {
     let current = read(disk, names::CURRENT_EPOCH)?.unwrap_or_default();
     let accepted = read(disk, names::ACCEPTED_EPOCH)?.unwrap_or(current).max(current).max(last.epoch());
@@ -34,7 +32,7 @@ pub(super) fn read_both(disk: &mut dyn Disk, last: Zxid) -> Result<(Epoch, Epoch
 }
 
 /// Writes `acceptedEpoch` if it does not exist. This is done before the database gets its id (`identity`), so a
-/// database that has an id but no `acceptedEpoch` is damaged.
+/// database that has an id but no `acceptedEpoch` is corrupt.
 pub(super) fn write_missing(disk: &mut dyn Disk, accepted: Epoch) -> Result<(), DiskError> {
     let file = FileRef::data(names::ACCEPTED_EPOCH);
     match disk.len(&file)? {
@@ -43,7 +41,7 @@ pub(super) fn write_missing(disk: &mut dyn Disk, accepted: Epoch) -> Result<(), 
     }
 }
 
-/// Looks for damaged epoch files: `acceptedEpoch` is missing or lower than `currentEpoch`.
+/// Looks for corrupt epoch files: `acceptedEpoch` is missing or lower than `currentEpoch`.
 ///
 /// `read_both` replaces such values by a guess. That is enough for a server that cannot get a database from others. Any
 /// other server must not guess: it could win an election with an epoch in which it never was, or accept an epoch from a

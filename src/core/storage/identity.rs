@@ -17,13 +17,10 @@ use super::recovery_error::{LogDirectory, RecoveryError};
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::prng::Prng;
 
-/// The first word of the file.
 const MAGIC: &str = "zkctldb1";
 
-/// The database id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct DatabaseId {
-    /// Random number of the database.
     number: u64,
     /// Counts the log directories that this database has had.
     generation: u32,
@@ -35,7 +32,6 @@ impl DatabaseId {
         format!("{text} {:08x}\n", crc32fast::hash(text.as_bytes())).into_bytes()
     }
 
-    /// Reads the content of the file; `None` if it is damaged.
     fn decode(bytes: &[u8]) -> Option<DatabaseId> {
         let mut words = std::str::from_utf8(bytes).ok()?.split(' ').skip(1);
         let number = u64::from_str_radix(words.next()?, 16).ok()?;
@@ -44,7 +40,6 @@ impl DatabaseId {
     }
 }
 
-/// The id file of one directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum IdFile {
     Missing,
@@ -59,7 +54,6 @@ fn read(disk: &mut dyn Disk, file: &FileRef) -> Result<IdFile, DiskError> {
     })
 }
 
-/// The id files of the data directory and of the log directory.
 fn read_both(disk: &mut dyn Disk) -> Result<(IdFile, IdFile), DiskError> {
     Ok((read(disk, &FileRef::data(names::DATABASE))?, read(disk, &FileRef::log(names::DATABASE))?))
 }
@@ -89,7 +83,6 @@ pub(super) fn exists(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     Ok(read_both(disk)? != (IdFile::Missing, IdFile::Missing))
 }
 
-/// Whether there are neither logs nor snapshots.
 fn is_empty(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     let logs = names::all(&disk.list(Dir::Log)?, "log");
     let snapshots = SnapshotName::all(&disk.list(Dir::Data)?);
@@ -147,7 +140,7 @@ pub(super) fn write_missing(disk: &mut dyn Disk, seed: u64) -> Result<(), DiskEr
     write(disk, id)
 }
 
-/// Writes an id with the next generation to both directories, after the log directory was lost.
+/// Writes the next generation to both directories, after the log directory was lost.
 pub(super) fn begin_generation(disk: &mut dyn Disk, seed: u64) -> Result<(), DiskError> {
     let id = match read_both(disk)? {
         (IdFile::Whole(id), _) => DatabaseId { generation: id.generation.saturating_add(1), ..id },

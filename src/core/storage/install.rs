@@ -22,7 +22,6 @@ pub enum OldFiles {
 }
 
 impl OldFiles {
-    /// How the names of snapshots that replace the database begin.
     fn prefix(self) -> &'static str {
         match self {
             OldFiles::Delete => names::INSTALLING,
@@ -39,7 +38,6 @@ pub(super) fn install(disk: &mut dyn Disk, zxid: Zxid, old: OldFiles) -> Result<
     complete(disk)
 }
 
-/// Completes a replacement that has begun.
 pub(super) fn complete(disk: &mut dyn Disk) -> Result<(), DiskError> {
     let files = disk.list(Dir::Data)?;
     for old in [OldFiles::Delete, OldFiles::SetAside] {

@@ -12,12 +12,10 @@ use crate::zab::{History, Proposal};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
-/// How far the log has been read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPosition {
     /// The last txn that the learner has.
     after: Zxid,
-    /// The last record read.
     last: Option<Zxid>,
     /// The segment being read, and the offset of its next record.
     segment: Option<(Zxid, u64)>,
@@ -25,22 +23,18 @@ pub struct LogPosition {
     is_own: bool,
 }
 
-/// A part of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPart {
     /// Txns that the learner lacks. There may be none yet while the last one that it has is looked for.
     pub txns: Vec<Proposal>,
-    /// Where the next part begins.
     pub next: LogPosition,
 }
 
 impl LogPosition {
-    /// To read the txns after this one, which the learner has.
     pub fn after(zxid: Zxid) -> LogPosition {
         LogPosition { after: zxid, last: None, segment: None, is_own: false }
     }
 
-    /// Whether everything up to `upto` has been read.
     pub fn has_reached(&self, upto: Zxid) -> bool {
         self.last >= Some(upto)
     }

@@ -7,7 +7,6 @@ use zkctl_proto::format::txn_log::{self, EndKind, Step};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::zxid::Zxid;
 
-/// How a segment's records end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct End {
     /// Offset after the last valid record.
@@ -28,7 +27,6 @@ impl End {
     }
 }
 
-/// A log record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub zxid: Zxid,
@@ -89,7 +87,6 @@ impl LogReader {
         Ok(reader)
     }
 
-    /// Continues to read a segment at this offset, where a record begins or the records end.
     pub fn resume(file: FileRef, offset: u64) -> LogReader {
         LogReader {
             file,
@@ -113,7 +110,6 @@ impl LogReader {
         self.header != 0
     }
 
-    /// Offset in the file after the last record read.
     pub fn offset(&self) -> u64 {
         self.base + self.at as u64
     }
@@ -179,7 +175,6 @@ impl LogReader {
         self.end_with(disk, end.offset, damage, len)
     }
 
-    /// Whether the file holds only zeros after the part that is in the buffer.
     fn only_zeros_follow(&self, disk: &mut dyn Disk) -> Result<bool, DiskError> {
         let mut offset = self.base + self.buffer.len() as u64;
         let mut chunk = vec![0; read_size(disk, &self.file, offset)?];
@@ -212,7 +207,6 @@ impl LogReader {
         Ok(Some(bytes))
     }
 
-    /// The next record; `None` at the end of the records.
     pub fn next(&mut self, disk: &mut dyn Disk) -> Result<Option<Record>, DiskError> {
         loop {
             if self.end.is_some() {

@@ -1,6 +1,4 @@
-//! `zkctl.members`: the member lists of the ensemble, as `zab::Members` writes and reads them.
-//!
-//! The first line is a checksum of the rest.
+//! `zkctl.members`: a line with a checksum, then the member lists as `zab::Members` writes them.
 
 use super::disk::{Disk, DiskError, DiskOp, FileRef};
 use super::names;
@@ -16,12 +14,11 @@ fn decode(bytes: &[u8]) -> Option<String> {
     (encode(text) == bytes).then(|| text.to_owned())
 }
 
-/// The operation that stores this text.
 pub(super) fn write(text: &str) -> DiskOp {
     DiskOp::Replace { file: FileRef::data(names::MEMBERS), bytes: encode(text).into() }
 }
 
-/// The stored text; `None` if the file is missing. If it is damaged, the text is empty.
+/// The stored text; `None` if the file is missing. If it is corrupt, the text is empty.
 pub(super) fn read(disk: &mut dyn Disk) -> Result<Option<String>, DiskError> {
     let bytes = read_small(disk, &FileRef::data(names::MEMBERS))?;
     Ok(bytes.map(|bytes| decode(&bytes).unwrap_or_default()))

@@ -65,7 +65,6 @@ const MARK_EVERY_MS: u64 = 1000;
 /// Zeros written per bulk batch while a segment is preallocated, so that other bulk work need not wait long.
 const ZERO_SLICE: u64 = 4 << 20;
 
-/// Configuration of storage.
 #[derive(Clone, Debug)]
 pub struct StorageOptions {
     /// The most txns between two snapshots (`snapCount`); `None`: no limit.
@@ -92,35 +91,28 @@ pub struct StorageOptions {
 /// A change for the log lane. Changes are made in the order in which they were submitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogItem {
-    /// Append a txn record to the log.
     Append(Proposal),
-    /// Write `acceptedEpoch`.
     AcceptedEpoch(Epoch),
-    /// Write `currentEpoch`.
     CurrentEpoch(Epoch),
     /// Delete all log records and snapshots after a zxid.
     Truncate {
-        /// The last zxid to keep.
         to: Zxid,
         /// Also read the database back from disk, because the tree already contains deleted txns.
         reload: bool,
     },
     /// Replace the database with the snapshot received from the leader.
     Install {
-        /// Zxid of the snapshot.
         zxid: Zxid,
         /// First mark the database as untrusted. The mark stays until `ClearUntrusted`.
         untrusted: bool,
     },
     /// Create an empty, trusted database in an empty directory.
     Initialise,
-    /// Remove the mark that makes the database untrusted.
     ClearUntrusted,
     /// Store this text about the members (`member_file`).
     Members(String),
 }
 
-/// What storage reports to the server.
 #[derive(Debug)]
 pub enum StorageEvent {
     /// All changes up to and including this ticket are on disk.
@@ -137,52 +129,40 @@ pub enum StorageEvent {
     Failed(DiskError),
 }
 
-/// The log batch that is being executed.
 #[derive(Debug)]
 struct LogInFlight {
     id: u64,
-    /// Ticket of the batch's last change.
     ticket: Ticket,
-    /// Total size of the txns in the batch.
     bytes: u64,
     /// How far the log is durable when the batch is done.
     mark: Option<DurableMark>,
 }
 
-/// What a batch of the bulk lane is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BulkWork {
     /// Preallocate a log segment (a spare). Holds how many of its bytes are zeroed after this batch.
     Spare(u64),
-    /// Write a part of a snapshot of this server's tree.
     Snapshot,
     /// Write the last part and give the snapshot its name.
     SnapshotEnd(Zxid),
-    /// Write a part of a snapshot that the leader sends.
     Incoming,
     /// Write its last part. Holds the number of the SNAP stream.
     IncomingEnd(u64),
-    /// Write the durable mark.
     Mark,
     Purge,
-    /// Measure free disk space.
     Measure,
-    /// Read a part of the log for the learner on this link.
     ReadLog(LinkId),
 }
 
-/// Storage of one server.
 #[derive(Debug)]
 pub struct Storage {
     options: StorageOptions,
-    /// Changes that are not handed to the log lane yet.
     queue: VecDeque<(Ticket, LogItem)>,
     log: LogEnd,
     log_in_flight: Option<LogInFlight>,
     /// The log lane is deleting files. Until it is done, the bulk lane gets no new batches.
     truncating: bool,
     next_log_id: u64,
-    /// How far the log is known to be durable.
     durable: Option<DurableMark>,
     /// The durable mark that was last queued for writing, or found at the start.
     written_mark: Option<DurableMark>,
@@ -192,41 +172,32 @@ pub struct Storage {
     next_bulk_id: u64,
     /// The server stops: only durable marks are written on the bulk lane.
     stopping: bool,
-    /// The next spare is being preallocated.
     preparing_spare: bool,
     /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
     spare_count: u64,
-    /// Length of the spare that is being preallocated.
     spare_len: u64,
-    /// The blocks of that spare are reserved, not filled with zeros.
     spare_is_reserved: bool,
-    /// Free disk space; `None` if it is not watched.
     gauge: Option<DiskSpaceGauge>,
-    /// The snapshot of this server's tree that is being written.
     snapshot: Option<SnapshotSink>,
-    /// The snapshot that the leader is sending.
     incoming: Option<SnapshotSink>,
-    /// The received snapshot is completely in its temporary file.
+    /// The received snapshot is complete in its temporary file.
     incoming_ready: bool,
-    /// What happens to the files that the received snapshot replaces.
     old_files: OldFiles,
     /// Number of SNAP streams so far. Tells the end of an abandoned stream from the end of the current one.
     incoming_count: u64,
     /// The log since the newest snapshot was begun, in earlier runs of the server too.
     since_snapshot: LogAmount,
-    /// The operator has asked for a snapshot.
     is_snapshot_ordered: bool,
     /// The next snapshot is due at this fraction of the limits, in 1024ths.
     snapshot_share: u64,
     next_purge: Millis,
-    /// A purge counts damaged snapshots as kept, and could delete the only one that can be used. So after a start from an
-    /// older snapshot it waits for a new one.
+    /// A purge counts corrupt snapshots as kept and could delete the only usable one. So after a start from an older
+    /// snapshot it waits for a new one.
     purge_waits: bool,
     prng: Prng,
 }
 
 impl Storage {
-    /// Storage that continues the recovered log.
     pub fn new(options: StorageOptions, recovered: &Recovered) -> Storage {
         let Recovered { segment, mark, replayed, .. } = *recovered;
         let storage = Storage::begin(options, recovered.zab.last, segment, mark, replayed);
@@ -286,12 +257,10 @@ impl Storage {
         self.queue.push_back((ticket, item));
     }
 
-    /// Whether all submitted changes are on disk.
     pub fn is_idle(&self) -> bool {
         self.queue.is_empty() && self.log_in_flight.is_none()
     }
 
-    /// Adds the batches that can be executed now to `out`.
     pub fn flush(&mut self, now: Millis, out: &mut Vec<Batch>) {
         if self.log_in_flight.is_none() && !self.queue.is_empty() {
             self.flush_log(out);
@@ -337,7 +306,6 @@ impl Storage {
         (self.options.purge.1 > 0 && !self.purge_waits).then_some(self.next_purge)
     }
 
-    /// Makes a log batch of the queued changes.
     fn flush_log(&mut self, out: &mut Vec<Batch>) {
         let mut ops = Vec::new();
         let mut bytes = 0;
@@ -383,7 +351,6 @@ impl Storage {
         (deletes && (is_naming_snapshot || conflicts)) || (installs && !self.incoming_ready)
     }
 
-    /// Adds the disk operations that make a change.
     fn push_ops(&mut self, item: LogItem, ops: &mut Vec<DiskOp>) {
         let epoch_file = |name: &str, epoch: Epoch| DiskOp::Replace {
             file: FileRef::data(name),
@@ -431,7 +398,6 @@ impl Storage {
         self.reset_snapshot_counters();
     }
 
-    /// Deletes all log records and snapshots after `after`.
     fn delete_after(&mut self, after: Zxid, rest: Rest, ops: &mut Vec<DiskOp>) {
         self.begin_cut(after, ops);
         ops.push(DiskOp::DeleteAfter { after, rest });
@@ -447,7 +413,6 @@ impl Storage {
         self.truncating = true;
     }
 
-    /// Queues an update of the durable mark.
     fn queue_mark(&mut self) {
         // If the log is not synced, nothing is known to be durable.
         let Some(mark) = self.durable.filter(|_| self.options.force_sync) else {
@@ -470,7 +435,6 @@ impl Storage {
         self.flush_bulk(out);
     }
 
-    /// Whether no batch of the bulk lane is being executed.
     pub fn bulk_is_idle(&self) -> bool {
         self.bulk_in_flight.is_empty()
     }
@@ -526,7 +490,6 @@ impl Storage {
         self.bulk_queue.push_back((BulkWork::Spare(done + len), ops));
     }
 
-    /// Handles the result of a batch.
     pub fn on_done(&mut self, done: BatchDone, events: &mut Vec<StorageEvent>) {
         let found = match done.result {
             Ok(found) => found,
@@ -585,22 +548,18 @@ impl Storage {
 
     // --- free disk space ---
 
-    /// Begins to watch free disk space.
     pub fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
         self.gauge = Some(DiskSpaceGauge::new(marks));
     }
 
-    /// Whether the log may have reached the hard mark since free space was last measured.
     pub fn may_have_reached_reserve(&self) -> bool {
         self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_reached_reserve)
     }
 
-    /// Whether the log may have used up half of the reserve since free space was last measured.
     pub fn may_have_used_half_of_reserve(&self) -> bool {
         self.gauge.as_ref().is_some_and(DiskSpaceGauge::may_have_used_half_of_reserve)
     }
 
-    /// Whether free disk space is watched.
     pub fn watches_disk_space(&self) -> bool {
         self.gauge.is_some()
     }
@@ -610,7 +569,6 @@ impl Storage {
         self.gauge.as_ref().map_or(DiskSpace::Ample, DiskSpaceGauge::level)
     }
 
-    /// Queues a measurement of free space if one is due.
     fn measure(&mut self, now: Millis) {
         let unwritten = || {
             let bytes = |item: &LogItem| match item {
@@ -689,7 +647,6 @@ impl Storage {
         self.bulk_queue.push_back((BulkWork::Snapshot, ops));
     }
 
-    /// Whether a snapshot was begun and more of it is expected.
     pub fn is_writing_snapshot(&self) -> bool {
         self.snapshot.as_ref().is_some_and(|s| !s.is_ended())
     }
@@ -700,7 +657,7 @@ impl Storage {
         self.is_writing_snapshot() && others.count() < 2
     }
 
-    /// Reads up to `bytes` of the txns that the learner on this link lacks. `StorageEvent::LogRead` has the result.
+    /// Reads up to `bytes` of the txns that a learner lacks, for `StorageEvent::LogRead`.
     pub fn read_log(&mut self, link: LinkId, from: LogPosition, upto: Zxid, bytes: usize) {
         self.bulk_queue.push_back((BulkWork::ReadLog(link), vec![DiskOp::ReadLog { from, upto, bytes }]));
     }
@@ -763,8 +720,7 @@ impl Storage {
     }
 }
 
-/// A random value from 512 to 1023 for `snapshot_share`, so that the servers of an ensemble do not all write their
-/// snapshots at the same time.
+/// A random `snapshot_share` from 512 to 1023, so that an ensemble's servers do not write snapshots at the same time.
 fn random_share(prng: &mut Prng) -> u64 {
     512 + prng.below(512)
 }
@@ -784,7 +740,7 @@ mod tests {
             may_begin: true,
             trust_empty: false,
         };
-        let options = StorageOptions {
+        begin(StorageOptions {
             snap_count,
             snap_bytes: u64::MAX,
             log_bytes: None,
@@ -794,7 +750,10 @@ mod tests {
             purge: (3, 0),
             recovery,
             seed: 1,
-        };
+        })
+    }
+
+    fn begin(options: StorageOptions) -> Storage {
         Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default())
     }
 
@@ -841,13 +800,7 @@ mod tests {
     /// the first record in another log file.
     #[test]
     fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_small() {
-        let mut storage = Storage::begin(
-            StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options },
-            Zxid::ZERO,
-            None,
-            None,
-            LogAmount::default(),
-        );
+        let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
         // Appends a record, carries out all batches, and returns the operations that prepared a spare.
         let mut zxid = 0;
         let mut write = |bytes: usize| {
@@ -892,8 +845,7 @@ mod tests {
     /// A server that restarts more often than it purges would otherwise never purge.
     #[test]
     fn the_first_purge_is_at_the_start() {
-        let options = StorageOptions { purge: (3, 1000), ..storage(None).options };
-        let mut storage = Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default());
+        let mut storage = begin(StorageOptions { purge: (3, 1000), ..storage(None).options });
         let mut purges_at = |now| {
             let mut out = Vec::new();
             storage.flush(Millis(now), &mut out);
@@ -905,11 +857,10 @@ mod tests {
         assert_eq!([0, 1, 999, 1000, 1001].map(&mut purges_at), [true, false, false, true, false]);
     }
 
-    /// With the newest snapshots damaged, the purge at the start deleted the one from which the server had just started.
+    /// With the newest snapshots corrupt, the purge at the start deleted the one from which the server had just started.
     #[test]
     fn a_purge_waits_for_a_new_snapshot_after_a_start_from_an_older_one() {
-        let options = StorageOptions { purge: (3, 1000), ..storage(None).options };
-        let begun = Storage::begin(options, Zxid::ZERO, None, None, LogAmount::default());
+        let begun = begin(StorageOptions { purge: (3, 1000), ..storage(None).options });
         let mut storage = Storage { purge_waits: true, ..begun };
         storage.flush(Millis(5000), &mut Vec::new());
         assert!(storage.bulk_in_flight.iter().all(|(_, work)| *work != BulkWork::Purge));

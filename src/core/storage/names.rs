@@ -23,12 +23,11 @@ pub(super) const RECEIVED: &str = "zkctl.received";
 pub(super) const INSTALLING: &str = "zkctl.installing";
 /// The same, if the old files are to be kept. In the data directory.
 pub(super) const REPLACING: &str = "zkctl.replacing";
-/// Prefix that damaged files get when they are set aside (`repair`).
+/// Prefix that corrupt files get when they are set aside (`repair`).
 pub(super) const DAMAGED: &str = "zkctl.damaged.";
 /// Prefix that the files of another ensemble's database get when a leader's database replaces it (`repair`).
 pub(super) const REPLACED: &str = "zkctl.replaced.";
-/// Name of a file until it is complete. It does not begin as the final name does, or an Apache server would read what a crash has
-/// left.
+/// An incomplete file's name. It begins unlike the final one, or an Apache server would read what a crash has left.
 pub(super) fn temporary_name(name: &str) -> String {
     format!("zkctl.new.{name}{TEMPORARY}")
 }

@@ -1,7 +1,7 @@
 //! `zkctl.received`: the zxid of the last snapshot that a leader sent.
 //!
 //! The last txns before that snapshot were never in this server's log. So no older snapshot may be used in its place,
-//! even if it is damaged. Zxids alone do not show that txns are missing: each epoch begins with counter 1, whatever the
+//! even if it is corrupt. Zxids alone do not show that txns are missing: each epoch begins with counter 1, whatever the
 //! last counter of the epoch before was.
 
 use super::disk::{Dir, Disk, DiskError, FileRef, replace};
@@ -14,15 +14,13 @@ fn encode(zxid: Zxid) -> Vec<u8> {
     format!("{text} {:08x}\n", crc32fast::hash(text.as_bytes())).into_bytes()
 }
 
-/// Reads the content of the file; `None` if it is damaged.
 fn decode(bytes: &[u8]) -> Option<Zxid> {
     let text = std::str::from_utf8(bytes).ok()?.split(' ').next()?;
     let zxid = Zxid::from_wire(i64::from_str_radix(text, 16).ok()?)?;
     (encode(zxid) == bytes).then_some(zxid)
 }
 
-/// Writes the file. This must come after the snapshot has its name: a crash between the two must not leave a zxid
-/// without its snapshot.
+/// Must come after the snapshot has its name: a crash must not leave a zxid without its snapshot.
 pub(super) fn write(disk: &mut dyn Disk, zxid: Zxid) -> Result<(), DiskError> {
     replace(disk, &FileRef::data(names::RECEIVED), &encode(zxid))
 }
@@ -36,7 +34,7 @@ pub(super) fn raise_to(disk: &mut dyn Disk, zxid: Zxid) -> Result<(), DiskError>
     write(disk, zxid)
 }
 
-/// The zxid of the last received snapshot; `None` if the file is missing or damaged.
+/// `None` if the file is missing or corrupt.
 pub(super) fn read(disk: &mut dyn Disk) -> Result<Option<Zxid>, DiskError> {
     let bytes = read_small(disk, &FileRef::data(names::RECEIVED))?;
     Ok(bytes.and_then(|bytes| decode(&bytes)))
@@ -58,7 +56,6 @@ pub(super) fn lower_to(
     }
 }
 
-/// Deletes the file.
 pub(super) fn remove(disk: &mut dyn Disk) -> Result<(), DiskError> {
     disk.remove(&FileRef::data(names::RECEIVED))?;
     disk.sync_dir(Dir::Data)

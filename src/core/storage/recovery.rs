@@ -28,12 +28,9 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 use zkctl_proto::zxid::Zxid;
 
-/// How to read a database back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryOptions {
-    /// Hash seed of the tree.
     pub seed: u64,
-    /// Whether TTL znodes are enabled, and how they are marked.
     pub extended_types: ExtendedTypes,
     /// The server may begin with an empty database: it is standalone, or `db.autocreate=true` is configured.
     pub may_begin: bool,
@@ -41,37 +38,28 @@ pub struct RecoveryOptions {
     pub trust_empty: bool,
 }
 
-/// An amount of txns in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogAmount {
     pub txns: u64,
-    /// Total size of the txns.
     pub bytes: u64,
 }
 
 impl LogAmount {
-    /// Adds a txn of this size.
     pub(super) fn add(&mut self, bytes: usize) {
         self.txns += 1;
         self.bytes += bytes as u64;
     }
 }
 
-/// The database as read back from disk.
 pub struct Recovered {
-    /// The tree after the last txn.
     pub tree: Tree,
-    /// The sessions that are open after the last txn.
     pub sessions: SessionTable,
-    /// Epochs, last zxid and recent txns.
     pub zab: zab::Recovered,
     /// The segment to which new records are appended; `None` if the next record must begin a new one.
     pub segment: Option<Segment>,
-    /// The durable mark on disk.
     pub mark: Option<DurableMark>,
     /// The txns after the snapshot.
     pub replayed: LogAmount,
-    /// What is stored about the members, for `zab::Members::recovered`.
     pub members: Option<String>,
     /// Newer snapshots than the loaded one cannot be used.
     pub has_damaged_snapshots: bool,
@@ -105,26 +93,22 @@ impl Window {
         }
     }
 
-    /// Whether this very txn is one of them.
     fn holds(&self, proposal: &Proposal) -> bool {
         let at = self.txns.binary_search_by_key(&proposal.zxid, |txn| txn.zxid);
         at.is_ok_and(|at| self.txns[at] == *proposal)
     }
 }
 
-/// A place where the log skips counters.
 struct Gap {
     error: RecoveryError,
     /// Without a digest that matches, txns count as missing here.
     needs_proof: bool,
 }
 
-/// State of the replay of the log.
 struct Replay {
     tree: Tree,
     sessions: SessionTable,
     window: Window,
-    /// Zxid of the last record read.
     last: Option<Zxid>,
     /// The next record is the first of its segment: what the header names as the last txn before it.
     segment_after: Option<Option<Zxid>>,
@@ -132,16 +116,14 @@ struct Replay {
     is_own: bool,
     /// The last gap, until a digest has shown whether txns are missing there.
     gap: Option<Gap>,
-    /// The records after the snapshot.
     replayed: LogAmount,
     /// The log holds the last txn that the snapshot contains.
     holds_snapshot_txn: bool,
     notes: Vec<String>,
-    /// Damaged snapshots that are newer than the loaded one and not checked yet. The oldest is last.
+    /// Corrupt snapshots that are newer than the loaded one and not checked yet. The oldest is last.
     damaged: Vec<SnapshotName>,
     /// After the last txn the tree had the digest that the leader had recorded.
     digest_matched: bool,
-    /// A tree with another digest was reported in `notes`.
     mismatch_reported: bool,
 }
 
@@ -170,8 +152,8 @@ impl Replay {
         self.is_own = reader.is_own();
     }
 
-    /// Whether an Apache server has written this txn a second time. It does that if it loses its leader while it synchronises: it
-    /// has logged the DIFF and not applied it, and asks for the same txns again.
+    /// Whether an Apache server has written this txn a second time. It does that if it loses its leader while it
+    /// synchronizes: it has logged the DIFF and not applied it, and asks for the same txns again.
     fn is_repeated(&self, proposal: &Proposal) -> bool {
         !self.is_own && self.segment_after.is_none() && self.window.holds(proposal)
     }
@@ -250,7 +232,7 @@ impl Replay {
         self.check_damaged_snapshots(None)
     }
 
-    /// Checks that the log replaces the damaged snapshots before the zxid `until`, or all of them.
+    /// Checks that the log replaces the corrupt snapshots before the zxid `until`, or all of them.
     ///
     /// It does if it holds the last txn that the snapshot contained. Otherwise a leader sent the snapshot, and the last
     /// txns before it were never in this log. Apache servers also write snapshots with counter 0, which no txn has.
@@ -274,8 +256,7 @@ pub fn recover(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recover
     Ok(recovered)
 }
 
-/// Writes `acceptedEpoch` and `zkctl.database` if they do not exist, for example because an Apache server has used the
-/// database before.
+/// Writes `acceptedEpoch` and `zkctl.database` where missing, as after an Apache server has used the database.
 pub(super) fn write_missing_files(
     disk: &mut dyn Disk,
     zab: &zab::Recovered,
@@ -355,7 +336,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
 }
 
 /// Whether the database can still be read back up to `to` when everything after `to` is deleted. This is so if nothing
-/// between the newest remaining snapshot and `to` is missing or damaged.
+/// between the newest remaining snapshot and `to` is missing or corrupt.
 pub(super) fn can_recover_to(disk: &mut dyn Disk, to: Zxid, seed: u64) -> Result<bool, DiskError> {
     let received = received::read(disk)?;
     let bound = received.filter(|bound| *bound <= to).unwrap_or_default();
@@ -389,7 +370,6 @@ pub(super) fn can_recover_to(disk: &mut dyn Disk, to: Zxid, seed: u64) -> Result
     Ok(replay.tree.last_zxid() == to && replay.tree.unresolved_acls() == 0 && replay.finish().is_ok())
 }
 
-/// The segments that may hold txns after the zxid `from`.
 fn segments_after(logs: &[Zxid], from: Zxid) -> &[Zxid] {
     &logs[logs.partition_point(|first| *first <= from).saturating_sub(1)..]
 }
@@ -409,8 +389,7 @@ fn make_durable(disk: &mut dyn Disk, logs: &[Zxid]) -> Result<(), DiskError> {
     disk.sync_dir(Dir::Data)
 }
 
-/// Reads a small file; `None` if it does not exist. A file that the disk cannot read is returned as empty, so that the
-/// caller treats it as damaged.
+/// `None` if the file does not exist. An unreadable file is returned as empty, so that the caller treats it as corrupt.
 pub(super) fn read_small(disk: &mut dyn Disk, file: &FileRef) -> Result<Option<Vec<u8>>, DiskError> {
     match read_all(disk, file) {
         Err(DiskError::Unreadable { .. }) => Ok(Some(Vec::new())),
@@ -422,7 +401,7 @@ pub(super) fn read_small(disk: &mut dyn Disk, file: &FileRef) -> Result<Option<V
 pub fn initialise(disk: &mut dyn Disk) -> Result<(), DiskError> {
     received::remove(disk)?;
     // `acceptedEpoch` comes before the snapshot. An id file may remain from an earlier database, and a database that
-    // has an id but no `acceptedEpoch` counts as damaged.
+    // has an id but no `acceptedEpoch` counts as corrupt.
     let (accepted_epoch, _) = epochs::read_both(disk, Zxid::ZERO)?;
     epochs::write_missing(disk, accepted_epoch)?;
     let mut tree = Tree::new(TreeOptions::default());
@@ -438,7 +417,6 @@ pub fn initialise(disk: &mut dyn Disk) -> Result<(), DiskError> {
     identity::end_permission(disk)
 }
 
-/// Deletes the temporary files that a crash may have left.
 pub(super) fn remove_temporaries(disk: &mut dyn Disk) -> Result<(), DiskError> {
     for dir in [Dir::Data, Dir::Log] {
         for name in disk.list(dir)?.into_iter().filter(|n| n.ends_with(TEMPORARY)) {
@@ -450,7 +428,7 @@ pub(super) fn remove_temporaries(disk: &mut dyn Disk) -> Result<(), DiskError> {
 
 /// What is known about the log besides its content. Needed to tell a torn tail from corruption.
 struct LogMarks {
-    /// How far the log was known to be durable (`zkctl.durable`).
+    /// From `zkctl.durable`.
     durable: Option<DurableMark>,
     /// Name of the last segment that zkctl began (`zkctl.segment`).
     begun: Option<Vec<u8>>,
@@ -529,8 +507,8 @@ fn replay_logs(
                 .push(format!("{name}: cut a torn tail at offset {at} ({damage}), as a crash leaves it"));
         }
         if is_newest && !marks.running {
-            // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and does nothing
-            // (Rebello et al., ATC'20). The server has ended then, and this is its next start.
+            // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and
+            // does nothing (Rebello et al., ATC'20). The server has exited then, and this is its next start.
             let durable = marks.durable.filter(|mark| mark.segment == *first).map_or(0, |mark| mark.offset);
             mutant!(disk::copy(disk, &file, &file, durable..end.offset)?, RecoveredNotWrittenAgain => ());
         }
@@ -687,7 +665,8 @@ mod tests {
         Ok(replay)
     }
 
-    /// Apache's follower had asked for the same DIFF three times, and each of them was in its log. It was taken for damage.
+    /// Apache's follower had asked for the same DIFF three times, and each of them was in its log. It was taken for
+    /// corruption.
     #[test]
     fn txns_that_an_apache_server_has_written_again_are_read_once() {
         let log = [z(1, 1), z(1, 2), z(1, 3), z(1, 4), z(1, 2), z(1, 3), z(1, 2), z(1, 3), z(1, 4), z(1, 5)];

@@ -3,21 +3,17 @@
 use thiserror::Error;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// Why a database cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecoveryError {
-    /// A part of the log that was durable is damaged.
+    /// A part of the log that was durable is corrupt.
     #[error(
         "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so this \
          is no torn tail; restore the file, or move the whole data directory away and let the server \
          synchronise from the others. A server without others can go on with what is before the damage: zkctl txnlog repair"
     )]
     Corrupt {
-        /// File name of the segment.
         file: String,
-        /// Offset of the damage.
         offset: u64,
-        /// What is wrong with the bytes there.
         why: String,
         /// Offset up to which the segment was durable.
         durable: u64,
@@ -30,9 +26,7 @@ pub enum RecoveryError {
     Gap {
         /// File name of the segment with the record after the gap.
         file: String,
-        /// The last zxid before the gap.
         after: Zxid,
-        /// The first zxid after the gap.
         got: Zxid,
     },
     /// There are logs or snapshots, but no snapshot can be used.
@@ -50,7 +44,6 @@ pub enum RecoveryError {
          restore the file, or move the whole data directory away and let the server synchronise from the others"
     )]
     DamagedSnapshot {
-        /// File name of the snapshot.
         file: String,
         /// The last zxid that can be recovered without it.
         last: Zxid,
@@ -62,40 +55,24 @@ pub enum RecoveryError {
          server has cut the log on purpose)"
     )]
     Missing {
-        /// File name of the segment.
         file: String,
         /// Offset up to which the segment was durable.
         offset: u64,
     },
-    /// The data directory and the log directory do not belong together.
     #[error("{0}; {advice}", advice = .0.advice())]
     LogDirectory(LogDirectory),
     /// A record with a valid checksum holds a txn that this server cannot read.
     #[error("{file}: the txn {zxid} cannot be applied: {why}")]
-    Txn {
-        /// File name of the segment.
-        file: String,
-        zxid: Zxid,
-        why: String,
-    },
+    Txn { file: String, zxid: Zxid, why: String },
     /// Neither the snapshot nor the log holds the ACL of some znodes (ZOOKEEPER-4846, -4689).
     #[error(
         "{count} znodes have an ACL that the snapshot does not hold and the log does not bring; move the data \
          directory away and let the server synchronise from the others"
     )]
-    Acl {
-        /// Number of these znodes.
-        count: usize,
-    },
+    Acl { count: usize },
     /// `acceptedEpoch` or `currentEpoch` does not hold a number.
     #[error("{file} does not hold an epoch but {text:?}; write the right number into it")]
-    Epoch {
-        /// Name of the file.
-        file: String,
-        /// Content of the file.
-        text: String,
-    },
-    /// `acceptedEpoch` is lower than `currentEpoch`.
+    Epoch { file: String, text: String },
     #[error(
         "acceptedEpoch holds {accepted} and currentEpoch {current}, though an epoch is accepted before it is \
          entered; write the right numbers into them"
@@ -137,7 +114,6 @@ impl RecoveryError {
     }
 }
 
-/// Why the data directory and the log directory do not belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum LogDirectory {
     /// The log directory has no id, and its log ends before the newest snapshot.
@@ -146,7 +122,6 @@ pub enum LogDirectory {
     /// The log directory was lost earlier, and the server has continued with another one.
     #[error("the log directory (dataLogDir) is an older one of this database, which went on without it")]
     Older,
-    /// The log directory belongs to another database.
     #[error("the log directory (dataLogDir) belongs to another database than the data directory (dataDir)")]
     Another,
     /// The log directory belongs to a database, but there are no snapshots and no logs.

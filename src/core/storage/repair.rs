@@ -1,10 +1,10 @@
-//! Sets files aside: damaged ones, so that a server can start and get its database from the other servers, and those of
+//! Sets files aside: corrupt ones, so that a server can start and get its database from the other servers, and those of
 //! another ensemble's database, which a leader is about to replace.
 //!
-//! Only for a server whose ensemble has a majority without it. Damaged files are renamed, never deleted. The database
+//! Only for a server whose ensemble has a majority without it. Corrupt files are renamed, never deleted. The database
 //! is untrusted until a leader has sent its own. It is marked as untrusted before any file is renamed, so that the
 //! server never votes with a shortened history. After a crash at any point, the next start can read the database, or
-//! finds the damage again.
+//! finds the corruption again.
 
 use super::disk::{self, Dir, Disk, DiskError, FileRef};
 use super::epochs;
@@ -23,14 +23,12 @@ use zkctl_proto::zxid::Zxid;
 /// Larger segments are not searched for lost records, because a search reads the whole file into memory.
 const SEARCH_MAX: u64 = 512 << 20;
 
-/// What is done about a damaged database.
 #[derive(Debug, Default)]
 struct Quarantine {
     /// Files to set aside, in this order. The newest log segment comes first, so that a crash leaves no gap in the log.
     files: Vec<FileRef>,
     /// A segment in `files` whose beginning is valid, and the length of that beginning, which stays under the old name.
     kept: Option<(FileRef, u64)>,
-    /// The last txn that is kept.
     last_kept: Option<Zxid>,
     /// The log directory gets the next generation of the database id.
     renews_log: bool,
@@ -41,17 +39,16 @@ struct Quarantine {
 }
 
 impl Quarantine {
-    /// Whether this makes the database readable.
     fn repairs(&self) -> bool {
         self.renews_log || self.only_marks || !self.files.is_empty()
     }
 }
 
-/// Reads the database back when a server starts. Unlike `recover`, it sets damaged files aside and marks the rest as
+/// Reads the database back when a server starts. Unlike `recover`, it sets corrupt files aside and marks the rest as
 /// untrusted.
 ///
 /// # Errors
-/// IO errors, and damage that cannot be repaired like this.
+/// IO errors, and corruption that cannot be repaired like this.
 pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
     let mut notes = Vec::new();
     loop {
@@ -100,11 +97,10 @@ fn plan(disk: &mut dyn Disk, error: &RecoveryError) -> Result<Quarantine, DiskEr
         // The log of another database must not be changed.
         RecoveryError::LogDirectory(LogDirectory::Another) => Ok(Quarantine::default()),
         RecoveryError::DamagedSnapshot { last, .. } => everything_after(disk, *last),
-        // The disk is not damaged. Examples: a txn that only a newer version knows, or an Apache server's snapshot that
-        // lacks an ACL. All servers have the same files, and if all set them aside, no trusted server would remain.
+        // The disk is intact, as with a txn that only a newer version knows, or an Apache snapshot that lacks an ACL.
+        // All servers have the same files: if all set them aside, no trusted server would remain.
         RecoveryError::Txn { .. } | RecoveryError::Acl { .. } => Ok(Quarantine::default()),
-        // The same is true for a database of ZooKeeper 3.4 that never had a snapshot. The operator must set
-        // `snapshot.trust.empty`.
+        // Likewise for a ZooKeeper 3.4 database that never had a snapshot: the operator must set `snapshot.trust.empty`.
         RecoveryError::NoSnapshot { .. } if snapshots_after(disk, None)?.is_empty() => {
             Ok(Quarantine::default())
         }
@@ -128,7 +124,6 @@ fn plan(disk: &mut dyn Disk, error: &RecoveryError) -> Result<Quarantine, DiskEr
     }
 }
 
-/// The segments that begin at `first` or later, newest first.
 fn segments_from(disk: &mut dyn Disk, first: Zxid) -> Result<Vec<FileRef>, DiskError> {
     let logs = names::all(&disk.list(Dir::Log)?, "log");
     Ok(logs.into_iter().rev().filter(|z| *z >= first).map(|z| FileRef::log(names::log_name(z))).collect())
@@ -141,7 +136,7 @@ fn snapshots_after(disk: &mut dyn Disk, last: Option<Zxid>) -> Result<Vec<FileRe
     Ok(later.map(|name| FileRef::data(name.to_string())).collect())
 }
 
-/// Sets this segment and all later ones aside. Keeps the records before the damage, and before the first record for
+/// Sets this segment and all later ones aside. Keeps the records before the corruption, and before the first record for
 /// which `is_bad` is true.
 fn from_segment(
     disk: &mut dyn Disk,
@@ -163,7 +158,7 @@ fn from_segment(
     Ok(quarantine)
 }
 
-/// Sets all records and snapshots after `last` aside. Used if a snapshot after `last` is damaged and the log lacks txns
+/// Sets all records and snapshots after `last` aside. Used if a snapshot after `last` is corrupt and the log lacks txns
 /// that it contained.
 fn everything_after(disk: &mut dyn Disk, last: Zxid) -> Result<Quarantine, DiskError> {
     let logs = names::all(&disk.list(Dir::Log)?, "log");
@@ -183,7 +178,7 @@ fn everything_after(disk: &mut dyn Disk, last: Zxid) -> Result<Quarantine, DiskE
             quarantine.kept = found.kept;
         }
     }
-    // The damaged snapshot comes last: if a crash interrupts this, it shows the next start that txns are missing.
+    // The corrupt snapshot comes last: if a crash interrupts this, it shows the next start that txns are missing.
     quarantine.files.extend(snapshots_after(disk, Some(last))?);
     Ok(quarantine)
 }
@@ -214,7 +209,6 @@ fn set_aside(
     Ok(text)
 }
 
-/// Renames files in this order, so that their names begin with `prefix`.
 fn rename_all(disk: &mut dyn Disk, files: &[FileRef], prefix: &str) -> Result<(), DiskError> {
     for file in files {
         let name = free_name(disk, file, prefix)?;
@@ -239,7 +233,6 @@ pub(super) fn set_database_aside(disk: &mut dyn Disk) -> Result<(), DiskError> {
     rename_all(disk, &files, names::REPLACED)
 }
 
-/// Copies the first `len` bytes of a segment to a temporary file.
 fn copy_kept(disk: &mut dyn Disk, file: &FileRef, len: u64) -> Result<FileRef, DiskError> {
     let copy = FileRef::log(names::temporary_name(&file.name));
     disk.remove(&copy)?;
@@ -258,7 +251,7 @@ fn free_name(disk: &mut dyn Disk, file: &FileRef, prefix: &str) -> Result<String
     Ok((1..).map(name).find(|name| !taken.contains(name)).unwrap_or_else(|| name(u32::MAX)))
 }
 
-/// The message about damage: what is wrong, which txns are lost (as far as known), and how the files are named now.
+/// The message about corruption: what is wrong, which txns are lost (as far as known), and how the files are named now.
 fn describe(
     disk: &mut dyn Disk,
     error: &RecoveryError,
@@ -281,7 +274,7 @@ fn describe(
     Ok(format!("{}{lost}. Set aside: {} (as {}*)", error.damage(), names.join(", "), names::DAMAGED))
 }
 
-/// The highest zxid of all valid records in a segment, including those after damage.
+/// The highest zxid of all valid records in a segment, including those after corruption.
 fn last_record(disk: &mut dyn Disk, file: &FileRef) -> Result<Option<Zxid>, DiskError> {
     if disk.len(file)?.is_none_or(|len| len > SEARCH_MAX) {
         return Ok(None);

@@ -14,7 +14,6 @@ use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::zxid::Zxid;
 
-/// The log segment to which the next record is appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
     /// Zxid of the first record, which is also in the file name.
@@ -32,7 +31,6 @@ impl Segment {
         self.zeroed.is_none_or(|len| self.offset + bytes <= len)
     }
 
-    /// The durable mark for when everything up to `offset` is synced.
     pub(super) fn mark(&self) -> DurableMark {
         DurableMark { segment: self.first, offset: self.offset, checksum: self.checksum }
     }
@@ -42,20 +40,16 @@ impl Segment {
 #[derive(Debug, Default)]
 pub(super) struct PendingWrite {
     bytes: Vec<u8>,
-    /// Offset in the segment.
     from: u64,
-    /// The write begins a new segment.
     is_new: bool,
 }
 
 /// A preallocated file that becomes the next segment.
 #[derive(Clone, Debug)]
 pub(super) struct Spare {
-    /// Each spare has another name, because the bulk lane may already prepare the next one while the log lane renames
-    /// this one.
+    /// Unique, because the bulk lane may prepare the next spare while the log lane renames this one.
     pub(super) name: String,
     pub(super) len: u64,
-    /// Its blocks are reserved, not filled with zeros.
     pub(super) is_reserved: bool,
 }
 
@@ -64,15 +58,12 @@ pub(super) struct Spare {
 pub(super) struct LogEnd {
     /// The segment that gets the next record; `None` if that record must begin a new one.
     pub(super) segment: Option<Segment>,
-    /// The spare, if one is ready.
     pub(super) spare: Option<Spare>,
     /// The spare that becomes the new segment in `pending`.
     spare_in_use: Option<Spare>,
-    /// The blocks of the current segment are reserved, not filled with zeros.
     segment_is_reserved: bool,
     /// The next record begins a new segment.
     pub(super) roll: bool,
-    /// Whether writes are synced.
     pub(super) force_sync: bool,
     /// A segment that has reached this offset gets no more records.
     bytes_max: Option<u64>,
@@ -84,7 +75,6 @@ pub(super) struct LogEnd {
 }
 
 impl LogEnd {
-    /// The end of a log whose last txn is `last`.
     pub(super) fn new(
         last: Zxid,
         segment: Option<Segment>,
@@ -115,8 +105,7 @@ impl LogEnd {
     /// Appends a record. Its bytes stay in memory until `write_pending`, which is called here when a segment ends.
     pub(super) fn append(&mut self, proposal: &Proposal, ops: &mut Vec<DiskOp>) {
         let size = (proposal.bytes.len() + txn_log::RECORD_OVERHEAD) as u64;
-        // Syncing is slower in a file that grows, and in reserved blocks. So such a file is left as soon as a better one
-        // is ready.
+        // Syncing is slower in a growing file and in reserved blocks, so such a file is left once a better one is ready.
         let grows = self.segment.is_some_and(|s| s.zeroed.is_none());
         let is_slow =
             self.spare.as_ref().is_some_and(|s| grows || self.segment_is_reserved && !s.is_reserved);

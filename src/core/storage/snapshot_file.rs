@@ -14,7 +14,6 @@ pub(super) const OUTGOING: &str = "zkctl.snapshot.zkctl-tmp";
 /// Temporary file of a snapshot that is received from the leader.
 pub(super) const INCOMING: &str = "zkctl.incoming.zkctl-tmp";
 
-/// A snapshot being written.
 pub struct SnapshotSink {
     name: SnapshotName,
     file: FileRef,
@@ -46,12 +45,10 @@ impl SnapshotSink {
         (sink, ops)
     }
 
-    /// The snapshot's name after the rename.
     pub fn name(&self) -> SnapshotName {
         self.name
     }
 
-    /// Whether `end` was called.
     pub fn is_ended(&self) -> bool {
         self.writer.is_none()
     }
@@ -67,7 +64,6 @@ impl SnapshotSink {
         self.write(bytes, self.name.compression)
     }
 
-    /// Writes more of the snapshot's body.
     pub fn body(&mut self, bytes: Vec<u8>) -> Vec<DiskOp> {
         if let Some(writer) = &mut self.writer {
             writer.cover(&bytes);

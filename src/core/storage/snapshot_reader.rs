@@ -7,14 +7,12 @@ use zkctl_proto::format::compressed::Expander;
 /// How many compressed bytes are read at a time. They may expand to a thousand times as many.
 const COMPRESSED_CHUNK: usize = 64 << 10;
 
-/// Where a reader is.
 enum State {
     Plain,
     Compressed(Expander),
     Ended,
 }
 
-/// A snapshot that is being read.
 pub(super) struct SnapshotReader {
     file: FileRef,
     offset: u64,

@@ -12,7 +12,6 @@ use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
-/// The content of one snapshot.
 pub(super) struct Loaded {
     pub(super) tree: Tree,
     pub(super) sessions: SessionTable,
@@ -22,9 +21,8 @@ pub(super) struct Loaded {
     pub(super) is_exact: bool,
 }
 
-/// The snapshot from which the database is read back.
 pub(super) struct Newest {
-    /// The newest snapshot that can be used, or an empty tree.
+    /// The newest usable snapshot, or an empty tree.
     pub(super) loaded: Loaded,
     /// The newer snapshots, which cannot be used. The oldest is last.
     pub(super) damaged: Vec<SnapshotName>,
@@ -70,8 +68,7 @@ pub(super) fn load_newest(
             }
         }
     }
-    // After a SNAP a directory holds a snapshot and no logs. So damaged snapshots alone also prove that there was a
-    // database.
+    // After a SNAP there is a snapshot and no log. So corrupt snapshots alone prove that there was a database.
     let had_database = has_logs || !damaged.is_empty();
     let is_refused = mutant!(had_database && !options.trust_empty, EmptyTreeWithLogs => false);
     if is_refused {

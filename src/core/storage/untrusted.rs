@@ -30,7 +30,6 @@ pub(super) fn record_corruption<T>(
     result
 }
 
-/// The log message about an untrusted database: why, and what an operator can do.
 pub(super) fn describe(reasons: &[u8]) -> String {
     let reasons = String::from_utf8_lossy(reasons);
     let why = match reasons.trim() {

@@ -10,7 +10,6 @@ use std::hash::BuildHasher;
 use zkctl_proto::format::snapshot::OPEN_ACL_ID;
 use zkctl_proto::wire::acl::AclList;
 
-/// Index of a list in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AclSlot(u32);
 
@@ -22,7 +21,6 @@ impl AclSlot {
 #[derive(Debug)]
 struct Entry {
     id: i64,
-    /// Number of znodes with this ACL.
     users: u32,
     /// The list is not known: a fuzzy snapshot held a znode with this id, but no list of this id.
     unresolved: bool,
@@ -40,7 +38,6 @@ pub(super) struct AclTable {
 }
 
 impl AclTable {
-    /// An empty table. `seed` is the seed of its hash table.
     pub(super) fn new(seed: u64) -> AclTable {
         AclTable {
             slots: Vec::new(),
@@ -57,7 +54,7 @@ impl AclTable {
         self.slots.get(slot.0 as usize)?.as_ref()
     }
 
-    /// Returns the slot of a list and counts one more user. A null list permits everything, as in the original.
+    /// Returns the slot of a list and counts one more user. A null list permits everything, as in Apache ZooKeeper.
     pub(super) fn intern(&mut self, list: AclList<'_>) -> AclSlot {
         if list.is_null() {
             return AclSlot::OPEN;
@@ -145,8 +142,7 @@ impl AclTable {
         self.free.push(slot);
     }
 
-    /// Removes lists without users. A fuzzy snapshot holds such lists if their znodes were deleted while it was
-    /// written.
+    /// Removes lists without users, which a fuzzy snapshot holds if their znodes were deleted while it was written.
     pub(super) fn purge(&mut self) {
         let unused = |e: &Option<Entry>| e.as_ref().is_some_and(|e| e.users == 0);
         let slots: Vec<u32> =
@@ -176,13 +172,11 @@ impl AclTable {
         self.by_id.iter().map(|(&id, &slot)| (id, self.list(AclSlot(slot))))
     }
 
-    /// Number of users by id.
     #[cfg(test)]
     pub(super) fn users(&self) -> BTreeMap<i64, u32> {
         self.slots.iter().flatten().map(|e| (e.id, e.users)).collect()
     }
 
-    /// Number of znodes whose list is not known.
     pub(super) fn unresolved_users(&self) -> usize {
         self.unresolved_users
     }

@@ -1,12 +1,12 @@
 //! How each kind of txn changes the tree, both when it is new and when it is replayed from the log.
 //!
 //! Apache's snapshots are fuzzy: they may already hold changes of txns that are then replayed over them. So every txn
-//! can be applied a second time, by the original's rules:
+//! can be applied a second time, by Apache ZooKeeper's rules:
 //! - create: if the znode exists, it gets the txn's ACL. The parent's cversion and pzxid are raised, never lowered.
 //! - delete: if the znode does not exist, the parent's pzxid is raised all the same.
 //!
 //! One rule is our own: delete also removes the znode's children, which only replay can find there. Later txns of the
-//! log create them again. The original leaves them without a parent.
+//! log create them again. Apache ZooKeeper leaves them without a parent.
 
 use super::acl_table::AclSlot;
 use super::arena::ROOT;
@@ -29,10 +29,8 @@ pub struct Trigger<'a> {
     pub kind: EventKind,
     /// The znode whose watches fire; the root is `/`.
     pub path: &'a str,
-    /// Zxid of the txn.
     pub zxid: Zxid,
-    /// The ACL of this znode, or the last one it had if it is deleted. Clients without READ permission are not
-    /// notified.
+    /// The znode's ACL, or its last one if it is deleted. Clients without READ are not notified.
     pub acl: AclList<'a>,
 }
 
@@ -42,12 +40,10 @@ pub enum DigestCheck {
     /// The txn carries no digest, or one of another version.
     Absent,
     Match,
-    /// Expected while replaying over a fuzzy snapshot. At any other time, this server's tree differs from the one on
-    /// the server that wrote the txn.
+    /// Expected in replay over a fuzzy snapshot. Otherwise this tree differs from that of the txn's author.
     Mismatch,
 }
 
-/// Result of applying a txn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The error of an error txn, or of the operation that made a multi fail. Any other error comes from replay, such
@@ -60,7 +56,6 @@ pub struct Outcome {
     pub digest: DigestCheck,
 }
 
-/// Result of one operation of a multi.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubOutcome {
     /// The type of the operation; `Error` for all operations of a failed multi.
@@ -68,7 +63,6 @@ pub struct SubOutcome {
     /// In a failed multi: the error of the operation that failed, OK for those before it, RUNTIMEINCONSISTENCY for
     /// those after it.
     pub err: ErrorCode,
-    /// As in `Outcome`.
     pub stat: Stat,
 }
 
@@ -82,7 +76,7 @@ type Events<'e> = &'e mut dyn FnMut(Trigger<'_>);
 type Change = Result<Stat, ErrorCode>;
 
 impl Tree {
-    /// Applies a txn. Calls `events` for every change that fires watches, in the same order as the original. Sets the
+    /// Applies a txn. Calls `events` for every change that fires watches, in the same order as Apache ZooKeeper. Sets the
     /// last zxid at the end, also for a request that failed.
     pub fn apply(
         &mut self,
@@ -204,9 +198,8 @@ impl Tree {
         Ok(client_stat(&stat, create.data.map_or(0, <[u8]>::len), 0, self.options))
     }
 
-    /// Raises a parent's cversion and sets its pzxid. Does nothing if the parent already has this cversion or a higher
-    /// one. So a cversion stays at `i32::MAX` once it is there, as in the original. -1 stands for the present cversion
-    /// plus one.
+    /// Raises a parent's cversion and sets its pzxid, unless its cversion is at least as high: so `i32::MAX` stays, as
+    /// in Apache ZooKeeper. -1 stands for the present cversion plus one.
     fn raise_cversion(&mut self, parent: u32, cversion: i32, zxid: Zxid) {
         let stat = self.arena.node(parent).stat();
         let cversion = if cversion == -1 { stat.cversion.wrapping_add(1) } else { cversion };
@@ -337,7 +330,6 @@ impl Tree {
     }
 }
 
-/// Kind of the znode that a create of this kind makes for `session`.
 pub(crate) fn owner_of(kind: CreateKind, session: SessionId) -> OwnerKind {
     match kind {
         CreateKind::Plain { ephemeral: false } => OwnerKind::Persistent,
@@ -347,7 +339,6 @@ pub(crate) fn owner_of(kind: CreateKind, session: SessionId) -> OwnerKind {
     }
 }
 
-/// Stat of a znode that was created by the txn `zxid`.
 pub(crate) fn new_stat(zxid: Zxid, time: i64, owner: OwnerKind) -> StoredStat {
     StoredStat {
         czxid: zxid.wire(),

@@ -11,13 +11,10 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hasher};
 use zkctl_proto::format::snapshot::StoredStat;
 
-/// No slot.
 pub(super) const NIL: u32 = u32::MAX;
-/// The root's slot.
 pub(super) const ROOT: u32 = 0;
 
-/// Slots in a chunk. A chunk takes 224 KB: enough for the allocator to map it separately, and so little that allocating
-/// it causes no noticeable delay.
+/// Slots in a chunk: 224 KB, which the allocator maps separately and without noticeable delay.
 const CHUNK: usize = 1 << 11;
 /// Number of hash tables that the index is divided into, so that a growing table moves only 1/256 of all entries.
 const SHARDS: usize = 256;
@@ -172,7 +169,6 @@ impl Node {
     }
 }
 
-/// All znodes.
 pub(super) struct Arena {
     chunks: Vec<Vec<Node>>,
     /// Slots of removed znodes.
@@ -189,8 +185,7 @@ fn hash(hasher: &FixedState, parent: u32, name: &[u8]) -> u32 {
     state.finish() as u32
 }
 
-/// Widens a hash to the 64 bits that `HashTable` takes: it picks the bucket by the lowest bits and compares entries by
-/// the highest seven first.
+/// Widens a hash for `HashTable`, which picks the bucket by the lowest bits and compares the highest seven first.
 fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
@@ -202,7 +197,6 @@ fn shard_of(hash: u32) -> usize {
 }
 
 impl Arena {
-    /// An arena with nothing but the root. `seed` is the seed of the hash tables.
     pub(super) fn new(seed: u64) -> Arena {
         let shards = (0..SHARDS).map(|_| HashTable::new()).collect();
         let mut arena = Arena {
@@ -216,7 +210,6 @@ impl Arena {
         arena
     }
 
-    /// Makes room in the index for `more` additional znodes.
     pub(super) fn reserve(&mut self, more: usize) {
         let chunks = &self.chunks;
         for shard in &mut self.shards {
@@ -317,7 +310,6 @@ impl Arena {
         index
     }
 
-    /// Removes a znode without children.
     pub(super) fn remove(&mut self, index: u32) {
         let node = self.node(index);
         assert!(node.is_live() && node.children == 0 && index != ROOT, "slot {index} cannot be removed");

@@ -1,14 +1,12 @@
-//! Znodes that the leader may remove: unused containers, and expired TTL znodes.
+//! Finds the znodes that the leader may remove: unused containers and expired TTL znodes.
 //!
-//! The tree lists containers and TTL znodes and says which of them may be removed. Deliberately absent: the
-//! timer (`server`), and the removal, which is a txn like any other (`pipeline`).
+//! Deliberately absent: the timer (`server`), and the removal, which is a txn like any other (`pipeline`).
 
 use super::{ExtendedTypes, OwnerKind, Tree};
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::mutant;
 use zkctl_proto::time::WallMillis;
 
-/// Decides which znodes without children may be removed.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpiryRule {
     /// The leader's wall clock.
@@ -34,17 +32,14 @@ impl ExpiryRule {
     }
 }
 
-/// The result of one slice of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
-    /// Path of a znode that may be removed.
     pub found: Option<String>,
     /// Slot at which the next slice begins; `None` after the last one.
     pub next: Option<u32>,
 }
 
 impl Tree {
-    /// Number of containers and TTL znodes.
     pub fn expiring_count(&self) -> usize {
         self.expiring.len()
     }

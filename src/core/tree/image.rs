@@ -21,12 +21,10 @@ use zkctl_proto::zxid::Zxid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CursorId(u64);
 
-/// The moment that an image shows.
+/// The moment that an image shows: the last txn that it includes, and the tree's digest after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ImagePoint {
-    /// Zxid of the last txn that the image includes.
     pub zxid: Zxid,
-    /// Digest of the tree after that txn.
     pub digest: u64,
 }
 
@@ -35,7 +33,6 @@ struct Cursor {
     /// Sessions and ACL table, encoded when the cursor was opened.
     prologue: Vec<u8>,
     prologue_read: usize,
-    /// The next slot to read.
     next: u32,
     /// Slots from here on were not in use when the cursor was opened.
     end: u32,
@@ -46,13 +43,11 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// Whether the slot is still to be read and has no before-image yet.
     fn needs_before_image(&self, index: u32) -> bool {
         index >= self.next && index < self.end && !self.saved.contains_key(&index)
     }
 }
 
-/// All open cursors.
 #[derive(Default)]
 pub(super) struct Cursors {
     open: BTreeMap<CursorId, Cursor>,
@@ -60,8 +55,7 @@ pub(super) struct Cursors {
 }
 
 impl Tree {
-    /// Opens a cursor on the tree as it is now. `sessions` are the replicated sessions of the same moment: ids and
-    /// timeouts in milliseconds.
+    /// Opens a cursor on the tree as it is now. `sessions` (ids, timeouts in milliseconds) are of the same moment.
     pub fn open_cursor(&mut self, sessions: impl ExactSizeIterator<Item = (SessionId, i32)>) -> CursorId {
         let mut prologue = Vec::with_capacity(64 + sessions.len() * 12);
         let count = mutant!(sessions.len(), SnapshotWithoutSessions => 0);
@@ -89,14 +83,12 @@ impl Tree {
         id
     }
 
-    /// The moment that an open cursor's image shows; `None` if the cursor is not open.
     pub fn image_point(&self, id: CursorId) -> Option<ImagePoint> {
         self.cursors.open.get(&id).map(|c| c.border)
     }
 
-    /// Appends the next part of a cursor's image to `out`. Stops when `budget` bytes are reached, which the last znode
-    /// may exceed. May append nothing if many slots are empty. Returns whether the image is complete; the cursor then
-    /// still has to be closed. Also returns true if the cursor is not open.
+    /// Appends about `budget` bytes of the image: the last znode may exceed it, and empty slots may yield nothing. True
+    /// if the image is complete (the cursor must still be closed), or the cursor is not open.
     pub fn read_cursor(&mut self, id: CursorId, budget: usize, out: &mut Vec<u8>) -> bool {
         let Some(mut cursor) = self.cursors.open.remove(&id) else { return true };
         let from = out.len();
@@ -144,13 +136,11 @@ impl Tree {
         }
     }
 
-    /// Closes a cursor and drops its before-images.
     pub fn close_cursor(&mut self, id: CursorId) {
         self.cursors.open.remove(&id);
     }
 
-    /// Bytes that a cursor's before-images take in memory now. The caller reads faster, or closes the cursor, when they
-    /// grow too many.
+    /// Memory that a cursor's before-images take. If it grows too large, the caller reads faster or closes the cursor.
     pub fn saved_bytes(&self, id: CursorId) -> usize {
         self.cursors.open.get(&id).map_or(0, |c| c.saved_bytes)
     }
@@ -163,8 +153,7 @@ impl Tree {
         record.write(out);
     }
 
-    /// Saves a znode's record for the cursors that have not read it yet. Must be called before the znode's data, ACL or
-    /// stat changes, and before the znode is removed.
+    /// Saves a znode's record for the cursors that have not read it. Must precede any change or removal of the znode.
     pub(super) fn save_before_image(&mut self, index: u32) {
         if self.cursors.open.is_empty() || !self.cursors.open.values().any(|c| c.needs_before_image(index)) {
             return;

@@ -13,24 +13,20 @@ use zkctl_proto::jute::{Error, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::zxid::Zxid;
 
-/// Why an image cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, ThisError)]
 pub enum LoadError {
     #[error("{0}")]
     Jute(#[from] Error),
-    /// The znode's parent has not come before it.
     #[error("znode {0} has no parent")]
     Orphan(String),
     #[error("znode {0} occurs twice")]
     Twice(String),
-    /// No znode can have this path.
     #[error("`{0}` is not a valid path")]
     Path(String),
     #[error("the image ends too early")]
     Unfinished,
 }
 
-/// How much of a chunk was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// Number of bytes read. The caller puts the rest at the beginning of the next chunk.
@@ -49,7 +45,6 @@ enum Section {
     Done,
 }
 
-/// A tree under construction.
 pub struct Loader {
     tree: Tree,
     sessions: Vec<(SessionId, i32)>,
@@ -59,17 +54,14 @@ pub struct Loader {
     parent_path: String,
     parent: u32,
     size_hint: u64,
-    /// Bytes of all znodes read so far.
     node_bytes: u64,
 }
 
-/// After this many znodes the loader estimates from their size and `size_hint` how many will follow, and makes room for
-/// them in the index.
+/// After this many znodes, the index is sized by their average size and `size_hint`.
 const SAMPLE: usize = 1 << 14;
 
 impl Loader {
-    /// `size_hint` is the approximate size of the image in bytes, such as the file's length, or 0 if it is not known.
-    /// It only saves time.
+    /// `size_hint` is the image's approximate size in bytes, or 0 if unknown. It only saves time.
     pub fn new(options: TreeOptions, size_hint: u64) -> Loader {
         Loader {
             size_hint,

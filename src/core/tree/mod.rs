@@ -1,10 +1,7 @@
 //! The replicated tree of znodes: what is stored, and how a txn changes it.
 //!
-//! `Tree::apply` makes every change, except that a server writes its own copy of the member list (`set_config`).
-//! Each change also updates the digest of the tree, as the original computes it. `image` reads the tree as it was
-//! between two txns, while later txns are applied; `loader` builds a tree from what `image` has read.
-//!
-//! Deliberately absent: sessions (`session`), permissions (`auth`), requests and replies (`pipeline`).
+//! `Tree::apply` makes every change and updates the digest, except that a server writes its own copy of the member list
+//! (`set_config`). Deliberately absent: sessions (`session`), permissions (`auth`), requests and replies (`pipeline`).
 
 mod acl_table;
 mod apply;
@@ -40,7 +37,6 @@ use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::reply::Stat;
 use zkctl_proto::zxid::Zxid;
 
-/// Settings of a tree, fixed when it is built.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TreeOptions {
     /// Seed of the hash tables: random in a server, fixed in a simulation.
@@ -49,7 +45,6 @@ pub struct TreeOptions {
     pub extended_types: ExtendedTypes,
 }
 
-/// All znodes, with totals that are updated on every change.
 pub struct Tree {
     options: TreeOptions,
     arena: Arena,
@@ -73,8 +68,7 @@ impl Tree {
         tree
     }
 
-    /// Creates `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config` where they are missing, as the original's
-    /// constructor does.
+    /// Creates `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config` where missing, as Apache ZooKeeper does.
     fn add_system_znodes(&mut self) {
         for path in [path::ZOOKEEPER, path::QUOTA, path::CONFIG] {
             let Some((parent_path, name)) = path::split(path) else { continue };
@@ -92,7 +86,6 @@ impl Tree {
         }
     }
 
-    /// A tree with nothing but the root, for the loader to fill.
     fn with_root_only(options: TreeOptions) -> Tree {
         let mut tree = Tree {
             options,
@@ -102,7 +95,7 @@ impl Tree {
             expiring: BTreeSet::new(),
             last_zxid: Zxid::ZERO,
             digest: 0,
-            // The original has the root under two paths, "" and "/", and counts the bytes of both.
+            // Apache ZooKeeper has the root under two paths, "" and "/", and counts the bytes of both.
             data_bytes: 1,
             usages: Usages::new(),
             cursors: Cursors::default(),
@@ -115,7 +108,6 @@ impl Tree {
         self.options
     }
 
-    /// Zxid of the last txn that was applied completely.
     pub fn last_zxid(&self) -> Zxid {
         self.last_zxid
     }
@@ -125,7 +117,7 @@ impl Tree {
         self.last_zxid = zxid;
     }
 
-    /// Digest of the whole tree: the sum of the znodes' digests, as the original computes it (version 2).
+    /// Digest of the whole tree: the sum of the znodes' digests, as Apache ZooKeeper computes it (version 2).
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -144,7 +136,6 @@ impl Tree {
         self.owners.values().map(BTreeSet::len).sum()
     }
 
-    /// Number of sessions that own ephemerals.
     pub fn owner_count(&self) -> usize {
         self.owners.len()
     }
@@ -164,19 +155,17 @@ impl Tree {
         (some, all.next().map(|(session, slot)| EphemeralPlace { session, slot }))
     }
 
-    /// The sessions that own ephemerals, in the order of their ids.
     pub fn owning_sessions(&self) -> impl Iterator<Item = SessionId> {
         self.owners.keys().copied()
     }
 
-    /// Paths of a session's ephemerals.
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = String> {
         let owned = self.owners.get(&session);
         owned.into_iter().flatten().map(|&index| self.path_of(index))
     }
 
     /// Number of znodes whose ACL is unknown, because a fuzzy snapshot held only the ACL's id. They permit nothing to
-    /// anyone. Replaying the log must give each of them its ACL: if the number is not 0 then, the history is damaged.
+    /// anyone. Replaying the log must give each of them its ACL: if the number is not 0 then, the history is corrupt.
     pub fn unresolved_acls(&self) -> usize {
         self.acls.unresolved_users()
     }
@@ -302,7 +291,6 @@ impl Tree {
         self.replace_in_digest(before, after);
     }
 
-    /// Subtracts a znode's old digest from the tree's, and adds the new one.
     fn replace_in_digest(&mut self, before: u32, after: u32) {
         self.digest = self.digest.wrapping_sub(before.into()).wrapping_add(after.into());
     }
@@ -316,21 +304,18 @@ pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
     crc.finalize()
 }
 
-/// A znode's digest: CRC-32 of path, data and stat, computed from `content_crc` and the stat. Znodes below
-/// `/zookeeper` have no digest (`is_outside_digest`).
+/// A znode's digest: CRC-32 of path, data and stat. Znodes below `/zookeeper` have none (`is_outside_digest`).
 pub fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
     let mut crc = crc32fast::Hasher::new_with_initial(content_crc);
     crc.update(&stat.digest_bytes());
     crc.finalize()
 }
 
-/// Whether the digest of the tree leaves this znode out. It leaves out all znodes below `/zookeeper`, but not
-/// `/zookeeper` itself.
+/// True for all znodes below `/zookeeper`, but not for `/zookeeper` itself.
 pub fn is_outside_digest(path: &str) -> bool {
     path.strip_prefix(path::ZOOKEEPER).is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// A position in the list of all ephemerals, for `Tree::list_ephemerals`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EphemeralPlace {
     session: SessionId,
@@ -338,11 +323,9 @@ pub struct EphemeralPlace {
 }
 
 impl EphemeralPlace {
-    /// The beginning of the list.
     pub const FIRST: EphemeralPlace = EphemeralPlace { session: SessionId(i64::MIN), slot: 0 };
 }
 
-/// Read access to one znode.
 #[derive(Clone, Copy)]
 pub struct Znode<'a> {
     tree: &'a Tree,
@@ -360,12 +343,10 @@ impl<'a> Znode<'a> {
         self.tree.acls.list(self.node.acl)
     }
 
-    /// The stat as snapshots hold it.
     pub fn stored(self) -> StoredStat {
         self.node.stat()
     }
 
-    /// The stat as clients see it.
     pub fn stat(self) -> Stat {
         client_stat(&self.node.stat(), self.node.data_len(), self.node.children, self.tree.options)
     }
@@ -379,17 +360,14 @@ impl<'a> Znode<'a> {
         self.tree.arena.children(self.index).map(|i| self.tree.arena.node(i).name())
     }
 
-    /// Whether the znode is persistent, ephemeral, a container or a TTL znode.
     pub fn owner(self) -> OwnerKind {
         OwnerKind::of(self.node.owner(), self.tree.options.extended_types)
     }
 
-    /// See `node_digest`; 0 below `/zookeeper`.
     pub fn digest(self) -> u32 {
         self.node.digest()
     }
 
-    /// See the function `content_crc`; 0 below `/zookeeper`.
     pub fn content_crc(self) -> u32 {
         self.node.content_crc
     }

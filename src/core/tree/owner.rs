@@ -2,7 +2,6 @@
 
 use zkctl_proto::ids::SessionId;
 
-/// `ephemeralOwner` of a container.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
 /// The top byte of a TTL znode's `ephemeralOwner`.
 const EXTENDED_MASK: i64 = 0xff00_0000_0000_0000_u64 as i64;
@@ -12,7 +11,6 @@ pub const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 /// Values of `ephemeralOwner` that hold a time to live instead of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExtendedTypes {
-    /// No value: there are no TTL znodes.
     #[default]
     Off,
     /// With `extendedTypesEnabled`: values whose top byte is 0xff.
@@ -22,8 +20,7 @@ pub enum ExtendedTypes {
 }
 
 impl ExtendedTypes {
-    /// Combines the settings `extendedTypesEnabled` and `emulate353TTLNodes`. The second has no effect without the
-    /// first.
+    /// Combines `extendedTypesEnabled` and `emulate353TTLNodes`, which has no effect without the first.
     pub fn new(enabled: bool, emulate_353: bool) -> ExtendedTypes {
         match (enabled, emulate_353) {
             (false, _) => ExtendedTypes::Off,
@@ -41,11 +38,9 @@ impl ExtendedTypes {
     }
 }
 
-/// Kind of a znode, as encoded in its `ephemeralOwner`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnerKind {
     Persistent,
-    /// Ephemeral, owned by this session.
     Ephemeral(SessionId),
     Container,
     /// Persistent with a time to live, in milliseconds.
@@ -53,7 +48,6 @@ pub enum OwnerKind {
 }
 
 impl OwnerKind {
-    /// The kind that an `ephemeralOwner` stands for.
     pub fn of(owner: i64, types: ExtendedTypes) -> OwnerKind {
         match owner {
             0 => OwnerKind::Persistent,
@@ -63,7 +57,6 @@ impl OwnerKind {
         }
     }
 
-    /// The `ephemeralOwner` that stands for this kind.
     pub fn stored(self) -> i64 {
         match self {
             OwnerKind::Persistent => 0,
@@ -73,7 +66,6 @@ impl OwnerKind {
         }
     }
 
-    /// Whether the leader may remove such a znode: true for containers and TTL znodes.
     pub fn expires(self) -> bool {
         matches!(self, OwnerKind::Container | OwnerKind::Ttl(_))
     }

@@ -2,14 +2,11 @@
 //!
 //! Deliberately absent: chroots. Clients add them to their paths; servers do not know them.
 
-/// Parent of the znodes that the server itself creates.
 pub const ZOOKEEPER: &str = "/zookeeper";
-/// Holds the member list of the ensemble.
 pub const CONFIG: &str = "/zookeeper/config";
-/// Parent of the znodes that hold quotas.
 pub use zkctl_proto::wire::quota::ROOT as QUOTA;
 
-/// Whether a path is valid by the rules of the original's `PathUtils.validatePath`. It must start with `/`, must not
+/// Whether a path is valid by the rules of Apache ZooKeeper's `PathUtils.validatePath`. It must start with `/`, must not
 /// end with `/` unless it is the root, and must not have an empty name, `.` or `..`. Forbidden characters are U+0000 to
 /// U+001F, U+007F to U+009F, U+D800 to U+F8FF, U+FFF0 to U+FFFF, and all from U+10000 on.
 pub fn is_valid(path: &str) -> bool {
@@ -38,8 +35,7 @@ pub fn is_valid(path: &str) -> bool {
     })
 }
 
-/// Splits a path at its last slash into the parent's path and the name. The root's path is then the empty string.
-/// `None` if there is no slash.
+/// The parent's path (empty for the root) and the name; `None` if there is no slash.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     let slash = path.rfind('/')?;
     Some((&path[..slash], &path[slash + 1..]))

@@ -1,7 +1,7 @@
 //! Quotas: how many znodes and bytes of data there are at a path and below it, which
 //! `/zookeeper/quota/PATH/zookeeper_stats` shows, and the limits in `zookeeper_limits` beside it.
 //!
-//! Each server writes the usage into its own tree, without a txn, as in the original. The usage follows from the other
+//! Each server writes the usage into its own tree, without a txn, as in Apache ZooKeeper. The usage follows from the other
 //! znodes alone, so all servers show the same, also after a restart. `/` and `/zookeeper` have no usage, because servers
 //! may differ in `/zookeeper/config`.
 
@@ -18,14 +18,12 @@ pub(super) struct Usage {
     bytes: i64,
 }
 
-/// The usage of a path, and the slot of the znode that shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shown {
     usage: Usage,
     slot: u32,
 }
 
-/// A limit that a write would exceed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExceededLimit {
     pub path: String,
@@ -61,7 +59,6 @@ fn upwards(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Tree {
-    /// Begins to count the usage that the znode in this slot shows, if it shows one.
     pub(super) fn begin_usage(&mut self, slot: u32, path: &str) {
         let Some(counted) = counted_path(path) else { return };
         let shown = Shown { usage: self.count_usage(counted), slot };
@@ -69,7 +66,6 @@ impl Tree {
         self.show(shown);
     }
 
-    /// Begins to count all usages, after a tree has been loaded.
     pub(super) fn begin_all_usages(&mut self) {
         if mutants::on(Mutant::UsageNotCountedAfterLoad) {
             return;
@@ -136,7 +132,7 @@ impl Tree {
         self.data_bytes = self.data_bytes - len_before + text.len() as u64;
     }
 
-    /// The limit that a change at `path` would exceed. As in the original, only the nearest quota counts, changes that
+    /// The limit that a change at `path` would exceed. As in Apache ZooKeeper, only the nearest quota counts, changes that
     /// are proposed and not yet applied do not, and a hard limit replaces the other one.
     pub fn exceeded_limit(&self, path: &str, znodes: i64, bytes: i64) -> Option<ExceededLimit> {
         if self.usages.is_empty() {

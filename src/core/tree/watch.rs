@@ -18,12 +18,10 @@ use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::reply::EventKind;
 
-// Bits of the modes in which a connection watches a path.
 const ONE_SHOT: u8 = 1;
 const PERSISTENT: u8 = 2;
 const RECURSIVE: u8 = 4;
 
-/// Kinds of watches to register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchMode {
     /// Fires once: when the znode is created or deleted, or its data changes.
@@ -36,21 +34,17 @@ pub enum WatchMode {
     Recursive,
 }
 
-/// Kinds of watches that checkWatches and removeWatches name.
+/// The kinds of watches that checkWatches and removeWatches name. `Children` and `Data` are the one-shot ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatcherType {
-    /// Child watches that fire once.
     Children,
-    /// Data watches that fire once.
     Data,
-    /// All kinds.
     Any,
     Persistent,
     Recursive,
 }
 
 impl WatcherType {
-    /// The type that a number in a request stands for; `None` for an unknown number.
     pub fn from_wire(number: i32) -> Option<WatcherType> {
         match number {
             1 => Some(WatcherType::Children),
@@ -74,8 +68,7 @@ impl WatcherType {
     }
 }
 
-/// Connections that watch one path, each with its modes. A path has two of these sets: data watchers and child
-/// watchers.
+/// The data watchers or the child watchers of one path, each connection with its modes.
 #[derive(Debug, Default)]
 enum Watchers {
     #[default]
@@ -191,7 +184,6 @@ impl Watchers {
         }
     }
 
-    /// Appends the connections with recursive watches to `out`.
     fn append_recursive(&self, out: &mut Vec<ConnId>) {
         match self {
             Watchers::One(conn, modes) if modes & RECURSIVE != 0 => out.push(*conn),
@@ -218,21 +210,17 @@ struct ConnPaths {
     sweep_at: usize,
 }
 
-/// All watches of a server.
 pub struct WatchTable {
     entries: Vec<PathEntry>,
     free: Vec<u32>,
     by_path: HashTable<u32>,
     hasher: FixedState,
     conns: KeyedMap<ConnId, ConnPaths>,
-    /// See `watch_count`.
     watches: usize,
-    /// Number of recursive watches.
     recursive: usize,
 }
 
 impl WatchTable {
-    /// An empty table. `seed` is the seed of its hash tables.
     pub fn new(seed: u64) -> WatchTable {
         WatchTable {
             entries: Vec::new(),
@@ -245,13 +233,11 @@ impl WatchTable {
         }
     }
 
-    /// Number of watched paths.
     pub fn path_count(&self) -> usize {
         self.by_path.len()
     }
 
-    /// Number of watches. A connection counts once for each path on which it has data watches, and once for each path
-    /// on which it has child watches.
+    /// A connection counts once per path for its data watches, and once per path for its child watches.
     pub fn watch_count(&self) -> usize {
         self.watches
     }
@@ -320,7 +306,6 @@ impl WatchTable {
         }
     }
 
-    /// Registers a watch. Has no effect if the connection already has it.
     pub fn add(&mut self, conn: ConnId, path: &str, mode: WatchMode) {
         let (data, child) = match mode {
             WatchMode::Data => (ONE_SHOT, 0),
@@ -359,7 +344,6 @@ impl WatchTable {
         }
     }
 
-    /// Removes all watches of a connection.
     pub fn remove_conn(&mut self, conn: ConnId) {
         let Some(paths) = self.conns.remove(&conn) else { return };
         for index in paths.paths {
@@ -379,11 +363,10 @@ impl WatchTable {
         taken | taken_child != 0
     }
 
-    /// Whether a connection has a watch of this type on a path.
     pub fn contains(&self, conn: ConnId, path: &str, kind: WatcherType) -> bool {
         let Some(index) = self.find(path) else { return false };
         let entry = &self.entries[index as usize];
-        // Persistent watches are in both sets. The original looks at data watchers only, with the same result.
+        // Persistent watches are in both sets. Apache ZooKeeper looks at data watchers only, with the same result.
         let (data, child) = kind.modes();
         entry.data.modes(conn) & data != 0 || entry.child.modes(conn) & child != 0
     }
@@ -398,8 +381,7 @@ impl WatchTable {
         self.remove_modes(index, conn, data, child)
     }
 
-    /// Appends to `out` every connection to be notified of an event, each once, and removes the watches that fire only
-    /// once.
+    /// Appends each connection to notify to `out`, once, and removes the one-shot watches.
     pub fn fire(&mut self, kind: EventKind, path: &str, out: &mut Vec<ConnId>) {
         let from = out.len();
         if let Some(index) = self.find(path) {

@@ -16,12 +16,10 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub u64);
 
-/// Where learners connect.
+/// The port to which learners connect: the leader's quorum port, or that of an observer master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LearnerPort {
-    /// To the leader's quorum port.
     Quorum,
-    /// To this port of an observer master.
     Observers(u16),
 }
 
@@ -30,7 +28,7 @@ pub enum LearnerPort {
 pub enum Service {
     /// Serves no clients: it is in an election, or joining a leader.
     Down,
-    /// Another leader takes over as planned. Clients stay connected, and their writes wait.
+    /// A leadership transfer is under way. Clients stay connected, and their writes wait.
     Changing,
     /// The established leader of this epoch.
     Leading(Epoch),
@@ -43,7 +41,6 @@ pub enum Service {
 }
 
 impl Service {
-    /// The link to the leader, if there is one.
     pub fn link(self) -> Option<LinkId> {
         match self {
             Service::Following { link, .. } | Service::Observing { link, .. } => Some(link),
@@ -65,16 +62,13 @@ impl fmt::Display for Service {
     }
 }
 
-/// The history as read back from disk, after `Action::Truncate` with `reload`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reloaded {
-    /// The last zxid that is left on disk.
     pub last: Zxid,
     /// The most recent txns, ending at `last`.
     pub window: Vec<Proposal>,
 }
 
-/// What has happened.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Input {
     /// `Zab::next_deadline` has passed.
@@ -83,8 +77,7 @@ pub enum Input {
     ElectionUp(Sid),
     /// The election port of a peer refused our connection, or the link to the peer was reset.
     ElectionUnreachable(Sid),
-    /// A peer with a larger id has closed the election link that we opened. It must now connect to us, and has not done
-    /// so yet.
+    /// A peer with a larger id has closed the election link that we opened, and has not yet connected to us.
     ElectionUnanswered(Sid),
     /// A notification arrived on an election link.
     Notified { from: Sid, notification: Notification },
@@ -102,8 +95,7 @@ pub enum Input {
     LinkDown(LinkId),
     /// A message arrived on a quorum link.
     Received { link: LinkId, message: Message },
-    /// More bytes of a SNAP or of the log on disk were received on this link, written to it or read for it: the transfer makes
-    /// progress.
+    /// A SNAP, or a DIFF from the log on disk, has made progress on this link.
     SnapshotProgress(LinkId),
     /// The result of `Action::SearchLog`.
     LogSearched { link: LinkId, is_usable: bool },
@@ -125,7 +117,6 @@ pub enum Input {
     Reloaded(Reloaded),
 }
 
-/// What the server has to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// Send a notification on the election link to a peer. It replaces an earlier one that has not been sent yet.
@@ -155,8 +146,7 @@ pub enum Action {
     },
     /// Send these txns from the log on disk, all as committed. Messages sent afterwards follow them.
     SendLog { link: LinkId, after: Zxid, upto: Zxid },
-    /// Receive a snapshot from the leader: the stream of its SNAP follows on this link. `Input::SnapshotLoaded` reports
-    /// the end.
+    /// The stream of a SNAP follows on this link. `Input::SnapshotLoaded` reports its end.
     ReceiveSnapshot { link: LinkId, zxid: Zxid },
     /// Answer a PING with the sessions whose clients were active since the last one.
     Pong {
@@ -165,11 +155,7 @@ pub enum Action {
         zxid: i64,
     },
     /// Close a quorum link.
-    CloseLink {
-        link: LinkId,
-        /// For the log.
-        reason: String,
-    },
+    CloseLink { link: LinkId, reason: String },
     /// Append a proposal to the log.
     Append { ticket: Ticket, proposal: Proposal },
     /// Write `acceptedEpoch`.
@@ -179,23 +165,20 @@ pub enum Action {
     /// Delete the log records after `to`.
     Truncate {
         ticket: Ticket,
-        /// The last zxid to keep.
         to: Zxid,
-        /// Also read the database back and answer with `Input::Reloaded`: the tree has passed `to`, or the log may not
-        /// hold it.
+        /// Also answer with `Input::Reloaded`: the tree has passed `to`, or the log may not hold it.
         reload: bool,
     },
     /// Replace the database on disk by the snapshot that was received, and delete the log records after it.
     InstallSnapshot {
         ticket: Ticket,
-        /// The snapshot's zxid.
         zxid: Zxid,
         /// The snapshot alone is not enough to vote with. Mark the database as untrusted until `MarkTrusted`.
         untrusted: bool,
     },
     /// Write a first, empty snapshot (snapshot.0) into an empty data directory, which makes it a trusted database.
     Initialise { ticket: Ticket },
-    /// Delete the mark that the database is untrusted: this server has synchronised with a leader.
+    /// Delete the mark that the database is untrusted: this server has synchronized with a leader.
     MarkTrusted { ticket: Ticket },
     /// Write the member lists to disk.
     WriteMembers {
@@ -207,12 +190,10 @@ pub enum Action {
     Deliver(Proposal),
     /// What this server can do for its clients has changed.
     Serve(Service),
-    /// The leadership check with this id, begun by `Zab::barrier`, has succeeded.
+    /// The leadership check with this id, begun by `Zab::check_leadership`, has succeeded.
     LeadershipConfirmed(u64),
-    /// A message that concerns clients, which Zab passes on unread: requests and PING answers from a learner, replies
-    /// from the leader.
+    /// Passed on unread: requests and PING answers from a learner, replies from the leader.
     ForClients {
-        /// The link on which it arrived.
         link: LinkId,
         /// The learner that sent it; `None` when it came from our leader.
         learner: Option<Sid>,
@@ -227,7 +208,7 @@ pub enum Action {
         /// needed, and a reachable voter among `missing` has none.
         is_new: bool,
     },
-    /// The hand-over that `Zab::hand_over` began has failed, for this reason. This server leads on.
+    /// The leadership transfer has failed, for this reason. This server stays leader.
     StaysLeader(String),
     /// Warn that a server wanted to join with an id which another server has taken over.
     KeptOut(Sid),

@@ -12,10 +12,9 @@ use bytes::Bytes;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::time::Millis;
 
-/// The longest time to back off, in ticks.
+/// The longest back-off.
 const WAIT_TICKS_MAX: u64 = 64;
 
-/// Whether this server is backing off, and how often it has done so.
 #[derive(Debug, Default)]
 pub(super) struct DiskFullBackoff {
     /// When to take part in an election again; `None` when not backing off.
@@ -31,7 +30,6 @@ impl DiskFullBackoff {
 }
 
 impl Zab {
-    /// The free space on our own disk was measured.
     pub(super) fn on_disk_space(&mut self, now: Millis, disk_space: DiskSpace, out: &mut Vec<Action>) {
         let before = std::mem::replace(&mut self.shared.disk_space, disk_space);
         if disk_space > DiskSpace::Full {
@@ -77,7 +75,6 @@ impl Zab {
         self.shared.is_voter() && !quorum.is_quorum(others.copied())
     }
 
-    /// Takes part in elections again if the wait is over, or if the other voters need this server for a quorum.
     pub(super) fn end_back_off_if_due(&mut self, now: Millis, out: &mut Vec<Action>) {
         let Some(until) = self.backoff.until.filter(|_| matches!(self.role, Role::WaitingForDisk)) else {
             return;
@@ -98,16 +95,14 @@ impl Zab {
         self.backoff.until.filter(|_| self.shared.is_voter() && !self.stopped)
     }
 
-    /// Whether to stay away from the leader just found, because our disk is full and the leader was established without
-    /// us.
+    /// Whether our disk is full and the leader just found was established without us.
     pub(super) fn stays_out(&self) -> bool {
         self.shared.disk_space == DiskSpace::Full
             && self.backoff.count > 0
             && self.election.elected_already_leads()
     }
 
-    /// The log is using up our disk's reserve, faster than free space is measured. A follower or observer leaves at
-    /// once.
+    /// The log is using up the disk's reserve faster than it is measured: a learner leaves at once.
     pub fn on_reserve_shrinking(&mut self, now: Millis, out: &mut Vec<Action>) {
         if matches!(&self.role, Role::Learning(learner) if learner.is_active()) {
             self.shared.disk_space = DiskSpace::Full;
@@ -122,7 +117,7 @@ impl Zab {
         }
     }
 
-    /// Whether writes must be refused: there is no space for them, or this leader is handing over.
+    /// Whether writes must be refused: there is no space for them, or leadership is being transferred.
     pub fn refuses_writes(&self) -> bool {
         match &self.role {
             Role::Leading(leader) => leader.refuses_writes(),
@@ -131,23 +126,19 @@ impl Zab {
         }
     }
 
-    /// Whether this server has left the ensemble because its disk is full.
     pub fn is_backing_off(&self) -> bool {
         self.backoff.is_running()
     }
 
-    /// The free space on our own disk, as measured last.
     pub fn disk_space(&self) -> DiskSpace {
         self.shared.disk_space
     }
 
-    /// Whether this server is a learner of a zkctl leader.
     pub fn leader_is_zkctl(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.leader_is_zkctl())
     }
 
-    /// Sends a learner a PING with a body, which only zkctl servers read. Returns false, and sends nothing, if it is
-    /// not a zkctl server in broadcast.
+    /// Sends a PING with a body. False, and sends nothing, unless the learner is a zkctl server in broadcast.
     pub fn ping_with(&mut self, now: Millis, link: LinkId, body: Bytes, out: &mut Vec<Action>) -> bool {
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         self.role.learners().is_some_and(|learners| learners.ping_with(&mut ctx, link, body))

@@ -18,7 +18,6 @@ pub enum DiskSpace {
 }
 
 impl DiskSpace {
-    /// The number that a learner reports to its leader.
     pub fn wire(self) -> i32 {
         match self {
             DiskSpace::Full => 0,
@@ -32,7 +31,6 @@ impl DiskSpace {
         [DiskSpace::Full, DiskSpace::Low, DiskSpace::Ample].into_iter().find(|r| r.wire() == value)
     }
 
-    /// For log lines and metrics.
     pub fn text(self) -> &'static str {
         match self {
             DiskSpace::Full => "full",
@@ -42,14 +40,12 @@ impl DiskSpace {
     }
 }
 
-/// A voter in broadcast, as its leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Voter {
     pub(super) link: LinkId,
     pub(super) sid: Sid,
     /// Whether it is a zkctl server. These report their disk space with their answers to PINGs.
     pub(super) reports: bool,
-    /// What it has reported last.
     pub(super) disk_space: Option<DiskSpace>,
     /// Whether everything proposed so far is known to be on its disk.
     pub(super) caught_up: bool,
@@ -66,7 +62,6 @@ impl Voter {
     }
 }
 
-/// What the leader has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DiskSpaceDecision {
     /// Our own disk is full, or too few voters have space for another write.
@@ -77,7 +72,6 @@ pub(super) struct DiskSpaceDecision {
     pub(super) not_needed: Vec<LinkId>,
 }
 
-/// Decides by the leader's own space and that of the voters in broadcast.
 pub(super) fn decide(me: Sid, own: DiskSpace, voters: &[Voter], quorum: &Majority) -> DiskSpaceDecision {
     let us = || (own > DiskSpace::Full).then_some(me).into_iter();
     let may_have_space = voters.iter().filter(|v| v.disk_space != Some(DiskSpace::Full)).map(|v| v.sid);
@@ -93,7 +87,7 @@ pub(super) fn decide(me: Sid, own: DiskSpace, voters: &[Voter], quorum: &Majorit
         true => voters.iter().filter(|v| v.disk_space == Some(DiskSpace::Full)).map(|v| v.link).collect(),
         false => Vec::new(),
     };
-    // To hand over is useful only if writes are possible afterwards.
+    // A leadership transfer is useful only if writes are possible afterwards.
     let better = voters.iter().filter(|v| goes_on && own < DiskSpace::Ample && v.is_better_than(own));
     let best = better.max_by_key(|v| (v.caught_up, v.disk_space, v.sid));
     DiskSpaceDecision {
@@ -107,8 +101,7 @@ pub(super) fn decide(me: Sid, own: DiskSpace, voters: &[Voter], quorum: &Majorit
 mod tests {
     use super::*;
 
-    /// One letter per voter: `A`mple, `L`ow, `F`ull, `?` not reported yet, `J` an Apache server. Lower case: not caught
-    /// up.
+    /// Per voter: `A`mple, `L`ow, `F`ull, `?` not reported yet, `J` Apache. Lower case: not caught up.
     fn voters(text: &str) -> Vec<Voter> {
         let voter = |(n, c): (usize, char)| Voter {
             link: LinkId(n as u64 + 2),
@@ -145,7 +138,7 @@ mod tests {
             (Ample, 3, "", nothing.clone()),
             (Ample, 3, "LL", nothing.clone()),
             (Ample, 3, "??", nothing.clone()),
-            // Hands over to a voter with more space, preferably to one that has caught up.
+            // Transfers leadership to a voter with more space, preferably to one that has caught up.
             (Low, 3, "AA", (false, Some((3, true)), vec![])),
             (Low, 3, "Aa", (false, Some((2, true)), vec![])),
             (Low, 3, "La", (false, Some((3, false)), vec![])),
@@ -157,8 +150,7 @@ mod tests {
             (Low, 3, "JJ", nothing.clone()),
             (Full, 3, "JJ", (true, Some((3, true)), vec![])),
             (Full, 3, "??", (true, None, vec![])),
-            // A voter with a full disk is let go if the quorum does not need it. Otherwise it stays, and writes are
-            // refused.
+            // A voter with a full disk is dropped unless the quorum needs it. Then writes are refused.
             (Ample, 3, "AF", (false, None, vec![3])),
             (Ample, 3, "JF", (false, None, vec![3])),
             (Ample, 3, "?F", (false, None, vec![])),

@@ -3,7 +3,7 @@
 //! Holds one server's election: its round, its vote, and the votes received. Deliberately absent: links, the clock, and
 //! what happens after the election (see `leader` and `learner`).
 //!
-//! The rules are those of the original's FastLeaderElection, with one exception: its fixed wait of 200 ms for better
+//! The rules are those of Apache ZooKeeper's FastLeaderElection, with one exception: its fixed wait of 200 ms for better
 //! votes ends early when all voters are known to run zkctl and no vote is missing. A vote is not missing if the voter
 //! was unreachable in this round, or is an observer by its own member list.
 
@@ -37,7 +37,6 @@ enum EarlyRedial {
     Done,
 }
 
-/// What an election asks the server to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ElectionAction {
     /// Send a notification to one server.
@@ -52,18 +51,15 @@ pub(super) enum ElectionAction {
     AllVotersNew,
 }
 
-/// Settings of the election.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
-    /// This server's id.
     pub(super) me: Sid,
-    /// How long to wait for better votes at the end of an election (the original's `finalizeWait`), in milliseconds.
+    /// How long to wait for better votes at the end of an election (Apache ZooKeeper's `finalizeWait`), in milliseconds.
     pub(super) finalize_wait_ms: u64,
     /// Shortest and longest interval for repeating notifications, in milliseconds.
     pub(super) resend_ms: (u64, u64),
 }
 
-/// What an election needs to handle one input: the time, the members, and a place for its actions.
 pub(super) struct ElectionCtx<'a> {
     pub(super) now: Millis,
     pub(super) members: &'a Members,
@@ -83,7 +79,6 @@ pub(super) struct OwnState {
     pub(super) yields_ms: u64,
 }
 
-/// One server's election.
 #[derive(Debug)]
 pub(super) struct Election {
     setup: Setup,
@@ -99,8 +94,8 @@ pub(super) struct Election {
     new_voters: BTreeSet<Sid>,
     /// The voters heard from in this election, and whether each one has a complete database.
     heard: BTreeMap<Sid, bool>,
-    /// The voters that have not answered on their link, and when to give up that link. Whoever can reach our election
-    /// port can open a link in a voter's name, which then takes the place of the voter's own.
+    /// Voters that have not answered, and when to give up their links: an unauthenticated peer can open a link in a
+    /// voter's name, which displaces the voter's own.
     unanswered: BTreeMap<Sid, Millis>,
     zkctl: BTreeMap<Sid, bool>,
     /// The last notifications of voters that began to look for a leader before we did. They do not repeat them soon, so
@@ -110,7 +105,6 @@ pub(super) struct Election {
     answered: BTreeMap<(Sid, i64), (Vote, Millis)>,
     /// The leader that was elected last, and the voters that still support it, as far as we know.
     elected: Option<(Sid, BTreeSet<Sid>)>,
-    /// When the last election ended.
     ended_at: Millis,
     /// How many elections in a row have ended too early: the elected leader left at once.
     hasty_ends: u32,
@@ -125,7 +119,7 @@ pub(super) struct Election {
     resend_every: u64,
 }
 
-/// As in the original, the rounds begin again behind the last number. Whoever reaches the election port can name that one.
+/// Rounds wrap around, as in Apache ZooKeeper: any peer on the election port can name the last number.
 pub(super) fn next_round(round: i64) -> i64 {
     round.wrapping_add(1)
 }
@@ -161,17 +155,15 @@ impl Election {
         }
     }
 
-    /// The round of the current or last election (the original's `logicalclock`).
+    /// The round of the current or last election (Apache ZooKeeper's `logicalclock`).
     pub(super) fn round(&self) -> i64 {
         self.round
     }
 
-    /// Whether a voter is known to run Apache ZooKeeper.
     pub(super) fn has_apache_voter(&self, quorum: &Majority) -> bool {
         quorum.voters().iter().any(|sid| self.zkctl.get(sid) == Some(&false))
     }
 
-    /// Whether a voter is known to run zkctl.
     pub(super) fn is_zkctl(&self, sid: Sid) -> bool {
         self.zkctl.get(&sid) == Some(&true)
     }
@@ -180,7 +172,7 @@ impl Election {
         members.is_elector(self.setup.me)
     }
 
-    /// Whether `leader` is a voter by our member list and, as far as we know, by its own (the original's `validVoter`).
+    /// Whether `leader` is a voter by our member list and, as far as we know, by its own (Apache ZooKeeper's `validVoter`).
     /// While a voter is being converted to an observer, old votes for it still circulate, and could elect it.
     fn may_lead(&self, members: &Members, leader: Sid) -> bool {
         let is_us = leader == self.setup.me;
@@ -200,8 +192,8 @@ impl Election {
         quorum.is_voter(leader) && !self.known_observers.contains(&leader)
     }
 
-    /// Whether we vote for another server that has not voted in this round. If all member lists are equal, a majority
-    /// elects it anyway, and looks again when it does not lead. If they differ, the election could wait for it for
+    /// Whether our candidate is another server that has not voted in this round. With equal member lists a majority
+    /// elects it anyway, and looks again if it does not lead. With different ones the election could wait for it for
     /// ever.
     fn candidate_is_silent(&self, members: &Members) -> bool {
         self.is_voter(members)
@@ -262,14 +254,12 @@ impl Election {
         self.early_notifications.contains_key(&voter)
     }
 
-    /// Whether the elected leader was already leading when we found it.
     pub(super) fn elected_already_leads(&self) -> bool {
         let Some((leader, _)) = &self.elected else { return false };
         let received = self.votes.get(leader).or(self.established.get(leader));
         received.is_some_and(|h| h.state == PeerState::Leading)
     }
 
-    /// Begins an election.
     pub(super) fn begin(&mut self, ctx: &mut ElectionCtx<'_>, own_state: OwnState) {
         self.looking = true;
         let was_hasty = self.leader_left() && ctx.now < self.ended_at + self.setup.finalize_wait_ms;
@@ -304,7 +294,7 @@ impl Election {
         self.count(ctx);
     }
 
-    /// A leader has named the next one, which stands for the result of an election. All voters are taken to support it.
+    /// Adopts the successor that a leader has named as the election's result. All voters are taken to support it.
     pub(super) fn appoint(&mut self, members: &Members, appointment: &Appointment) {
         self.end();
         self.round = appointment.round;
@@ -316,7 +306,6 @@ impl Election {
         self.elected = Some((appointment.leader, members.electors()));
     }
 
-    /// Ends the election without a result, because the server stops.
     pub(super) fn end(&mut self) {
         self.looking = false;
         self.finalize_at = None;
@@ -356,7 +345,7 @@ impl Election {
         }
     }
 
-    /// This election goes by other member lists from now on.
+    /// Switches this election to other member lists.
     pub(super) fn on_other_voters(&mut self, ctx: &mut ElectionCtx<'_>) {
         for sid in self.others(ctx.members).into_iter().filter(|sid| !self.heard.contains_key(sid)) {
             self.unanswered.entry(sid).or_insert(ctx.now + limits::ELECTION_ANSWER_MS);
@@ -384,7 +373,6 @@ impl Election {
         self.resend_at = ctx.now + self.resend_every;
     }
 
-    /// A server refused our connection, or the link to it was reset.
     pub(super) fn on_unreachable(&mut self, ctx: &mut ElectionCtx<'_>, peer: Sid) {
         self.early_notifications.remove(&peer);
         if !ctx.members.is_elector(peer) {
@@ -398,9 +386,8 @@ impl Election {
         }
     }
 
-    /// A server with a larger id has closed the link that we opened, and must connect to us. A live server does so at
-    /// once. Otherwise try again soon, but only once in each interval: the port of a dead server then refuses the
-    /// connection.
+    /// A server with a larger id has closed our link and must connect to us, which a live one does at once. Otherwise
+    /// redial soon, once per interval: a dead server's port then refuses the connection.
     pub(super) fn on_unanswered(&mut self, now: Millis) {
         if self.looking && self.early_redial == EarlyRedial::None {
             self.early_redial = EarlyRedial::Due;
@@ -408,7 +395,6 @@ impl Election {
         }
     }
 
-    /// Records whether a voter still supports the leader that was elected last.
     fn update_followers(&mut self, from: Sid, n: &Notification) {
         let Some((leader, followers)) = &mut self.elected else { return };
         // A voter that is still looking supports the leader only with a vote of this round. With zxid -1 it has lost
@@ -426,8 +412,7 @@ impl Election {
         self.elected.as_ref().is_some_and(|(leader, followers)| !followers.contains(leader))
     }
 
-    /// Whether we were elected and have lost our quorum since: too few voters support us, counting those whose learners
-    /// are `connected` to us.
+    /// Whether we were elected and too few voters still support us. Those that are `connected` as learners count.
     pub(super) fn lost_quorum(&self, members: &Members, connected: impl Iterator<Item = Sid>) -> bool {
         let Some((_, followers)) = &self.elected else { return false };
         let all = followers.iter().copied().chain(connected).chain([self.setup.me]);
@@ -450,7 +435,7 @@ impl Election {
         }
     }
 
-    /// Handles a notification. `state_and_vote` is what to answer with when we are not looking for a leader.
+    /// `state_and_vote` is what to answer with when we are not looking for a leader.
     pub(super) fn on_notification(
         &mut self,
         ctx: &mut ElectionCtx<'_>,
@@ -514,9 +499,9 @@ impl Election {
         }
     }
 
-    /// Whether a server without a vote repeats what we have answered a moment ago. After a reconfig, two servers may each be
-    /// missing in the list of the other, and would answer each other without end. So would two observers of which one asks
-    /// everybody, because it lacks the lists.
+    /// Whether a non-voter repeats what we have just answered. Two servers that are missing in each other's lists after
+    /// a reconfig, or two observers of which one lacks the lists and asks all servers, would answer each other without
+    /// end.
     fn has_just_answered(&mut self, ctx: &ElectionCtx<'_>, from: Sid, n: &Notification) -> bool {
         let now = ctx.now;
         self.answered.retain(|_, (_, at)| now < *at + ANSWER_AGAIN_MS);
@@ -524,8 +509,7 @@ impl Election {
         self.answered.insert((from, n.round), (vote, now)).is_some_and(|(before, _)| before == vote)
     }
 
-    /// A voter by our list has turned out to be an observer by its own: do not wait for its vote, and do not count on
-    /// it as a follower.
+    /// A voter by our list is an observer by its own: count neither on its vote nor on it as a follower.
     fn on_observer(&mut self, ctx: &mut ElectionCtx<'_>, from: Sid) {
         if let Some((_, followers)) = &mut self.elected {
             followers.remove(&from);
@@ -573,8 +557,8 @@ impl Election {
         }
     }
 
-    /// Whether we take over the round of this notification. During a reconfig, the others may need our vote although we propose
-    /// nobody. They may be in an earlier round.
+    /// Whether we adopt this notification's round. During a reconfig the others may need our vote although we have no
+    /// candidate, and may be in an earlier round.
     fn is_of_other_round(&self, members: &Members, n: &Notification) -> bool {
         match self.vote == NO_VOTE && members.needs_every_vote() {
             true => n.round != self.round,
@@ -582,7 +566,6 @@ impl Election {
         }
     }
 
-    /// Why the vote of a server that is looking for a leader does not count.
     pub(super) fn why_ignored(&self, members: &Members, n: &Notification) -> Option<&'static str> {
         // Without a trusted database we do not vote, but wait until the other voters have an established leader.
         if self.is_voter(members) && self.own_state.zxid < 0 {
@@ -623,8 +606,7 @@ impl Election {
         self.count(ctx);
     }
 
-    /// Handles the vote of a server that has found its leader. We join that leader if a quorum supports it and it says
-    /// itself that it leads.
+    /// Handles the vote of a server that has a leader. We join it if a quorum supports it and it confirms that it leads.
     fn on_elected_elsewhere(&mut self, ctx: &mut ElectionCtx<'_>, from: Sid, n: &Notification) {
         if !self.may_be_followed(ctx.members, n.leader) {
             return;
@@ -656,8 +638,7 @@ impl Election {
         votes.iter().filter(|(_, h)| with.agrees(h)).map(|(sid, _)| *sid).collect()
     }
 
-    /// Whether these servers are enough to follow an established leader. To follow the wrong one does no harm, so a majority
-    /// by any list will do.
+    /// Whether these servers suffice to follow an established leader: a majority by any list, since a mistake is harmless.
     fn is_led(&self, members: &Members, leader: Sid, followers: &BTreeSet<Sid>) -> bool {
         if leader == self.setup.me {
             return members.quorum().is_quorum(followers.iter().copied());
@@ -675,7 +656,7 @@ impl Election {
         members.quorum().is_quorum(all()) || heard.is_some_and(|heard| heard.is_quorum(all()))
     }
 
-    /// Whether the leader of this vote really leads (the original's `checkLeader`). Another server must have said so
+    /// Whether the leader of this vote really leads (Apache ZooKeeper's `checkLeader`). Another server must have said so
     /// itself. We lead only in our own round and with a trusted database: servers may still follow us from before we
     /// lost our disk and restarted.
     fn is_confirmed(&self, votes: &BTreeMap<Sid, ReceivedVote>, received: &ReceivedVote) -> bool {
@@ -725,7 +706,6 @@ impl Election {
         ctx.out.push(ElectionAction::Elected(leader));
     }
 
-    /// Does what is due: ends waits, repeats notifications, tries missing links again.
     pub(super) fn on_tick(&mut self, ctx: &mut ElectionCtx<'_>) {
         if !self.looking {
             return;
@@ -751,7 +731,6 @@ impl Election {
         }
     }
 
-    /// When to call `on_tick` next.
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         if !self.looking {
             return None;
@@ -761,7 +740,6 @@ impl Election {
         Some(times.into_iter().flatten().fold(self.resend_at, Millis::min))
     }
 
-    /// The vote to answer with once the election is over.
     pub(super) fn vote(&self) -> Vote {
         self.vote
     }

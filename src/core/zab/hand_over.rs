@@ -1,8 +1,9 @@
-//! A planned change of the leader, without an election.
+//! Leadership transfer: a planned change of the leader, without an election.
 //!
-//! The leader takes no new writes until its successor has everything on disk and all of it is committed. Then it names the
-//! successor to all zkctl learners in broadcast, and they join that server at once. Safety does not depend on any of this: the
-//! successor needs the promises of a quorum, as after an election. If it does not serve soon, an ordinary election follows.
+//! The leader takes no new writes until its successor has everything on disk and all of it is committed. Then it names
+//! the successor to all zkctl learners in broadcast, which join it at once. Safety does not depend on this: the
+//! successor needs the promises of a quorum, as after an election. If it does not serve soon, an ordinary election
+//! follows.
 
 use super::action::{Action, Service};
 use super::election::next_round;
@@ -16,19 +17,19 @@ use zkctl_proto::time::Millis;
 const TAKE_OVER_MS: u64 = 1000;
 
 impl Zab {
-    /// Hands leadership over to server `to`, or to any that can lead. Until it has all txns, this server must not propose.
-    /// `Action::Serve(Service::Changing)` follows, or `Action::StaysLeader`.
+    /// Transfers leadership to `to`, or to any server that can lead. Until that has all txns, this server must not
+    /// propose. `Action::Serve(Service::Changing)` follows, or `Action::StaysLeader`.
     ///
     /// # Errors
-    /// Why there is no hand-over.
+    /// Why the transfer cannot begin.
     pub fn hand_over(&mut self, now: Millis, to: Option<Sid>, out: &mut Vec<Action>) -> Result<(), String> {
         self.begin_hand_over(now, to, false, out)
     }
 
-    /// The same to any server that can lead, since this one is about to stop.
+    /// Transfers leadership to any server that can lead, since this one is about to stop.
     ///
     /// # Errors
-    /// Why there is no hand-over. The others may have no majority without this server.
+    /// Why the transfer cannot begin. The others may have no majority without this server.
     pub fn hand_over_to_stop(&mut self, now: Millis, out: &mut Vec<Action>) -> Result<(), String> {
         self.begin_hand_over(now, None, true, out)
     }
@@ -52,12 +53,10 @@ impl Zab {
         Ok(())
     }
 
-    /// Whether this leader waits for its successor to have all txns.
     pub fn is_handing_over(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.has_successor())
     }
 
-    /// Goes on with a hand-over, if there is one.
     pub(super) fn check_successor(&mut self, now: Millis, out: &mut Vec<Action>) -> NextRole {
         let round = next_round(self.election.round());
         let Role::Leading(leader) = &mut self.role else { return NextRole::Same };
@@ -74,7 +73,7 @@ impl Zab {
         self.begin_election(now, out);
     }
 
-    /// Whether this server can do what the appointment wants of it.
+    /// Whether this server can take the role that the appointment gives it.
     fn can_follow(&self, appointment: &Appointment) -> bool {
         let shared = &self.shared;
         let leads = appointment.leader == shared.cfg.me;
@@ -85,7 +84,7 @@ impl Zab {
                 && shared.durable >= appointment.last)
     }
 
-    /// Takes the appointed leader for elected. False if there is none, or if it cannot be.
+    /// Treats the appointed leader as elected. False if there is none, or if this server cannot follow it.
     pub(super) fn take_appointed(&mut self, now: Millis, out: &mut Vec<Action>) -> bool {
         let Some(appointment) = self.appointment.take().filter(|a| self.can_follow(a)) else { return false };
         self.role = Role::Looking;

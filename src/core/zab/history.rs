@@ -9,25 +9,20 @@ use std::collections::VecDeque;
 use zkctl_proto::limits;
 use zkctl_proto::zxid::Zxid;
 
-/// A txn with its zxid. The same bytes are written to the log, sent to the peers and applied.
+/// A txn. The same bytes are written to the log, sent to the peers and applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// The same as in the header inside `bytes`.
     pub zxid: Zxid,
     /// TxnHeader and txn, and a TxnDigest if there is one.
     pub bytes: Bytes,
 }
 
-/// A proposal was refused because it does not follow the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// The last accepted zxid.
     pub after: Zxid,
-    /// The zxid of the refused proposal.
     pub got: Zxid,
 }
 
-/// The accepted txns, the most recent ones in memory.
 #[derive(Clone, Debug)]
 pub struct History {
     window: VecDeque<Proposal>,
@@ -53,7 +48,6 @@ impl History {
         History { window, window_bytes, window_max, base, last, delivered: last }
     }
 
-    /// Changes how many delivered txns stay in memory, and how many bytes of them.
     #[must_use]
     pub fn with_window(mut self, window_max: (usize, usize)) -> History {
         self.window_max = window_max;
@@ -61,7 +55,6 @@ impl History {
         self
     }
 
-    /// The last accepted zxid.
     pub fn last(&self) -> Zxid {
         self.last
     }
@@ -76,7 +69,6 @@ impl History {
         self.base
     }
 
-    /// Size of the txns in memory.
     pub fn window_bytes(&self) -> usize {
         self.window_bytes
     }
@@ -90,8 +82,7 @@ impl History {
         }
     }
 
-    /// Accepts the next proposal; fails if a counter is skipped before it. Returns `Ok(false)`, and changes nothing, if
-    /// it is the last accepted one again.
+    /// Accepts the next proposal; fails if a counter is skipped. `Ok(false)`, and no change, if it is the last one again.
     pub fn accept(&mut self, proposal: Proposal) -> Result<bool, Gap> {
         if proposal.zxid != self.last && !Self::follows(self.last, proposal.zxid) {
             return Err(Gap { after: self.last, got: proposal.zxid });
@@ -113,15 +104,13 @@ impl History {
         Ok(true)
     }
 
-    /// The txns after `after`, in order. Panics if they are no longer all in memory, that is, if `after` is below
-    /// `base`.
+    /// The txns after `after`, in order. Panics if `after` is below `base`.
     pub fn behind(&self, after: Zxid) -> impl Iterator<Item = &Proposal> {
         assert!(after >= self.base, "{after} is no longer in memory (base {})", self.base);
         let from = self.window.partition_point(|p| p.zxid <= after);
         self.window.range(from..)
     }
 
-    /// The txn with this zxid, if it is in memory.
     pub fn get(&self, zxid: Zxid) -> Option<&Proposal> {
         self.window.binary_search_by_key(&zxid, |p| p.zxid).ok().map(|at| &self.window[at])
     }
@@ -190,7 +179,6 @@ impl History {
         true
     }
 
-    /// Starts again from a snapshot with this zxid.
     pub fn restart_at(&mut self, zxid: Zxid) {
         *self = History::recovered(zxid, Vec::new()).with_window(self.window_max);
     }

@@ -26,8 +26,8 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// outstanding, so that writes are not interrupted later (ZOOKEEPER-1277).
 const COUNTER_RESERVE_SHARE: u32 = 16;
 
-/// How long a server leads before it may hand over for lack of disk space, in ticks. An election may choose a server
-/// with little space, and another one must not follow at once.
+/// How long a server leads before it may step down for lack of disk space, in ticks: an election may choose a server
+/// with little space, and the next one must not follow at once.
 const LEADING_TICKS_MIN: u64 = 4;
 
 /// How far a new leader's epoch follows the promises that voters claim, beyond its own promise. Each failed election
@@ -50,7 +50,6 @@ enum Phase {
 }
 
 impl Phase {
-    /// For the log: what the leader was doing.
     fn text(self) -> &'static str {
         match self {
             Phase::Discovery => "waiting for followers",
@@ -62,7 +61,6 @@ impl Phase {
     }
 }
 
-/// A check whether a quorum still follows this leader.
 #[derive(Debug)]
 struct LeadershipCheck {
     id: u64,
@@ -74,7 +72,6 @@ struct LeadershipCheck {
     learner: Option<LinkId>,
 }
 
-/// The state of a server while it leads.
 #[derive(Debug)]
 pub(super) struct Leader {
     phase: Phase,
@@ -86,20 +83,17 @@ pub(super) struct Leader {
     checks: VecDeque<LeadershipCheck>,
     next_check_id: u64,
     pinged_this_turn: bool,
-    /// Too few voters have disk space for more writes, or we are handing over.
+    /// Too few voters have disk space for more writes, or leadership is being transferred.
     refuses_writes: bool,
     /// Our disk has little space, and another voter has more: we step down as soon as everything proposed is committed.
     handing_over: bool,
-    /// We do not hand over before this time.
+    /// No leadership transfer for disk space begins before this time.
     hand_over_from: Millis,
-    /// Since when another voter has had more disk space.
     better_candidate_since: Option<Millis>,
-    /// Who is to lead next, as soon as it has everything.
     successor: Option<Successor>,
 }
 
 impl Leader {
-    /// Opens the quorum port and waits for learners.
     pub(super) fn begin(ctx: &mut Ctx<'_>) -> (Leader, NextRole) {
         assert_eq!(ctx.shared.database, DatabaseState::Trusted, "who may have lost something does not lead");
         ctx.out.push(Action::Listen(LearnerPort::Quorum));
@@ -169,14 +163,12 @@ impl Leader {
         (followers, voting, active().count() - followers)
     }
 
-    /// Closes the quorum port and all learners' links. The caller begins an election.
     pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
         self.learners.end(ctx, reason);
         ctx.out.push(Action::StopListening);
     }
 
-    /// Begins an election at once if the quorum is lost: nothing can be committed, and the followers that have left may
-    /// be waiting for an election already.
+    /// Begins an election at once if the quorum is lost: the followers that have left may be waiting for one already.
     pub(super) fn on_link_down(&mut self, ctx: &mut Ctx<'_>, link: LinkId) -> NextRole {
         self.learners.on_link_down(ctx, link);
         let quorum = ctx.shared.members.quorum();
@@ -188,7 +180,6 @@ impl Leader {
         self.check_disk_space(ctx)
     }
 
-    /// The servers that have joined as followers, or are doing so.
     pub(super) fn followers(&self) -> impl Iterator<Item = Sid> {
         let known =
             self.learners.by_link.values().filter(|l| l.stage != Stage::Silent && l.kind == Kind::Follower);
@@ -204,7 +195,6 @@ impl Leader {
         }
     }
 
-    /// This server, and the followers for whose stage `has_stage` is true.
     fn us_and_followers<'a>(
         &'a self,
         ctx: &Ctx<'_>,
@@ -399,8 +389,7 @@ impl Leader {
         NextRole::Same
     }
 
-    /// Begins a check that a quorum still follows this leader, and returns the id of the check. `learner` gets a SYNC
-    /// when it succeeds.
+    /// Begins a check that a quorum still follows, and returns its id. `learner` gets a SYNC when it succeeds.
     pub(super) fn check_leadership(&mut self, ctx: &mut Ctx<'_>, learner: Option<LinkId>) -> u64 {
         let id = self.next_check_id;
         self.next_check_id += 1;
@@ -426,9 +415,8 @@ impl Leader {
 
     fn confirm_checks(&mut self, ctx: &mut Ctx<'_>) {
         while let Some(check) = self.checks.front() {
-            // A follower that has joined since the check began was first pinged after that, so its first answer counts.
-            // If only the earlier followers counted, a check could wait for ever after they reconnect, and block all
-            // later ones.
+            // A follower that joined after the check began was first pinged after that, so its first answer counts.
+            // Otherwise a check could wait for ever after followers reconnect, and block all later ones.
             let asked = |link| check.pings.get(link).copied().unwrap_or(1);
             let followers = self.learners.by_link.iter().filter(|(_, l)| l.kind == Kind::Follower);
             let confirmed = followers.filter(|(link, l)| l.pongs >= asked(*link)).map(|(_, l)| l.sid);
@@ -497,7 +485,7 @@ impl Leader {
         self.check_disk_space(ctx)
     }
 
-    /// Compares the free disk space of the voters in broadcast. Hands over, refuses writes or closes links accordingly.
+    /// Compares the voters' free disk space, and transfers leadership, refuses writes or closes links accordingly.
     pub(super) fn check_disk_space(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
         if self.phase != Phase::Broadcast {
             return NextRole::Same;
@@ -517,8 +505,7 @@ impl Leader {
         let decision = disk_space::decide(shared.cfg.me, shared.disk_space, &voters, shared.members.quorum());
         let better_candidate_since =
             decision.better_leader.map(|_| self.better_candidate_since.unwrap_or(ctx.now));
-        // When all disks fill up or are emptied at the same time, the reports arrive one after the other. Do not hand
-        // over before each server has measured its disk and reported the result.
+        // When all disks fill up or empty at once, their reports arrive one by one. Wait for all before a transfer.
         let reports_ms = limits::DISK_SPACE_EVERY_MS + ctx.shared.cfg.tick_ms;
         let reports_are_current = better_candidate_since.is_some_and(|since| ctx.now >= since + reports_ms);
         self.better_candidate_since = better_candidate_since;

@@ -1,6 +1,6 @@
 //! Discovery, synchronization and broadcast on the side of a follower or observer.
 //!
-//! The order of writes is enforced here, because most data-loss bugs of the original broke it: first the history is on
+//! The order of writes is enforced here, because most data-loss bugs of Apache ZooKeeper broke it: first the history is on
 //! disk, then currentEpoch, and only then NEWLEADER is acknowledged (ZOOKEEPER-3911, -4643, -4646, -4785).
 
 use super::action::{Action, LearnerPort, Reloaded, Service};
@@ -22,7 +22,7 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// may be about to open its port.
 const DIAL_RETRY_MS: [u64; 5] = [5, 10, 20, 50, 100];
 
-/// The same after a hand-over: the next leader opens its port at this moment, and clients wait.
+/// The same after a leadership transfer: the next leader is opening its port, and clients wait.
 const HANDED_OVER_RETRY_MS: [u64; 8] = [1, 1, 1, 1, 2, 5, 10, 20];
 
 /// How long to wait before connecting again to a leader whose epoch was below our promise, in milliseconds.
@@ -60,7 +60,6 @@ fn unexpected(message: &Message, phase: Phase) -> String {
 }
 
 impl Phase {
-    /// For the log: what this server was doing.
     fn text(self) -> &'static str {
         match self {
             Phase::Dialling => "connecting to it",
@@ -75,7 +74,6 @@ impl Phase {
     }
 }
 
-/// The state of a server while it joins and follows a leader.
 #[derive(Debug)]
 pub(super) struct Learner {
     leader: Sid,
@@ -89,17 +87,13 @@ pub(super) struct Learner {
     link: Option<LinkId>,
     phase: Phase,
     epoch: Epoch,
-    /// Whether this server has promised the epoch to this leader. A promise made before, perhaps to another leader, must
-    /// not count twice.
+    /// Whether the epoch was promised to this leader. An earlier promise, perhaps to another one, must not count twice.
     promises_now: bool,
     leader_is_zkctl: bool,
     /// The leader got more time, because this server was suspended.
     is_forgiven: bool,
-    /// Since when this server has been in broadcast.
     active_since: Option<Millis>,
-    /// The last zxid that is known to be committed.
     committed: Zxid,
-    /// The last zxid acknowledged to the leader.
     acked: Zxid,
     /// When to leave the leader, unless it sends something before.
     deadline: Millis,
@@ -109,15 +103,13 @@ pub(super) struct Learner {
     held_messages: VecDeque<Message>,
     /// Replies to syncs, each with the zxid that must be delivered before it is passed on.
     syncs: VecDeque<(Zxid, Message)>,
-    /// The zxid of the snapshot received in this synchronization. An Apache leader may send txns again that it
-    /// contains.
+    /// Zxid of the snapshot received in this synchronization. An Apache leader may resend txns that it contains.
     snapshot_zxid: Zxid,
     /// The leader's member lists from SNAP or NEWLEADER. The list of an Apache leader counts from UPTODATE on.
     member_list: String,
 }
 
 impl Learner {
-    /// Connects to `leader`, after a wait if earlier attempts to join it have failed.
     pub(super) fn begin(ctx: &mut Ctx<'_>, leader: Sid) -> Learner {
         if ctx.shared.failed_joins.leader != leader {
             ctx.shared.failed_joins = FailedJoins::none(leader);
@@ -164,7 +156,6 @@ impl Learner {
         ctx.out.push(Action::Dial { to, port });
     }
 
-    /// The server that this one is connected to, or connects to: the leader, or an observer master.
     pub(super) fn source(&self) -> Sid {
         self.source
     }
@@ -177,7 +168,6 @@ impl Learner {
         self.leader
     }
 
-    /// Closes the link to the leader, and connects to it again at once.
     fn rejoin(&mut self, ctx: &mut Ctx<'_>, votes: bool, reason: String) -> NextRole {
         if let Some(link) = self.link {
             ctx.close(link, reason.as_str());
@@ -187,7 +177,6 @@ impl Learner {
         NextRole::Same
     }
 
-    /// Closes the link to the leader. The caller begins an election.
     pub(super) fn end(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         self.end_observers(ctx, reason);
         let Some(link) = self.link else { return };
@@ -200,27 +189,22 @@ impl Learner {
         };
     }
 
-    /// Whether this server has joined as a follower, not as an observer.
     pub(super) fn votes(&self) -> bool {
         self.votes
     }
 
-    /// Whether `link` is the link to the leader.
     pub(super) fn has(&self, link: LinkId) -> bool {
         self.link == Some(link)
     }
 
-    /// Whether there is no link to the leader yet.
     pub(super) fn is_dialling(&self) -> bool {
         self.phase == Phase::Dialling
     }
 
-    /// Whether this server is in broadcast.
     pub(super) fn is_active(&self) -> bool {
         self.phase == Phase::Active
     }
 
-    /// Whether the database is being replaced, or read back from disk.
     pub(super) fn replaces_database(&self) -> bool {
         matches!(self.phase, Phase::Loading(_) | Phase::Reloading)
     }
@@ -298,7 +282,7 @@ impl Learner {
         let cfg = &ctx.shared.cfg;
         match self.phase {
             Phase::Active if self.leader_is_zkctl => cfg.leader_silence(),
-            // Apache's leaders say little, and their collectors may stop them for a while.
+            // Apache leaders send little, and garbage collection may pause them.
             Phase::Active => ("syncLimit", cfg.sync_ms()),
             Phase::Dialling => ("connectToLearnerMasterLimit", cfg.connect_ms()),
             _ => ("initLimit", cfg.init_ms()),
@@ -488,8 +472,7 @@ impl Learner {
             return self.rejoin_after_trunc(ctx, to);
         }
         let is_held = ctx.shared.history.at_or_before(to) == Some(to);
-        // If the txn to keep is not in memory, it is looked up in the log, which stays unchanged if it is not there
-        // either.
+        // A txn that is not in memory is looked up in the log, which stays unchanged if it lacks the txn too.
         let reload = !(is_held && ctx.shared.history.truncate(to));
         if reload && ctx.shared.missing_trunc_point.is_some_and(|(_, known)| known == to) {
             // The log was read back for an earlier leader that has left since, and does not hold `to`.
@@ -584,8 +567,8 @@ impl Learner {
         ctx.shared.history.restart_at(zxid);
         self.committed = zxid;
         self.snapshot_zxid = zxid;
-        // The lists are written first. A server that ended between the two could not lead with its new database, and the others not
-        // without it.
+        // The lists are written first. After a crash between the two writes, the server could otherwise not lead with
+        // its new database, nor the others without it.
         ctx.adopt_lists(&std::mem::take(&mut self.member_list));
         ctx.skip_reconfigs(members_version);
         let ticket = ctx.shared.begin_write(ctx.now, DiskWrite::Install(zxid));
@@ -741,7 +724,6 @@ impl Learner {
         NextRole::Same
     }
 
-    /// Sends the acknowledgements, and delivers the txns, that have waited for these writes.
     pub(super) fn on_durable(&mut self, ctx: &mut Ctx<'_>, done: &[DiskWrite]) -> NextRole {
         let Some(link) = self.link else { return NextRole::Same };
         if self.phase == Phase::Promising {
@@ -771,8 +753,7 @@ impl Learner {
         ctx.send(link, Message::Ack(self.epoch.first_zxid()));
     }
 
-    /// Acknowledges the txns that are on disk: to a zkctl leader by one ACK for all of them, to an Apache leader one by
-    /// one.
+    /// Acknowledges the txns on disk: by one ACK to a zkctl leader, one by one to an Apache leader.
     fn acknowledge(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let durable = mutant!(ctx.shared.durable, AckBeforeFsync => ctx.shared.history.last());
         if !self.votes || durable <= self.acked {

@@ -21,39 +21,33 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// The learners by their links, and what they may know.
 #[derive(Debug)]
 pub(super) struct Learners {
     pub(super) epoch: Epoch,
-    /// The last txn of which learners are told that it is committed.
+    /// The last txn announced to learners as committed.
     pub(super) committed: Zxid,
-    /// Whether the leader of this epoch is established.
     pub(super) is_established: bool,
     pub(super) by_link: BTreeMap<LinkId, LearnerProgress>,
     next_ping: Millis,
 }
 
 impl Learners {
-    /// No learners yet. Those of `epoch` will be told that everything up to `committed` is committed.
     pub(super) fn new(ctx: &Ctx<'_>, epoch: Epoch, committed: Zxid) -> Learners {
         let next_ping = ctx.now + ctx.shared.cfg.ping_ms();
         Learners { epoch, committed, is_established: false, by_link: BTreeMap::new(), next_ping }
     }
 
-    /// Closes all links.
     pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
         for link in self.by_link.keys() {
             ctx.close(*link, reason);
         }
     }
 
-    /// A learner's link has ended.
     pub(super) fn on_link_down(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.forget(ctx, link, "its connection has ended");
         self.admit_conflicting(ctx, link);
     }
 
-    /// A `sync` of this learner is on its way to the leader.
     pub(super) fn expect_sync(&mut self, link: LinkId) {
         if let Some(learner) = self.by_link.get_mut(&link) {
             learner.syncs.push_back(Zxid::ZERO);
@@ -95,7 +89,6 @@ impl Learners {
         }
     }
 
-    /// The log on disk was searched for the txns that a learner lacks.
     pub(super) fn on_log_searched(&mut self, ctx: &mut Ctx<'_>, link: LinkId, is_usable: bool) {
         if let Some(learner) = self.by_link.get_mut(&link) {
             learner.log_is_usable = Some(is_usable);
@@ -103,7 +96,6 @@ impl Learners {
         }
     }
 
-    /// A learner has acknowledged NEWLEADER.
     pub(super) fn on_synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         if let Some(learner) = self.by_link.get_mut(&link) {
             learner.stage = Stage::Synchronized;
@@ -112,7 +104,6 @@ impl Learners {
         }
     }
 
-    /// Closes the links of silent learners, and sends PINGs when they are due.
     pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) {
         let silent = self.by_link.iter().filter(|(_, l)| ctx.now >= l.deadline).map(|(link, _)| *link);
         for link in silent.collect::<Vec<_>>() {
@@ -139,7 +130,6 @@ impl Learners {
         self.admit_conflicting(ctx, link);
     }
 
-    /// Removes a learner whose link has ended.
     fn forget(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reason: &str) {
         if let Some(learner) = self.by_link.remove(&link).filter(|l| l.stage == Stage::Active) {
             ctx.note(format!("server {} has left: {reason}", learner.sid));
@@ -206,8 +196,8 @@ impl Learners {
         (is_observer && self.by_link.values().filter(is_under_way).count() >= max as usize).then_some(reason)
     }
 
-    /// Whether an Apache learner has txns behind the tree that it would be sent. It does not delete them, and would replay them at
-    /// its next start.
+    /// Whether an Apache learner has txns after the tree that it would get. It would keep them and replay them at its
+    /// next start.
     fn keeps_log_behind_snap(&self, ctx: &Ctx<'_>, link: LinkId) -> bool {
         // Everything that is committed is delivered before the tree is sent.
         let tree = ctx.shared.history.delivered().max(self.committed);
@@ -317,14 +307,12 @@ impl Learners {
         learner.release_commits(ctx, link);
     }
 
-    /// The observers that follow this leader now.
     pub(super) fn observers(&self) -> Vec<Sid> {
         let observers =
             self.by_link.values().filter(|l| l.kind == Kind::Observer && l.stage == Stage::Active);
         observers.map(|l| l.sid).collect()
     }
 
-    /// The number of SYNCs that learners wait for.
     pub(super) fn pending_syncs(&self) -> usize {
         self.by_link.values().map(|l| l.syncs.len()).sum()
     }
@@ -344,7 +332,7 @@ impl Learners {
         }
     }
 
-    /// This server was suspended. What clients have sent to a learner meanwhile is known when that has answered the next PING.
+    /// After this server was suspended: a learner's answer to the next PING tells which clients were active meanwhile.
     pub(super) fn call_roll(&mut self) {
         for learner in self.by_link.values_mut().filter(|l| l.stage == Stage::Active) {
             learner.roll_call = learner.pings + 1;
@@ -355,7 +343,6 @@ impl Learners {
         self.by_link.values().all(|l| l.pongs >= l.roll_call)
     }
 
-    /// Sends a PING with a body. Returns false, and sends nothing, if the learner is not a zkctl server in broadcast.
     pub(super) fn ping_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, touched: Bytes) -> bool {
         let zxid = ctx.shared.history.last().wire();
         let Some(learner) = self.by_link.get_mut(&link).filter(|l| l.zkctl && l.stage == Stage::Active)
@@ -367,14 +354,13 @@ impl Learners {
         true
     }
 
-    /// Closes a learner's link, unless it has ended already.
     pub(super) fn disconnect(&mut self, ctx: &mut Ctx<'_>, link: LinkId, why: &str) {
         if self.has(link) {
             self.drop(ctx, link, why);
         }
     }
 
-    /// Everything up to `upto` is committed: tells the learners. `next_leader` names the one to follow after a reconfig.
+    /// Announces the commit of everything up to `upto`. `next_leader` names the one to follow after a reconfig.
     pub(super) fn commit_to(
         &mut self,
         ctx: &mut Ctx<'_>,

@@ -9,10 +9,8 @@ use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Zxid;
 
-/// The member lists of an ensemble, as its servers store them and tell each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberLists {
-    /// The list that was decided last.
     pub decided: MemberList,
     /// During a reconfig the new list. Its version is the zxid of the reconfig.
     pub proposed: Option<MemberList>,
@@ -23,7 +21,6 @@ impl MemberLists {
         self.proposed.as_ref().unwrap_or(&self.decided)
     }
 
-    /// Whether a reconfig has made one of the lists.
     pub(super) fn has_reconfig(&self) -> bool {
         self.newest().is_from_reconfig()
     }
@@ -38,7 +35,6 @@ impl MemberLists {
         Majority::of([&self.decided].into_iter().chain(&self.proposed))
     }
 
-    /// Whether one of the lists has this server.
     pub(super) fn names(&self, sid: Sid) -> bool {
         self.find(sid).is_some()
     }
@@ -57,7 +53,6 @@ impl MemberLists {
         text
     }
 
-    /// Reads what `to_text` has written. `None` if the text is no member list.
     pub fn from_text(text: &str) -> Option<MemberLists> {
         let list = |text| {
             let list = MemberList::from_dynamic_text("", text).ok();
@@ -73,11 +68,9 @@ impl MemberLists {
 /// zoo.cfg has other members than the ensemble has decided on, and was changed after that decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersDiffer {
-    /// The list that the ensemble has decided on.
     pub decided: MemberList,
 }
 
-/// The member lists that this server goes by.
 #[derive(Clone, Debug)]
 pub struct Members {
     lists: MemberLists,
@@ -86,12 +79,10 @@ pub struct Members {
     me: Option<Sid>,
     /// The list in zoo.cfg. It names this server also when a reconfig has removed it.
     configured: MemberList,
-    /// Checksums of lists that later ones have replaced. If zoo.cfg has one of them, nobody has changed it by hand.
+    /// Checksums of replaced lists. If zoo.cfg has one of them, it was not edited by hand.
     replaced: Vec<u32>,
-    /// Whether there is an oracle for two voters.
     pub(super) has_oracle: bool,
-    /// A snapshot has brought this server past reconfigs, and no leader has told it the lists yet. It must not lead: it
-    /// does not know whom to ask.
+    /// A snapshot has skipped reconfigs, and no leader has sent the lists yet. The server must not lead without its voters.
     is_outdated: bool,
     /// Later lists that another server has named in an election, and whether this election goes by them too.
     heard: Option<(MemberLists, Majority)>,
@@ -99,7 +90,6 @@ pub struct Members {
 }
 
 impl Members {
-    /// The members of a list from zoo.cfg.
     pub fn new(list: MemberList) -> Members {
         let lists = MemberLists { decided: list.clone(), proposed: None };
         let quorum = lists.quorum();
@@ -129,7 +119,7 @@ impl Members {
         let mut members = Members { me: Some(me), ..Members::new(configured) };
         let Some(stored) = stored else { return Ok(members) };
         let Some(stored) = Stored::parse(stored) else {
-            // The file was damaged. Without it, zoo.cfg is right only if there was no reconfig since.
+            // The file was corrupt. Without it, zoo.cfg is right only if there was no reconfig since.
             members.skip_to(in_tree);
             return Ok(members);
         };
@@ -163,7 +153,6 @@ impl Members {
         Ok(members)
     }
 
-    /// The same members, of which an oracle may let one of two decide alone.
     #[must_use]
     pub fn with_oracle(self, has_oracle: bool) -> Members {
         Members { has_oracle, ..self }
@@ -193,22 +182,18 @@ impl Members {
         self.heard.take_if(|(heard, _)| heard.order() <= self.lists.order());
     }
 
-    /// The decided list.
     pub fn list(&self) -> &MemberList {
         &self.lists.decided
     }
 
-    /// The new list, during a reconfig.
     pub fn proposed(&self) -> Option<&MemberList> {
         self.lists.proposed.as_ref()
     }
 
-    /// The decided list and the new one.
     pub fn lists(&self) -> &MemberLists {
         &self.lists
     }
 
-    /// The version of the new list, or else of the decided one.
     pub(super) fn newest_version(&self) -> u64 {
         self.lists.newest().version
     }
@@ -218,7 +203,6 @@ impl Members {
         self.lists.has_reconfig()
     }
 
-    /// Which servers decide.
     pub fn quorum(&self) -> &Majority {
         &self.quorum
     }
@@ -230,7 +214,6 @@ impl Members {
         self.lists.find(sid).or_else(heard).or_else(|| self.configured.get(sid).filter(|_| is_configured))
     }
 
-    /// Whether this server lacks the lists that belong to its database.
     pub fn is_outdated(&self) -> bool {
         self.is_outdated
     }
@@ -310,17 +293,15 @@ impl Members {
         }
     }
 
-    /// Elections go by our own lists alone.
     pub(super) fn go_by_own(&mut self) {
         self.goes_by_heard = false;
     }
 
-    /// Elections go by the lists that other servers have named, or if they did so, by our own again.
+    /// Toggles elections between our own lists and those that other servers have named.
     pub(super) fn change_turn(&mut self) {
         self.goes_by_heard = !self.goes_by_heard;
     }
 
-    /// Whether other servers have named later lists than ours.
     pub(super) fn has_heard(&self) -> bool {
         self.heard.is_some()
     }
@@ -335,14 +316,12 @@ impl Members {
         self.has_reconfig() || self.heard_quorum().is_some()
     }
 
-    /// The voters, also by the lists that this election goes by.
     pub(super) fn electors(&self) -> BTreeSet<Sid> {
         let heard = self.heard_quorum().into_iter().flat_map(|heard| heard.voters());
         self.quorum.voters().iter().chain(heard).copied().collect()
     }
 
-    /// The servers that an election asks. Whoever lacks the lists asks everybody it knows: the voters by its own lists may be
-    /// gone.
+    /// The servers that an election asks. Without the lists, that is all known ones: our own voters may be gone.
     pub(super) fn asked(&self) -> BTreeSet<Sid> {
         let mut asked = self.electors();
         if self.is_outdated {
@@ -367,13 +346,11 @@ fn checksum(list: &MemberList) -> u32 {
     crc32fast::hash(list.to_dynamic_text().as_bytes())
 }
 
-/// How many replaced lists are remembered.
 const REPLACED_MAX: usize = 100;
 
 /// Follows the checksums in what is stored.
 const OUTDATED: &str = " outdated";
 
-/// What `Members::to_stored` wrote.
 struct Stored {
     /// Checksums of the list in zoo.cfg and of lists that were decided before.
     replaced: Vec<u32>,
@@ -401,7 +378,6 @@ mod tests {
     use super::*;
     use zkctl_proto::config::Role;
 
-    /// A list of voters at hosts of this name.
     fn list(host: &str, voters: &[i64], version: u64) -> MemberList {
         let line = |n: &i64| format!("server.{n}={host}{n}:2182:2183\n");
         let text: String = voters.iter().map(line).collect();
@@ -428,8 +404,8 @@ mod tests {
         assert_eq!(later.find(Sid(1)).unwrap().sid, Sid(1), "it finds itself");
     }
 
-    /// Seed 3394 of the simulator, QuorumDurability: a learner that was still synchronising received three reconfigs. With the
-    /// voters before the first and after the last one, it led without the others.
+    /// Seed 3394 of the simulator, QuorumDurability: a learner that was still synchronizing received three reconfigs.
+    /// With the voters before the first and after the last one, it led without the others.
     #[test]
     fn the_next_reconfig_shows_that_the_last_one_is_decided() {
         let mut members = Members::new(list("zk", &[1, 2, 3], 0));

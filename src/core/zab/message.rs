@@ -12,29 +12,17 @@ use zkctl_proto::wire::quorum::{self, LearnerInfo, QuorumPacket, kind};
 use zkctl_proto::wire::txn::TxnRecord;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-/// A message between a leader and a learner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// FOLLOWERINFO or OBSERVERINFO: the learner wants to join.
-    Info {
-        /// The last epoch that the learner has promised.
-        accepted_epoch: Epoch,
-        info: LearnerInfo,
-        /// Whether this is OBSERVERINFO.
-        observer: bool,
-    },
+    Info { accepted_epoch: Epoch, info: LearnerInfo, observer: bool },
     /// LEADERINFO: the epoch that the learner is to promise.
-    LeaderInfo {
-        epoch: Epoch,
-        /// Whether the leader is a zkctl server.
-        zkctl: bool,
-    },
+    LeaderInfo { epoch: Epoch, zkctl: bool },
     /// ACKEPOCH: the learner has promised the epoch.
     AckEpoch {
         /// The learner's last zxid on disk; `None` (-1) if its database is not trusted.
         last: Option<Zxid>,
-        /// The learner's `currentEpoch`; `None` (-1) if it had promised this epoch before, so that the promise does not
-        /// count again.
+        /// The learner's `currentEpoch`; `None` (-1) if it had promised this epoch before, which must not count twice.
         current_epoch: Option<Epoch>,
     },
     /// DIFF: the learner's txns are a prefix of the leader's. With the leader's last committed zxid.
@@ -71,11 +59,7 @@ pub enum Message {
     /// INFORM: a committed txn, for an observer.
     Inform(Proposal),
     /// INFORMANDACTIVATE: a committed reconfig, for an observer.
-    InformAndActivate {
-        reconfig: Proposal,
-        /// Who leads from now on.
-        leader: Sid,
-    },
+    InformAndActivate { reconfig: Proposal, leader: Sid },
     /// PING from the leader, or a learner's answer.
     Ping {
         /// The learner's answer repeats the leader's.
@@ -97,14 +81,10 @@ pub enum Message {
         observer: Option<Sid>,
     },
     /// REVALIDATE, as request or reply.
-    Revalidate {
-        body: Bytes,
-        /// As in `Request`.
-        observer: Option<Sid>,
-    },
+    Revalidate { body: Bytes, observer: Option<Sid> },
     /// SYNC: the reply to a sync. The txns up to this one were proposed before the sync; zero from an Apache leader.
     Sync(Zxid),
-    /// Between zkctl servers: the leader's last word. Another server leads from now on.
+    /// Leadership transfer, between zkctl servers: the old leader's last message.
     HandOver(Appointment),
 }
 
@@ -116,8 +96,7 @@ fn zxid_of(packet: &QuorumPacket<'_>) -> Result<Zxid, Error> {
     Zxid::from_wire(packet.zxid).ok_or(Error::Value { field: "zxid", value: packet.zxid })
 }
 
-/// Refuses bytes that are not a valid txn, which could not be read back from the log, and a txn whose header has
-/// another zxid than the packet.
+/// Refuses an invalid txn, which could not be read back from the log, and one whose zxid is not the packet's.
 fn proposal_of(packet: &QuorumPacket<'_>) -> Result<Proposal, Error> {
     txn_of(packet, packet.data.ok_or(Error::Length(-1))?)
 }
@@ -184,12 +163,10 @@ fn request_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
 }
 
 impl Message {
-    /// Decodes the first message in `bytes`, with a body of at most `body_max` bytes. Returns it and its length in
-    /// bytes.
+    /// Decodes the first message, whose body has at most `body_max` bytes. Returns it and its length in bytes.
     pub fn decode(bytes: &[u8], body_max: usize) -> Result<(Message, usize), Error> {
         let (packet, used) = quorum::decode(bytes, body_max)?;
-        // The packet is complete, so a body that is too short is invalid. `Error::Short` would make the caller wait for
-        // more.
+        // The packet is complete, so a short body is invalid. `Error::Short` would make the caller wait for more.
         match Message::of(&packet) {
             Err(Error::Short(_)) => Err(Error::Value { field: "packet body", value: packet.kind.into() }),
             message => Ok((message?, used)),
@@ -232,7 +209,6 @@ impl Message {
         })
     }
 
-    /// Name of the packet, as in the protocol.
     pub fn name(&self) -> &'static str {
         match self {
             Message::Info { observer: false, .. } => "FOLLOWERINFO",
@@ -258,7 +234,6 @@ impl Message {
         }
     }
 
-    /// Appends the encoded packet to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut put = |kind: i32, zxid: i64, data: Option<&[u8]>| {
             quorum::encode(out, &QuorumPacket { kind, zxid, data, auth: &[] });

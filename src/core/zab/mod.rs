@@ -63,7 +63,6 @@ enum Role {
 }
 
 impl Role {
-    /// The servers that learn from this one.
     fn learners(&mut self) -> Option<&mut Learners> {
         match self {
             Role::Leading(leader) => Some(&mut leader.learners),
@@ -84,7 +83,6 @@ impl Role {
     }
 }
 
-/// The protocol state of one server.
 #[derive(Debug)]
 pub struct Zab {
     shared: Shared,
@@ -94,15 +92,12 @@ pub struct Zab {
     serving: bool,
     stopped: bool,
     backoff: DiskFullBackoff,
-    /// When to report next which voters an election is waiting for.
     report_missing_at: Millis,
-    /// When to begin or to cease to go by the member lists that other servers have named.
+    /// When to switch between our own member lists and those that other servers have named.
     change_lists_at: Millis,
     /// Who leads next, while this server still waits for its disk.
     appointment: Option<Appointment>,
-    /// Until when an appointed leader must serve.
     take_over_until: Option<Millis>,
-    /// When this server began to look for a leader.
     looking_since: Millis,
     /// Until when the oracle lets this server decide without the other voter.
     approved_until: Option<Millis>,
@@ -111,16 +106,15 @@ pub struct Zab {
 /// An election reports the voters it is waiting for: first after this long, then at this interval, in milliseconds.
 const REPORT_MISSING_MS: (u64, u64) = (1000, 10_000);
 
-/// How long a server looks for a leader by its own member lists, in milliseconds. If others have named later ones, it may have
-/// missed a reconfig: then it goes by those for some turns, then by its own for one, and so on. The others may be wrong, or
-/// strangers.
+/// How long a server looks for a leader by its own member lists, in milliseconds. If others have named later ones, it
+/// may have missed a reconfig, and alternates between both: those peers may be wrong, or unauthenticated.
 const LISTS_TURN_MS: u64 = 2000;
 
 /// More than one: two servers that missed the same reconfig may be needed at once, and have begun at any time.
 const TURNS_BY_HEARD_LISTS: u64 = 3;
 
 impl Zab {
-    /// Starts from what recovery found on the disk. Nothing happens before `start`.
+    /// Nothing happens before `start`.
     pub fn new(config: Config, members: Members, recovered: Recovered) -> Zab {
         let setup =
             Setup { me: config.me, finalize_wait_ms: config.finalize_wait_ms, resend_ms: config.resend_ms };
@@ -141,7 +135,6 @@ impl Zab {
         }
     }
 
-    /// Begins an election, or serves at once when standalone.
     pub fn start(&mut self, now: Millis, out: &mut Vec<Action>) {
         self.change_lists_at = now + LISTS_TURN_MS;
         if !self.shared.cfg.standalone {
@@ -157,7 +150,6 @@ impl Zab {
         }
     }
 
-    /// Handles one input and appends the actions that follow from it.
     pub fn handle(&mut self, now: Millis, input: Input, out: &mut Vec<Action>) {
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         let next = match input {
@@ -241,7 +233,7 @@ impl Zab {
                 let next = learner.on_message(&mut ctx, link, message);
                 let is_replaced = learner.replaces_database();
                 if is_replaced && self.take_over_deadline().is_some() {
-                    // Clients are still connected after a hand-over, and could miss events.
+                    // Clients are still connected after a leadership transfer, and could miss events.
                     self.serve(Service::Down, out);
                 }
                 next
@@ -295,7 +287,6 @@ impl Zab {
         self.begin_election(now, out);
     }
 
-    /// Closes the links of the current role.
     fn leave_role(&mut self, now: Millis, reason: &str, out: &mut Vec<Action>) {
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         match &mut self.role {
@@ -329,7 +320,7 @@ impl Zab {
         self.run_election(now, out, |election, ctx| election.begin(ctx, own_state));
     }
 
-    /// Leaves the ensemble for good, because the server stops.
+    /// Leaves the ensemble permanently, because the server stops.
     pub fn stop(&mut self, now: Millis, out: &mut Vec<Action>) {
         self.stopped = true;
         self.election.end();
@@ -338,7 +329,6 @@ impl Zab {
         }
     }
 
-    /// Calls `run` on the election and carries out the actions it returns.
     fn run_election(
         &mut self,
         now: Millis,
@@ -438,8 +428,7 @@ impl Zab {
             _ => NextRole::Same,
         };
         self.change_role(now, next, out);
-        // A follower counts as connected while either its election link or its quorum link is up. The election link may
-        // have ended first, so check again.
+        // A follower counts as connected while either of its links is up, and the election link may have ended first.
         self.check_election_result(now, out);
     }
 
@@ -473,8 +462,8 @@ impl Zab {
             Role::Standalone => {
                 let durable = ctx.shared.durable;
                 ctx.deliver(durable);
-                // A new epoch: currentEpoch must follow. Apache's server refuses to start in an ensemble when its log
-                // is ahead of currentEpoch.
+                // currentEpoch must follow a new epoch: an Apache server does not start in an ensemble if its log is
+                // ahead of it.
                 let entered = done
                     .iter()
                     .find_map(|w| if let DiskWrite::AcceptedEpoch(e) = w { Some(*e) } else { None });
@@ -524,7 +513,6 @@ impl Zab {
         }
     }
 
-    /// When to cease to wait for an appointed leader.
     fn take_over_deadline(&self) -> Option<Millis> {
         self.take_over_until.filter(|_| !self.is_in_broadcast())
     }
@@ -644,8 +632,7 @@ impl Zab {
 
     /// Ends this leader's epoch because `next_zxid` has no zxid left. A new election begins.
     pub fn end_epoch(&mut self, now: Millis, out: &mut Vec<Action>) {
-        // `next_zxid` is also `None` for a write that arrives after this server has stopped leading. An election is
-        // under way then.
+        // `next_zxid` is also `None` after this server has stopped leading. An election is under way then.
         if matches!(self.role, Role::Leading(_)) {
             self.look(now, "the zxids of this epoch are used up", out);
         }
@@ -682,7 +669,6 @@ impl Zab {
         }
     }
 
-    /// The number of forwarded syncs that are not answered yet.
     pub fn pending_learner_syncs(&self) -> usize {
         if let Role::Leading(leader) = &self.role { leader.learners.pending_syncs() } else { 0 }
     }
@@ -694,17 +680,14 @@ impl Zab {
         }
     }
 
-    /// The last zxid that is on this server's disk.
     pub fn durable(&self) -> Zxid {
         self.shared.durable
     }
 
-    /// The accepted txns, as far as they are still in memory.
     pub fn history(&self) -> &History {
         &self.shared.history
     }
 
-    /// The last zxid that was handed over to be applied.
     pub fn delivered(&self) -> Zxid {
         self.shared.history.delivered()
     }
@@ -722,8 +705,8 @@ impl Zab {
         (self.shared.current_epoch, self.shared.accepted_epoch)
     }
 
-    /// Other servers have taken over these ids since: whoever has an earlier claim to one is kept out. That may be this server,
-    /// so its own claim stays as it is.
+    /// Records ids that other servers have taken over: earlier holders are refused. This server's own claim stays as it
+    /// is, since it may be such a holder.
     pub fn note_joined(&mut self, servers: &BTreeMap<Sid, i64>) {
         for (sid, at) in servers.iter().filter(|(sid, _)| **sid != self.shared.cfg.me) {
             let known = self.shared.cfg.joined.entry(*sid).or_insert(*at);
@@ -737,12 +720,10 @@ impl Zab {
         leader.is_established() && leader.has_joined_quorum(self.shared.cfg.me, list)
     }
 
-    /// The members of the ensemble.
     pub fn members(&self) -> &Members {
         &self.shared.members
     }
 
-    /// Whether the database on disk is complete and may be voted with.
     pub fn trust(&self) -> DatabaseState {
         self.shared.database
     }
@@ -770,13 +751,12 @@ impl Zab {
         }
     }
 
-    /// Whether a voter is known to run Apache ZooKeeper.
     pub fn has_apache_voter(&self) -> bool {
         self.election.has_apache_voter(self.members().quorum())
     }
 
-    /// This server was suspended. Until `is_roll_complete`, clients only seem silent whose servers have not reported them yet. And what its
-    /// leader has said is still unread.
+    /// This server was suspended. Until `is_roll_complete`, clients may seem silent only because their servers have not
+    /// reported yet. Its leader's messages are still unread, too.
     pub fn on_pause(&mut self, now: Millis) {
         if self.shared.cfg.leader_silence_ms.is_some() {
             self.shared.forgive_disk(now);
@@ -800,7 +780,6 @@ impl Zab {
         Some(learner.observers.as_ref()?.links_at(Stage::Active))
     }
 
-    /// The observers in broadcast that get their txns from this server.
     pub fn observer_sids(&self) -> Vec<Sid> {
         match &self.role {
             Role::Leading(leader) => leader.learners.observers(),
@@ -809,7 +788,6 @@ impl Zab {
         }
     }
 
-    /// The server from which this learner gets its txns: the leader, or an observer master.
     pub fn source(&self) -> Option<Sid> {
         if let Role::Learning(learner) = &self.role { Some(learner.source()) } else { None }
     }

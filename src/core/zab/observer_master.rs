@@ -53,7 +53,6 @@ impl Learner {
         }
     }
 
-    /// Closes the links of all observers, and the port for them.
     pub(super) fn end_observers(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         if let Some(observers) = self.observers.take() {
             observers.end(ctx, reason);
@@ -95,7 +94,6 @@ impl Learner {
         }
     }
 
-    /// Sends the observers what this server is about to apply: everything up to `upto`.
     pub(super) fn inform_observers(&mut self, ctx: &mut Ctx<'_>, upto: Zxid) {
         let leader = self.leader();
         let Some(observers) = &mut self.observers else { return };
@@ -113,7 +111,7 @@ impl Learner {
         }
     }
 
-    /// The leader hands over. Observers that have everything may keep their clients, as this server does.
+    /// In a leadership transfer, observers that have everything may keep their clients, as this server does.
     pub(super) fn pass_on_hand_over(&self, ctx: &mut Ctx<'_>, appointment: Appointment) {
         let Some(observers) = self.observers.as_ref().filter(|all| all.committed >= appointment.last) else {
             return;

@@ -1,7 +1,7 @@
 //! Two voters with an oracle (`oraclePath`): while one of them is gone, a file on its host lets the other one decide alone.
 //!
-//! Whoever writes these files must never let both servers decide alone: each would accept writes, and those of one would be
-//! lost. Deliberately absent: reading the file.
+//! The tool that writes these files must never let both servers decide alone: each would accept writes, and those of one
+//! would be lost. Deliberately absent: reading the file.
 
 use super::action::Action;
 use super::members::Members;
@@ -9,7 +9,7 @@ use super::{Role, Zab};
 use zkctl_proto::time::Millis;
 
 impl Zab {
-    /// The oracle was asked. What it says counts for syncLimit.
+    /// The oracle's answer counts for syncLimit.
     pub(super) fn on_oracle(&mut self, now: Millis, approves: bool, out: &mut Vec<Action>) {
         self.approved_until = approves.then(|| now + self.shared.cfg.sync_ms());
         self.consult_oracle(now, out);
@@ -46,7 +46,8 @@ impl Members {
         self.proposed().is_none() && self.quorum().is_plain() && self.quorum().voters().len() == 2
     }
 
-    /// Whether to follow the other voter when it says that it leads. Nobody else can confirm it, and the oracle lets it lead.
+    /// Whether to follow the other voter when it says that it leads. No third server can confirm it, and the oracle
+    /// allows it.
     pub(super) fn believes_leader(&self) -> bool {
         self.has_oracle && self.has_two_voters()
     }

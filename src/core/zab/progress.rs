@@ -1,4 +1,4 @@
-//! What a leader knows about one of its learners: the state of the original's LearnerHandler, without its thread.
+//! What a leader knows about one of its learners: the state of Apache ZooKeeper's LearnerHandler, without its thread.
 
 use super::disk_space::DiskSpace;
 use super::history::Proposal;
@@ -14,7 +14,6 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// The epoch that a server entered last and its last txn. The greater one is the later history.
 pub(super) type HistoryEnd = (Epoch, Zxid);
 
-/// How far a learner has come in joining this leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     /// Connected; it has not sent FOLLOWERINFO or OBSERVERINFO yet.
@@ -34,7 +33,6 @@ pub(super) enum Stage {
 }
 
 impl Stage {
-    /// For the log: what the learner was doing.
     pub(super) fn text(self) -> &'static str {
         match self {
             Stage::Silent => "expected to send its id",
@@ -46,7 +44,6 @@ impl Stage {
     }
 }
 
-/// As what a learner has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// Gets proposals and acknowledges them. This counts if it is a voter by our member list.
@@ -64,7 +61,6 @@ pub(super) struct SidConflict {
     pub(super) ping: u64,
 }
 
-/// What the leader knows about one learner.
 #[derive(Debug)]
 pub(super) struct LearnerProgress {
     pub(super) sid: Sid,
@@ -73,7 +69,7 @@ pub(super) struct LearnerProgress {
     pub(super) stage: Stage,
     pub(super) conflict: Option<SidConflict>,
     pub(super) accepted_epoch: Epoch,
-    /// The version of its member list when it joined.
+    /// As of when it joined.
     pub(super) members_version: u64,
     /// Its history, from ACKEPOCH. `None` if that does not count towards the quorum that the new epoch needs: the server
     /// promised this epoch before, or its database is not trusted.
@@ -82,9 +78,7 @@ pub(super) struct LearnerProgress {
     pub(super) last: Option<Zxid>,
     /// Whether the log on disk can be sent to it; `None` until it has been searched.
     pub(super) log_is_usable: Option<bool>,
-    /// Whether it is synchronized by a SNAP.
     pub(super) gets_snap: bool,
-    /// The last zxid that it has acknowledged.
     pub(super) acked: Zxid,
     /// Its link is closed if nothing arrives until then.
     pub(super) deadline: Millis,
@@ -92,15 +86,13 @@ pub(super) struct LearnerProgress {
     pub(super) pongs: u64,
     /// With its answer to this PING, we know which clients it has heard from while this server was suspended.
     pub(super) roll_call: u64,
-    /// The free space on its disk, as it last reported.
     pub(super) disk_space: Option<DiskSpace>,
-    /// The last committed zxid when NEWLEADER was sent. With its ACK of NEWLEADER, the learner has everything up to
-    /// here on disk.
+    /// The last committed zxid when NEWLEADER was sent. The ACK of NEWLEADER covers everything up to here.
     pub(super) new_leader_covers: Zxid,
     /// The SYNCs that it waits for: for each, the last txn that was proposed before its request. An observer master knows that
     /// only when the leader answers; until then it is `Zxid::ZERO`.
     pub(super) syncs: VecDeque<Zxid>,
-    /// What tells it of committed txns, and waits for the first of these SYNCs.
+    /// Commit messages that wait for the first of these SYNCs.
     pub(super) held_commits: VecDeque<(Zxid, Message)>,
 }
 
@@ -130,7 +122,6 @@ impl LearnerProgress {
         }
     }
 
-    /// It has sent ACKEPOCH for `epoch`.
     pub(super) fn promise(&mut self, epoch: Epoch, last: Option<Zxid>, current_epoch: Option<Epoch>) {
         self.stage = Stage::Promised;
         if self.accepted_epoch > epoch {
@@ -141,7 +132,6 @@ impl LearnerProgress {
         self.history = current_epoch.zip(last);
     }
 
-    /// Whether it has joined as a voter.
     pub(super) fn votes(&self, quorum: &Majority) -> bool {
         self.kind == Kind::Follower && quorum.is_voter(self.sid)
     }
@@ -169,7 +159,7 @@ impl LearnerProgress {
         }
     }
 
-    /// What tells this learner that a txn is committed. After a reconfig, `leader` is the one to follow.
+    /// The message that commits a txn for this learner. After a reconfig, `leader` is the one to follow.
     pub(super) fn commit_message(&self, proposal: &Proposal, leader: Option<Sid>) -> Message {
         let zxid = proposal.zxid;
         match (self.kind, leader) {
@@ -182,7 +172,6 @@ impl LearnerProgress {
         }
     }
 
-    /// Whether it gets new proposals and commits.
     pub(super) fn is_forwarding(&self) -> bool {
         let first = mutant!(Stage::Synchronizing, ForwardedAfterAck => Stage::Synchronized);
         self.stage >= first

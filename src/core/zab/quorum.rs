@@ -6,11 +6,11 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 
-/// The voters of one member list, and how their votes count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voters {
     sids: BTreeSet<Sid>,
-    /// For each group the weights of its servers, as in the original's QuorumHierarchical. Empty: every voter counts once.
+    /// For each group the weights of its servers, as in Apache ZooKeeper's QuorumHierarchical. Empty: every voter counts
+    /// once.
     groups: Vec<BTreeMap<Sid, u64>>,
 }
 
@@ -28,7 +28,6 @@ impl From<BTreeSet<Sid>> for Voters {
 }
 
 impl Voters {
-    /// Whether these servers are a majority of the voters, by their groups if there are any.
     fn is_majority(&self, servers: &BTreeSet<Sid>) -> bool {
         if !self.groups.is_empty() && !mutants::on(Mutant::WeightsIgnored) {
             return is_quorum(weights_of(&self.groups, |sid| servers.contains(&sid)));
@@ -49,25 +48,21 @@ impl Voters {
         values.iter().filter(|(_, sid)| self.sids.contains(sid)).nth(needed - 1).map(|(value, _)| *value)
     }
 
-    /// Whether a server's vote counts for something.
     fn has_weight(&self, sid: Sid) -> bool {
         self.groups.is_empty() || self.groups.iter().any(|group| group.get(&sid).is_some_and(|w| *w > 0))
     }
 }
 
-/// A quorum is any majority of the voters. During a reconfig there are two lists of voters, and a quorum needs a majority of
-/// each.
+/// A quorum is any majority of the voters; during a reconfig, a majority of each of the two lists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Majority {
     lists: Vec<Voters>,
-    /// The voters of all lists.
     voters: BTreeSet<Sid>,
     /// This server, while an oracle lets it decide alone.
     alone: Option<Sid>,
 }
 
 impl Majority {
-    /// The quorums of one list, or of the old one and the new one during a reconfig.
     pub fn of<V: Into<Voters>>(lists: impl IntoIterator<Item = V>) -> Majority {
         let lists: Vec<Voters> = lists.into_iter().map(Into::into).collect();
         Majority { voters: lists.iter().flat_map(|list| &list.sids).copied().collect(), lists, alone: None }
@@ -82,12 +77,11 @@ impl Majority {
         self.voters.contains(&sid)
     }
 
-    /// Whether this voter may lead. One without weight may not, as in the original.
+    /// Whether this voter may lead. One without weight may not, as in Apache ZooKeeper.
     pub(super) fn may_lead(&self, sid: Sid) -> bool {
         self.lists.iter().any(|list| list.sids.contains(&sid) && list.has_weight(sid))
     }
 
-    /// Whether every voter counts once.
     pub fn is_plain(&self) -> bool {
         self.lists.iter().all(|list| list.groups.is_empty())
     }
@@ -97,12 +91,10 @@ impl Majority {
         self.alone = me;
     }
 
-    /// Whether this server is a quorum by itself.
     pub(super) fn decides_alone(&self) -> bool {
         self.alone.is_some()
     }
 
-    /// The lists of which a quorum needs a majority.
     fn asked(&self) -> &[Voters] {
         match self.lists.as_slice() {
             both @ [_, _] => mutant!(both, OldVotersNotAsked => &both[1..], NewVotersNotAsked => &both[..1]),
@@ -133,8 +125,7 @@ impl Majority {
         self.lists.iter().any(|voters| voters.is_majority(servers))
     }
 
-    /// The largest value that a quorum of voters has reached, given each voter's value. `None` if values of too few
-    /// voters are given.
+    /// The largest value that a quorum of voters has reached; `None` if too few voters' values are given.
     pub fn reached<T: Ord + Copy>(&self, values: impl Iterator<Item = (Sid, T)>) -> Option<T> {
         let mut values: Vec<(T, Sid)> =
             values.filter(|(sid, _)| self.is_voter(*sid)).map(|(sid, value)| (value, sid)).collect();
@@ -193,7 +184,7 @@ mod tests {
         assert_eq!(both.reached(values[..3].iter().copied()), None, "two of the new voters are missing");
     }
 
-    /// The cases are those of the original's containsQuorum.
+    /// The cases are those of Apache ZooKeeper's containsQuorum.
     #[test]
     fn groups_need_a_majority_of_the_weight_in_a_majority_of_the_groups() {
         let of = |lines: &str| {

@@ -13,7 +13,6 @@ use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::Zxid;
 
-/// The member list that a reconfig txn makes. `None` for all other txns.
 pub fn reconfigured(proposal: &Proposal) -> Option<MemberList> {
     // Every txn comes here, so only the operation is looked at first: the last four bytes of the header.
     let op = proposal.bytes.get(TxnHeader::LEN - 4..TxnHeader::LEN)?;
@@ -51,7 +50,6 @@ impl Ctx<'_> {
         is_decided
     }
 
-    /// Drops a reconfig that was deleted from the log with all txns after `last`.
     pub(super) fn withdraw_reconfig(&mut self, last: Zxid) {
         if self.shared.members.withdraw_after(last) {
             self.store_members();

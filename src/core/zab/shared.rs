@@ -18,18 +18,14 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 /// Settings that do not change while the server runs.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This server's id.
     pub me: Sid,
-    /// Whether this is the only server, without an ensemble.
     pub standalone: bool,
     /// When members got their ids, for those that took the id over from a server on another host (`zkctl.joined.N`).
     pub joined: BTreeMap<Sid, i64>,
-    /// Whether a leader gives a version to a member list without one, and learners take it over, as in Apache
-    /// (`reconfigEnabled`).
+    /// `reconfigEnabled`: a leader gives a version to a member list without one, and learners adopt it.
     pub reconfig: bool,
     /// `observerMasterPort`: where followers let observers in, and where observers look for them.
     pub observer_master_port: Option<u16>,
-    /// Length of a tick, in milliseconds.
     pub tick_ms: u64,
     /// How long a learner may take to join, in ticks.
     pub init_limit: u64,
@@ -41,7 +37,7 @@ pub struct Config {
     pub leader_silence_ms: Option<u64>,
     /// To how many learners the history may be sent at once before further observers have to wait.
     pub syncs_max: SyncsMax,
-    /// How long to wait for better votes at the end of an election (the original's `finalizeWait`), in milliseconds.
+    /// How long to wait for better votes at the end of an election (Apache ZooKeeper's `finalizeWait`), in milliseconds.
     pub finalize_wait_ms: u64,
     /// Shortest and longest interval for repeating notifications, in milliseconds.
     pub resend_ms: (u64, u64),
@@ -52,17 +48,14 @@ pub struct Config {
 }
 
 impl Config {
-    /// initLimit in milliseconds.
     pub(super) fn init_ms(&self) -> u64 {
         self.tick_ms * self.init_limit
     }
 
-    /// connectToLearnerMasterLimit in milliseconds.
     pub(super) fn connect_ms(&self) -> u64 {
         self.tick_ms * self.connect_limit
     }
 
-    /// syncLimit in milliseconds.
     pub(super) fn sync_ms(&self) -> u64 {
         self.tick_ms * self.sync_limit
     }
@@ -75,13 +68,11 @@ impl Config {
         }
     }
 
-    /// How often a leader says something.
     pub(super) fn ping_ms(&self) -> u64 {
         (self.tick_ms / 2).min(self.leader_silence().1 / 4).max(1)
     }
 }
 
-/// Whether the database on disk is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseState {
     /// It holds everything that this server has acknowledged.
@@ -93,7 +84,6 @@ pub enum DatabaseState {
 }
 
 impl DatabaseState {
-    /// For the log.
     pub fn text(self) -> &'static str {
         match self {
             DatabaseState::Trusted => "complete",
@@ -103,22 +93,16 @@ impl DatabaseState {
     }
 }
 
-/// What recovery found on the disk.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// `acceptedEpoch`.
     pub accepted_epoch: Epoch,
-    /// `currentEpoch`.
     pub current_epoch: Epoch,
-    /// The last zxid on disk.
     pub last: Zxid,
     /// The most recent txns, ending at `last`.
     pub window: Vec<Proposal>,
-    /// Whether the database may be voted with.
     pub trust: DatabaseState,
 }
 
-/// What an action with a ticket writes to the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskWrite {
     Append(Zxid),
@@ -131,7 +115,6 @@ pub(super) enum DiskWrite {
     Members,
 }
 
-/// A write that has not completed, and when it began.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingWrite {
     ticket: Ticket,
@@ -150,12 +133,11 @@ pub(super) struct RefusedLeader {
 /// in an ordinary election the leader may have begun another round.
 const JOIN_RETRY_MS: [u64; 7] = [0, 20, 50, 100, 200, 500, 1000];
 
-/// The attempts to join one leader that have failed since this server last followed it for a while.
+/// Failed attempts to join one leader. It is not dialled again before `until`. Reset after following it for a while.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FailedJoins {
     pub(super) leader: Sid,
     count: usize,
-    /// The leader is not dialled again before this time.
     pub(super) until: Millis,
 }
 
@@ -164,7 +146,6 @@ impl FailedJoins {
         FailedJoins { leader, count: 0, until: Millis(0) }
     }
 
-    /// One more attempt has failed. The next one waits at least `wait_ms`.
     pub(super) fn add(self, now: Millis, wait_ms: u64) -> FailedJoins {
         let wait_ms = wait_ms.max(JOIN_RETRY_MS[self.count]);
         let count = (self.count + 1).min(JOIN_RETRY_MS.len() - 1);
@@ -172,7 +153,6 @@ impl FailedJoins {
     }
 }
 
-/// The state that all roles share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) cfg: Config,
@@ -180,7 +160,6 @@ pub(super) struct Shared {
     pub(super) history: History,
     pub(super) accepted_epoch: Epoch,
     pub(super) current_epoch: Epoch,
-    /// The last zxid that is on disk.
     pub(super) durable: Zxid,
     pub(super) database: DatabaseState,
     /// A leader's epoch and the zxid it has sent in a TRUNC, if our log may not hold this zxid. Set while the log is
@@ -189,13 +168,10 @@ pub(super) struct Shared {
     pub(super) missing_trunc_point: Option<(Epoch, Zxid)>,
     /// The epoch of a leader whose txns left out a counter, or committed one that we do not have: it is asked for a SNAP.
     pub(super) gap_in: Option<Epoch>,
-    /// The leader that this server refused last.
     pub(super) refused: Option<RefusedLeader>,
     pub(super) failed_joins: FailedJoins,
-    /// How often this observer has dialled an observer master.
     pub(super) masters_tried: u64,
     pub(super) pending_writes: VecDeque<PendingWrite>,
-    /// The free space on our own disk, as measured last.
     pub(super) disk_space: DiskSpace,
     /// When the disk last completed a write.
     last_completion: Millis,
@@ -232,7 +208,6 @@ impl Shared {
         self.members.quorum().is_voter(self.cfg.me)
     }
 
-    /// Whether an election could choose this server: it has a vote, and its vote has weight.
     pub(super) fn may_lead(&self) -> bool {
         self.members.quorum().may_lead(self.cfg.me)
     }
@@ -245,7 +220,6 @@ impl Shared {
         self.is_voter() || (!self.members.lists().names(me) && !observes)
     }
 
-    /// Takes over the history that was read back from disk.
     fn reloaded(&mut self, reloaded: Reloaded) {
         self.history = History::recovered(reloaded.last, reloaded.window).with_window(self.cfg.window);
         self.durable = reloaded.last;
@@ -276,8 +250,7 @@ impl Shared {
         OwnState { epoch: epoch.0.into(), zxid, is_new, yields_ms }
     }
 
-    /// When the disk counts as stalled: after `limit_ms` without any completion while a write is pending. A slow disk
-    /// that goes on completing writes is not stalled.
+    /// The disk is stalled after `limit_ms` without any completion while a write is pending. A slow disk is not.
     pub(super) fn disk_deadline(&self, limit_ms: u64) -> Option<Millis> {
         self.pending_writes.front().map(|oldest| oldest.since.max(self.last_completion) + limit_ms)
     }
@@ -297,15 +270,13 @@ impl Shared {
         ticket
     }
 
-    /// Records the writes up to `ticket` as completed, and returns them.
     pub(super) fn complete_writes(&mut self, now: Millis, ticket: Ticket) -> Vec<DiskWrite> {
         self.last_completion = now;
         let mut out = Vec::new();
         while self.pending_writes.front().is_some_and(|p| p.ticket <= ticket) {
             let Some(PendingWrite { write, .. }) = self.pending_writes.pop_front() else { break };
             match write {
-                // This may be after the end of `history`, if a truncation that has yet to complete has dropped the txn
-                // from memory.
+                // This may be after the end of `history`, if a pending truncation has dropped the txn from memory.
                 DiskWrite::Append(zxid) => self.durable = zxid,
                 DiskWrite::AcceptedEpoch(epoch) => self.accepted_epoch = epoch,
                 DiskWrite::CurrentEpoch(epoch) => self.current_epoch = epoch,
@@ -322,7 +293,6 @@ impl Shared {
     }
 }
 
-/// What a role needs to handle one input: the time, the shared state, and a place for its actions.
 pub(super) struct Ctx<'a> {
     pub(super) now: Millis,
     pub(super) shared: &'a mut Shared,
@@ -338,7 +308,6 @@ impl Ctx<'_> {
         self.out.push(Action::CloseLink { link, reason: reason.into() });
     }
 
-    /// Writes a line to the log.
     pub(super) fn note(&mut self, text: String) {
         self.out.push(Action::Note(text));
     }
@@ -361,7 +330,6 @@ impl Ctx<'_> {
         self.out.push(Action::WriteCurrentEpoch { ticket, epoch });
     }
 
-    /// The database was read back from disk, after a TRUNC.
     pub(super) fn reloaded(&mut self, reloaded: Reloaded) {
         let last = reloaded.last;
         self.shared.reloaded(reloaded);
@@ -382,7 +350,6 @@ impl Ctx<'_> {
     }
 }
 
-/// Whether the server keeps its role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum NextRole {
     Same,

@@ -1,22 +1,19 @@
-//! The choice between DIFF, TRUNC and SNAP for a learner that joins (the original's LearnerHandler.syncFollower).
+//! The choice between DIFF, TRUNC and SNAP for a learner that joins (Apache ZooKeeper's LearnerHandler.syncFollower).
 
 use super::history::History;
 use std::fmt;
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
-/// How a learner gets the leader's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncPlan {
     /// The learner has all txns up to this zxid and no others: send the ones after it.
     Diff(Zxid),
-    /// The learner has txns after this zxid that the leader does not have: it must delete them. Then send the ones
-    /// after it.
+    /// The learner must delete its txns after this zxid, which the leader lacks. Then send the leader's.
     Trunc(Zxid),
     /// The learner's last txn is this one, and what follows it is no longer all in memory. Send it from the log on disk if
     /// that is possible and shorter than the tree.
     Log(Zxid),
-    /// Send the whole tree.
     Snap,
 }
 
@@ -31,8 +28,7 @@ impl fmt::Display for SyncPlan {
     }
 }
 
-/// Chooses by the learner's last zxid (`None` if its database is not trusted), the leader's history, and the last
-/// committed zxid of that history.
+/// `learner` is its last zxid, or `None` if its database is not trusted. `committed` is the leader's last committed zxid.
 pub fn plan(learner: Option<Zxid>, history: &History, committed: Zxid) -> SyncPlan {
     let Some(learner) = learner else { return SyncPlan::Snap };
     if learner == committed {

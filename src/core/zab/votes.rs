@@ -1,6 +1,4 @@
-//! Votes in elections, and which of them agree.
-//!
-//! Deliberately absent: counting them (`election`).
+//! Votes in elections, and which of them agree. `election` counts them.
 
 use super::members::MemberLists;
 use zkctl_proto::config::MemberList;
@@ -11,18 +9,15 @@ use zkctl_proto::zxid::Zxid;
 /// A vote for a candidate. Votes are compared by epoch, then zxid, then sid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Vote {
-    /// The candidate's current epoch.
     pub(super) epoch: i64,
     /// The candidate's last zxid on disk; -1 if its database is not trusted.
     pub(super) zxid: i64,
-    /// The candidate's id.
     pub(super) leader: Sid,
 }
 
 /// The vote of a server that is not a voter.
 pub(super) const NO_VOTE: Vote = Vote { epoch: i64::MIN, zxid: i64::MIN, leader: Sid(i64::MIN) };
 
-/// The parts of a notification that decide whether it counts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReceivedVote {
     pub(super) vote: Vote,
@@ -37,7 +32,7 @@ impl ReceivedVote {
         ReceivedVote { vote, round: n.round, state: n.state, version: n.version }
     }
 
-    /// Whether both are votes for the same leader (the original's `Vote.equals`). Once a server has found its leader,
+    /// Whether both are votes for the same leader (Apache ZooKeeper's `Vote.equals`). Once a server has found its leader,
     /// its zxid and round may differ, and very old servers agree on the leader's id only.
     pub(super) fn agrees(&self, other: &ReceivedVote) -> bool {
         if self.state == PeerState::Looking && other.state == PeerState::Looking {
@@ -58,8 +53,8 @@ pub(super) fn observes_by_its_own_list(from: Sid, config: &str) -> bool {
     MemberList::from_dynamic_text("", config).is_ok_and(|list| list.get(from).is_some_and(|m| !m.votes()))
 }
 
-/// Whether a zkctl server votes although the list in its notification gives it no vote. A reconfig may give it one. It names that
-/// only to servers that it knows to run zkctl.
+/// Whether a zkctl server is voting although the member list in its notification gives it no vote. A reconfig may have
+/// given it one: it sends that list only to servers that it knows to run zkctl.
 pub(super) fn votes_by_unnamed_list(from: Sid, n: &Notification) -> bool {
     let has_no_vote = |lists: MemberLists| {
         lists.proposed.is_none() && lists.decided.get(from).is_none_or(|member| !member.votes())
@@ -70,13 +65,12 @@ pub(super) fn votes_by_unnamed_list(from: Sid, n: &Notification) -> bool {
 /// A leader's choice of its successor. It takes the place of an election's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appointment {
-    /// The server that leads next.
     pub leader: Sid,
     /// The election round that this takes the place of.
     pub round: i64,
     /// The last txn. It is committed, and on the disk of the next leader.
     pub last: Zxid,
-    /// The epoch of the leader that hands over.
+    /// The epoch of the outgoing leader.
     pub epoch: i64,
 }
 

@@ -1,4 +1,4 @@
-//! One server's election, told by hand what the others say.
+//! One server's election, with scripted notifications from the others.
 
 use super::*;
 use std::ops::Deref;
@@ -21,8 +21,7 @@ fn a_server_that_does_not_connect_to_us_is_tried_again_soon_but_once() {
     assert_eq!((election.next_deadline(), election.connect_at), (Some(Millis(600)), Millis(613)));
 }
 
-/// A stranger had opened a link in the name of server 3 and said nothing. Server 1 did not find server 3 while that
-/// link lasted.
+/// An unauthenticated peer held a silent link in the name of server 3, which kept server 1 from finding it.
 #[test]
 fn a_link_without_an_answer_is_replaced() {
     let mut first = election(1);
@@ -38,17 +37,14 @@ fn a_link_without_an_answer_is_replaced() {
     assert_eq!(reconnected, [ElectionAction::Reconnect(Sid(3))]);
 }
 
-/// Seed 4077616 of the simulator, Liveness: a server found by what the others said that it leads, and went on to vote for another
-/// one. Who came later did not find the leader.
+/// Seed 4077616 of the simulator, Liveness: a server learned from the others that it leads, and went on to vote for
+/// another one. Servers that came later did not find the leader.
 #[test]
 fn who_leads_by_what_others_say_votes_for_itself() {
     let mut first = election(1);
     receive(&mut first, says(2, 3, 30, 1));
     assert_eq!(first.vote().leader, Sid(3));
-    let follows = |from| {
-        let (from, said) = says(from, 1, 10, 1);
-        (from, Notification { state: PeerState::Following, ..said })
-    };
+    let follows = |from| in_state(PeerState::Following, says(from, 1, 10, 1));
     assert_eq!(receive(&mut first, follows(2)), None);
     assert_eq!(receive(&mut first, follows(3)), Some(Sid(1)));
     assert_eq!((first.vote().leader, first.vote().zxid), (Sid(1), 10));
@@ -68,8 +64,8 @@ fn a_server_that_votes_by_a_list_it_has_not_named_is_answered() {
     }
 }
 
-/// Seed 3003948 of the simulator, Liveness: a stranger had opened such a link while server 3 had no vote by our list. Server 3
-/// led by the list that others named, and server 1 never found it.
+/// Seed 3003948 of the simulator, Liveness: an unauthenticated peer had opened such a link while server 3 had no vote by
+/// our list. Server 3 led by the list that others named, and server 1 never found it.
 #[test]
 fn a_link_without_an_answer_is_replaced_when_its_server_becomes_an_elector() {
     let list = |role| format!("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2:{role}\n");
@@ -141,16 +137,12 @@ fn a_leader_without_weight_is_followed_and_not_voted_for() {
     first.members = Members::new(MemberList::from_dynamic_text("", weights).unwrap());
     receive(&mut first, says(3, 3, 30, 1));
     assert_eq!(first.vote().leader, Sid(1));
-    let found = |from, state| {
-        let (from, n) = says(from, 3, 30, 1);
-        (from, Notification { state, ..n })
-    };
+    let found = |from, state| in_state(state, says(from, 3, 30, 1));
     assert_eq!(receive(&mut first, found(3, PeerState::Leading)), None);
     receive(&mut first, found(2, PeerState::Following));
     assert_eq!(receive(&mut first, found(1, PeerState::Following)), Some(Sid(3)));
 }
 
-/// An election among these voters.
 struct Among {
     election: Election,
     members: Members,
@@ -219,6 +211,10 @@ fn says(from: i64, leader: i64, zxid: i64, round: i64) -> (Sid, Notification) {
         is_new: false,
     };
     (Sid(from), notification)
+}
+
+fn in_state(state: PeerState, (from, n): (Sid, Notification)) -> (Sid, Notification) {
+    (from, Notification { state, ..n })
 }
 
 fn receive(election: &mut Among, (from, n): (Sid, Notification)) -> Option<Sid> {
@@ -305,9 +301,7 @@ fn a_server_that_lost_its_disk_is_not_elected_by_earlier_votes() {
         third.at(Millis(0), |election, ctx| election.begin(ctx, own_state));
         let mut found = None;
         for from in [1, 2] {
-            let (sid, said) = says(from, 3, 30, 1);
-            found =
-                found.or(receive(&mut third, (sid, Notification { state: PeerState::Following, ..said })));
+            found = found.or(receive(&mut third, in_state(PeerState::Following, says(from, 3, 30, 1))));
         }
         assert_eq!(found, elected, "zxid {zxid}");
     }

@@ -1,4 +1,4 @@
-//! What a leader does about the members: brings a reconfig into effect.
+//! The leader's side of a reconfig.
 
 use super::Leader;
 use crate::zab::action::Action;
@@ -19,8 +19,7 @@ impl Leader {
         Majority::of([list]).is_quorum(joined)
     }
 
-    /// A reconfig is about to be proposed. Observers that it makes voters get the proposals from now on, beginning with those
-    /// that are not committed yet.
+    /// Observers that the coming reconfig makes voters get proposals from now on, beginning with the uncommitted ones.
     pub(super) fn admit_new_voters(&mut self, ctx: &mut Ctx<'_>) {
         for (link, learner) in &mut self.learners.by_link {
             let is_new = learner.kind == Kind::Observer

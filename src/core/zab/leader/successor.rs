@@ -12,14 +12,11 @@ use zkctl_proto::time::Millis;
 /// How long a leader holds writes back until its successor has everything, in milliseconds.
 const CATCH_UP_MS: u64 = 2000;
 
-/// Why a leader may not stay one.
 const LOST_VOTE: &str = "a reconfig has taken this leader's vote";
 
-/// The server that a leader has chosen to lead after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Successor {
     sid: Sid,
-    /// When the leader gives up and stays.
     until: Millis,
 }
 
@@ -41,12 +38,11 @@ impl Leader {
         self.successor.is_some()
     }
 
-    /// When to give up the hand-over.
     pub(super) fn successor_deadline(&self) -> Option<Millis> {
         self.successor.map(|successor| successor.until)
     }
 
-    /// Chooses who leads next: `to`, or the voter that has acknowledged most. `leaves`: the others must do without this server.
+    /// Chooses the successor: `to`, or the voter that has acknowledged most. `leaves`: this server is about to stop.
     pub(crate) fn choose_successor(
         &mut self,
         ctx: &Ctx<'_>,
@@ -77,8 +73,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Hands over if the successor has everything. `round` is the next election round. A leader whose vote a reconfig has
-    /// taken chooses a successor by itself.
+    /// Transfers leadership if the successor has everything. `round` is the next election round. A leader that has lost
+    /// its vote in a reconfig chooses a successor by itself.
     pub(crate) fn check_successor(&mut self, ctx: &mut Ctx<'_>, round: i64) -> NextRole {
         if self.is_established() && !self.has_successor() && !ctx.shared.may_lead() {
             ctx.note(format!("{LOST_VOTE}, so another server has to lead"));

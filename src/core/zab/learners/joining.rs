@@ -1,6 +1,6 @@
 //! How learners join a leader, and how far the leader trusts what they claim.
 //!
-//! Peers do not authenticate themselves: whoever reaches the quorum port can send a FOLLOWERINFO with the id of a
+//! Peers do not authenticate themselves: any host that reaches the quorum port can send a FOLLOWERINFO with the id of a
 //! voter. Such a claim alone never closes the link of a learner that answers, never ends the leader's epoch, and raises
 //! the next epoch by at most `EPOCH_CLAIM_MAX`. An attacker that speaks the whole protocol is not held back here.
 
@@ -27,7 +27,7 @@ impl Learners {
         self.by_link.insert(link, LearnerProgress::new(ctx.now + limits::QUORUM_HELLO_MS));
     }
 
-    /// Takes note of who has joined with FOLLOWERINFO or OBSERVERINFO. False if the learner is not let in.
+    /// Records the sender of a FOLLOWERINFO or OBSERVERINFO. False if the learner is refused.
     pub(crate) fn identify(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -36,8 +36,7 @@ impl Learners {
         info: &LearnerInfo,
         observer: bool,
     ) -> bool {
-        // A version with counter 0 was given by a leader to the list from zoo.cfg. Any other one comes from a
-        // reconfiguration, which this server has missed.
+        // Counter 0: a leader numbered the list from zoo.cfg. Any other version is from a reconfig that we missed.
         let theirs = Zxid::from_wire(info.config_version).unwrap_or_default();
         if theirs.counter() != 0 && theirs > Zxid(ctx.shared.members.newest_version()) {
             self.drop(ctx, link, format!("learner {} has a newer member list", info.sid));
@@ -79,7 +78,6 @@ impl Learners {
         true
     }
 
-    /// Answers FOLLOWERINFO or OBSERVERINFO with LEADERINFO, unless the learner has to wait.
     pub(crate) fn answer_info(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(learner) = self.by_link.get(&link) else { return };
         if learner.conflict.is_some() {
@@ -139,7 +137,7 @@ impl Learners {
         }
     }
 
-    /// Closes all other links with the id of a learner that has synchronised. They are its old links, or not its own.
+    /// Closes all other links with the id of a learner that has synchronized. They are its old links, or not its own.
     pub(crate) fn drop_other_links(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid) {
         let others = self.by_link.iter().filter(|(l, p)| **l != link && p.sid == sid).map(|(l, _)| *l);
         for other in others.collect::<Vec<_>>() {
