@@ -1024,7 +1024,9 @@ fn a_learner_gets_the_log_without_a_gap_or_not_at_all() {
         assert!(refused(&mut purged, z(1, 5), z(1, 28)).contains("txns may be missing"));
         purged.remove(&FileRef::log("log.100000001")).unwrap();
         assert!(refused(&mut purged, z(1, 5), z(1, 28)).contains("does not lead from"));
-        assert!(refused(&mut flipped_record(z(1, 11), 3), z(1, 5), z(1, 28)).contains("damaged"));
+        assert!(
+            refused(&mut flipped_record(z(1, 11), 3), z(1, 5), z(1, 28)).contains("the log is corrupt after")
+        );
         assert!(refused(&mut ordinary(), z(1, 5), z(1, 31)).contains("does not lead from"));
     }
 }

@@ -88,7 +88,7 @@ impl Login {
                 Ok(Reply::Challenge(challenge.into_bytes()))
             }
             Login::Challenged { nonce } => check(accounts, &nonce, token),
-            Login::Over => Err("its login is over already"),
+            Login::Over => Err("its authentication has already finished"),
         }
     }
 }

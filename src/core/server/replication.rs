@@ -162,7 +162,10 @@ impl Server {
 
     /// The leadership transfer has failed, and this server goes on leading.
     fn on_transfer_failed(&mut self, now: Now, why: String, out: &mut Vec<Action>) {
-        out.push(Action::Log(Level::Warn, format!("this server leads on: {why}")));
+        out.push(Action::Log(
+            Level::Warn,
+            format!("the leadership transfer has failed, and this server stays leader: {why}"),
+        ));
         self.admin.on_transfer_ended(out, Err(why));
         if self.replica.end_transfer() {
             return self.stop(now, out);
@@ -203,7 +206,7 @@ impl Server {
                 StorageEvent::Failed(_) if mutants::on(Mutant::DiskFailureIgnored) => {}
                 StorageEvent::Failed(error) => {
                     let reason = format!(
-                        "the disk failed: {error}. This server ends, because a failed write may have reached the disk in \
+                        "the disk failed: {error}. This server exits, because a failed write may have reached the disk in \
                          part"
                     );
                     self.exit(EXIT_DISK, reason, out);

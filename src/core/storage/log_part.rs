@@ -82,7 +82,7 @@ pub(super) fn read(
         let Some(record) = record else {
             if let Some(damage) = reader.as_ref().and_then(|r| r.end()?.damage.clone()) {
                 return Err(format!(
-                    "the log is damaged after {}: {damage}",
+                    "the log is corrupt after {}: {damage}",
                     position.last.unwrap_or_default()
                 ));
             }

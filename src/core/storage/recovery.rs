@@ -185,9 +185,9 @@ impl Replay {
         if has_diverged && !self.mismatch_reported {
             self.mismatch_reported = true;
             self.notes.push(format!(
-                "{file}: the tree behind {} is not the one that its leader had. If a segment in front of this one is \
+                "{file}: the tree behind {} is not the one that its leader had. If a segment before this one is \
                  missing, stop the server and bring it back, or move the whole data directory away and let the \
-                 server synchronise from the others",
+                 server synchronize from the others",
                 record.header.zxid
             ));
         }

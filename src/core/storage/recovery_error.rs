@@ -8,8 +8,8 @@ pub enum RecoveryError {
     /// A part of the log that was durable is corrupt.
     #[error(
         "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so this \
-         is no torn tail; restore the file, or move the whole data directory away and let the server \
-         synchronise from the others. A server without others can go on with what is before the damage: zkctl txnlog repair"
+         is not a torn tail; restore the file, or move the whole data directory away and let the server \
+         synchronize from the others. A server without others can keep what is before the corruption: zkctl txnlog repair"
     )]
     Corrupt {
         file: String,
@@ -21,7 +21,7 @@ pub enum RecoveryError {
     /// Records are missing between two others.
     #[error(
         "{file}: zxid {got} follows {after}: a part of the log is missing; bring the deleted log files back, \
-         or move the whole data directory away and let the server synchronise from the others"
+         or move the whole data directory away and let the server synchronize from the others"
     )]
     Gap {
         /// File name of the segment with the record after the gap.
@@ -41,7 +41,7 @@ pub enum RecoveryError {
     /// A snapshot cannot be read, and the log before it lacks txns that the snapshot contained.
     #[error(
         "{file} cannot be read, and the log does not hold what led to it (its last zxid before is {last}); \
-         restore the file, or move the whole data directory away and let the server synchronise from the others"
+         restore the file, or move the whole data directory away and let the server synchronize from the others"
     )]
     DamagedSnapshot {
         file: String,
@@ -51,7 +51,7 @@ pub enum RecoveryError {
     /// The newest log segment is missing.
     #[error(
         "{file} is missing, and the log was on disk up to offset {offset} of it; bring it back, or move the whole \
-         data directory away and let the server synchronise from the others (remove zkctl.durable if another \
+         data directory away and let the server synchronize from the others (remove zkctl.durable if another \
          server has cut the log on purpose)"
     )]
     Missing {
@@ -66,8 +66,8 @@ pub enum RecoveryError {
     Txn { file: String, zxid: Zxid, why: String },
     /// Neither the snapshot nor the log holds the ACL of some znodes (ZOOKEEPER-4846, -4689).
     #[error(
-        "{count} znodes have an ACL that the snapshot does not hold and the log does not bring; move the data \
-         directory away and let the server synchronise from the others"
+        "{count} znodes have an ACL that the snapshot does not hold and the log does not restore; move the data \
+         directory away and let the server synchronize from the others"
     )]
     Acl { count: usize },
     /// `acceptedEpoch` or `currentEpoch` does not hold a number.
@@ -136,15 +136,15 @@ impl LogDirectory {
         match self {
             LogDirectory::Lost | LogDirectory::Older => {
                 "mount or bring back the one that was used last. If it is lost, and no other server has the \
-                 database: remove zkctl.database from both; this server then knows nothing behind its newest snapshot"
+                 database: remove zkctl.database from both; this server then knows nothing after its newest snapshot"
             }
             LogDirectory::Another => {
                 "set dataDir and dataLogDir to two that belong together, or move both away and let the server \
-                 synchronise from the others"
+                 synchronize from the others"
             }
             LogDirectory::DataLost => {
                 "mount or bring back the data directory. If it is lost, move the log directory away as well and let \
-                 the server synchronise from the others"
+                 the server synchronize from the others"
             }
         }
     }

@@ -37,7 +37,7 @@ pub(super) fn describe(reasons: &[u8]) -> String {
         reasons => reasons,
     };
     format!(
-        "this database is not trusted: {why}. The server does not vote with it and serves nobody until it has \
+        "this database is not trusted: {why}. The server does not vote with it and serves no clients until it has \
          taken the database of a leader that the others elect. If they cannot, for want of a majority with \
          trusted databases: bring back what is missing, or accept its loss; then remove {} from the data \
          directory and start the server again",

@@ -571,7 +571,7 @@ impl Election {
         if self.is_voter(members) && self.own_state.zxid < 0 {
             Some("this server's own database is incomplete, so it waits until the others have a leader")
         } else if n.zxid == -1 {
-            Some("it proposes nobody, since its database is incomplete or its disk is almost full")
+            Some("it proposes no candidate, since its database is incomplete or its disk is almost full")
         } else if n.round < self.round && !self.is_of_other_round(members, n) {
             Some("this server is in a later round")
         } else if !self.may_lead(members, n.leader) {

@@ -44,7 +44,7 @@ impl Zab {
         let ctx = Ctx { now, shared: &mut self.shared, out };
         match &mut self.role {
             Role::Leading(leader) if leader.has_successor() => {
-                return Err("the leader is handing over already".into());
+                return Err("a leadership transfer is already under way".into());
             }
             Role::Leading(leader) if leader.is_established() => leader.choose_successor(&ctx, to, leaves)?,
             _ => return Err("this server does not lead".into()),

@@ -95,7 +95,7 @@ pub(super) struct Leader {
 
 impl Leader {
     pub(super) fn begin(ctx: &mut Ctx<'_>) -> (Leader, NextRole) {
-        assert_eq!(ctx.shared.database, DatabaseState::Trusted, "who may have lost something does not lead");
+        assert_eq!(ctx.shared.database, DatabaseState::Trusted, "only a trusted database may lead");
         ctx.out.push(Action::Listen(LearnerPort::Quorum));
         let cfg = &ctx.shared.cfg;
         let mut leader = Leader {

@@ -524,7 +524,7 @@ impl Zab {
             return self.look(now, &reason, out);
         }
         if self.take_over_deadline().is_some_and(|until| now >= until) {
-            return self.look(now, "the server that was to lead did not begin in time", out);
+            return self.look(now, "the leadership transfer timed out", out);
         }
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         let next = match &mut self.role {
@@ -745,7 +745,9 @@ impl Zab {
     pub fn why_ignored(&self, from: Sid, n: &Notification) -> Option<&'static str> {
         let members = &self.shared.members;
         match self.role {
-            Role::Looking if !members.is_elector(from) => Some("it is no voter in this server's member list"),
+            Role::Looking if !members.is_elector(from) => {
+                Some("it is not a voter in this server's member list")
+            }
             Role::Looking if n.state == PeerState::Looking => self.election.why_ignored(members, n),
             _ => None,
         }

@@ -48,7 +48,7 @@ impl Learner {
                 observers.is_established = true;
                 self.observers = Some(observers);
             }
-            (None, Some(_)) => self.end_observers(ctx, "this server is no follower any more"),
+            (None, Some(_)) => self.end_observers(ctx, "this server is no longer a follower"),
             _ => {}
         }
     }

@@ -75,7 +75,7 @@ impl Connections {
             self.close_session(ctx, session);
             is_local = ctx.sessions.local().is_alive(session);
             if is_read_only && !is_local {
-                return AfterFrame::Close("there is no quorum that knows whether its session goes on");
+                return AfterFrame::Close("there is no quorum to revalidate its session");
             }
         }
         self.by_session.insert(session, conn);
@@ -132,7 +132,7 @@ impl Connections {
         self.debug(ctx, conn, |client| match (valid, client.resumes) {
             (true, false) => format!("its session begins, with a timeout of {} ms", client.timeout_ms),
             (true, true) => "its session goes on at this server".into(),
-            (false, _) => "it has come with a session that is over, or with a wrong password".into(),
+            (false, _) => "it has presented an expired session or a wrong password".into(),
         });
         self.mark_dirty(conn);
         if valid {

@@ -132,7 +132,7 @@ impl Database {
     pub(crate) fn request_snapshot(&mut self, id: OrderId) -> Result<(), String> {
         let last = self.tree.last_zxid();
         let refusal = match () {
-            () if self.requested_snapshot.is_some() => "a snapshot was ordered already",
+            () if self.requested_snapshot.is_some() => "a snapshot was already requested",
             () if last == Zxid::ZERO => "the database is empty",
             () if !self.storage.order_snapshot() => "the disk has no space for a snapshot",
             () => {

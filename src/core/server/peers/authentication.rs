@@ -56,7 +56,8 @@ impl PeerLogin {
                 }
             },
             (PeerLogin::Begun, Progress::GoesOn) => {
-                let (user, password) = logins.own.as_ref().ok_or("this server has no name to log in with")?;
+                let (user, password) =
+                    logins.own.as_ref().ok_or("this server has no user name to authenticate with")?;
                 let (service, cnonce) = (logins.accounts.service, logins.accounts.nonce(once));
                 let (answer, due) = respond(service, (user, password), &cnonce, &packet.token)
                     .ok_or("its challenge cannot be understood")?;
@@ -149,7 +150,7 @@ impl Links {
                         && entry.inbound.len() == begin;
                     return Ok(may_be_left_out);
                 }
-                Err(_) => return Err("its login cannot be understood"),
+                Err(_) => return Err("its authentication message cannot be decoded"),
             }
         }
     }
@@ -158,10 +159,10 @@ impl Links {
 /// The peer has sent something other than an authentication packet.
 fn without_login(entry: &mut Link, logins: &PeerLogins) -> Result<bool, Refusal> {
     if entry.login.is_own() {
-        return Err("it does not let this server log in; is quorum.auth.enableSasl=true there?");
+        return Err("it does not let this server authenticate; is quorum.auth.enableSasl=true there?");
     }
     if logins.are_demanded {
-        return Err("it does not log in; is quorum.auth.learnerRequireSasl=true there?");
+        return Err("it does not authenticate; is quorum.auth.learnerRequireSasl=true there?");
     }
     entry.login = PeerLogin::Over;
     Ok(true)

@@ -431,7 +431,7 @@ impl Links {
         self.unlisted.push(peer);
         if self.unlisted_note.admit(now).is_some() {
             let text =
-                format!("server {peer} is not in the member list: it can synchronise, but has no vote");
+                format!("server {peer} is not in the member list: it can synchronize, but has no vote");
             out.push(Action::Log(Level::Info, text));
         }
     }

@@ -210,7 +210,7 @@ impl Peers {
 
     /// Gives up sending the tree or the log to a learner.
     pub(crate) fn abort_transfer(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, why: &str) {
-        let text = format!("the synchronization of a learner ends, and it has to join again: {why}");
+        let text = format!("the synchronization of a learner is aborted, and it has to join again: {why}");
         ctx.out.push(Action::Log(Level::Warn, text));
         self.close(ctx, link);
         ctx.input(Input::LinkDown(link));

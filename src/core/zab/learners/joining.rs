@@ -141,7 +141,7 @@ impl Learners {
     pub(crate) fn drop_other_links(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid) {
         let others = self.by_link.iter().filter(|(l, p)| **l != link && p.sid == sid).map(|(l, _)| *l);
         for other in others.collect::<Vec<_>>() {
-            self.drop(ctx, other, format!("learner {sid} has synchronised on another connection"));
+            self.drop(ctx, other, format!("learner {sid} has synchronized on another connection"));
         }
     }
 }
