@@ -25,7 +25,7 @@ fn run(program: &str, arguments: &[&Path]) {
 
 /// Gives the calling thread, and what it starts, a mount namespace of its own. Otherwise a namespace that another test
 /// creates would copy the mount and keep the file system alive through a power cut. The mounts also end with a killed run.
-fn own_mounts() {
+pub(super) fn own_mounts() {
     thread_local!(static IS_OWN: Cell<bool> = const { Cell::new(false) });
     if !IS_OWN.replace(true) {
         #[allow(deprecated, reason = "unsound only with UnshareFlags::FILES")]

@@ -13,6 +13,9 @@ const PROGRAM: &str = "
 import fcntl, os, struct, sys
 FS_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 for line in sys.stdin:
+    # Any other directory would switch off the disk of this machine.
+    if not os.path.ismount(line.rstrip('\\n')):
+        sys.exit('no image is mounted at ' + line)
     place = os.open(line.rstrip('\\n'), os.O_RDONLY)
     fcntl.ioctl(place, FS_IOC_SHUTDOWN, struct.pack('I', NO_LOG_FLUSH))
     os.close(place)
@@ -28,8 +31,9 @@ pub(crate) struct PowerSwitch {
 }
 
 impl PowerSwitch {
-    /// Starts it.
+    /// Starts it, in the mount namespace that has the images of this thread.
     pub(crate) fn new() -> PowerSwitch {
+        super::images::own_mounts();
         let mut child = Command::new("python3")
             .args(["-c", PROGRAM])
             .stdin(Stdio::piped())
