@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{EnvFilter, Registry, reload};
+use tracing_subscriber::{Registry, reload};
 use zkctl_core::server::Level;
 
 /// A log file is rotated before it grows beyond this size.
@@ -54,7 +55,7 @@ fn stderr_is_journal() -> bool {
     std::env::var("JOURNAL_STREAM").is_ok_and(|stream| stream == format!("{}:{}", stat.st_dev, stat.st_ino))
 }
 
-type Filter = reload::Handle<EnvFilter, Registry>;
+type Filter = reload::Handle<Targets, Registry>;
 
 /// Changes which lines are written.
 static FILTER: OnceLock<Filter> = OnceLock::new();
@@ -63,16 +64,18 @@ static FILTER: OnceLock<Filter> = OnceLock::new();
 pub(super) fn set_level(level: &str) -> Result<String, String> {
     let level: tracing::Level =
         level.parse().map_err(|_| format!("`{level}` is no log level: error, warn, info, debug, trace"))?;
-    let filter = EnvFilter::new(level.to_string());
+    let filter = Targets::new().with_default(level);
     let handle = FILTER.get().ok_or("this server does not log")?;
     handle.reload(filter).map_err(|e| e.to_string())?;
     Ok(format!("lines from level {} on are logged", level.to_string().to_lowercase()))
 }
 
 /// The filter of `ZKCTL_LOG`, or level `info` if that is invalid. Targets may use the library's path of this crate.
-fn filter_of(directives: &str) -> EnvFilter {
+fn filter_of(directives: &str) -> Targets {
     let directives = directives.replace("zkctl::runtime", env!("CARGO_CRATE_NAME"));
-    EnvFilter::try_new(directives).unwrap_or_else(|_| EnvFilter::new("info"))
+    let list = directives.split(',').map(str::trim).filter(|d| !d.is_empty()).collect::<Vec<_>>().join(",");
+    let filter = list.parse().ok().filter(|_| !list.is_empty());
+    filter.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO))
 }
 
 /// Begins to log to a file in `dir`, or to stderr. Logging ends when the guards are dropped.
@@ -186,7 +189,10 @@ mod tests {
     #[test]
     fn a_filter_may_name_the_librarys_module() {
         assert_eq!(filter_of("zkctl::runtime::http=debug").to_string(), "zkctl_runtime::http=debug");
-        assert_eq!(filter_of("http=loud").to_string(), "info");
+        assert_eq!(
+            ["http=loud", "", "WARN,"].map(|text| filter_of(text).to_string()),
+            ["info", "info", "warn"]
+        );
     }
 
     #[test]
