@@ -5,6 +5,7 @@
 //! missing. `local.rs` declares the other files of `operate`, `processes` and `shell`.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+#![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
 
 mod differential;

@@ -12,6 +12,7 @@
 //! | `project.tar.gz` `znodes.txt` `backup.tar.gz` | data directories, host state, inventory, a backup | `stored` |
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+#![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 
 mod breaks;
 mod commands;

@@ -4,6 +4,7 @@
 //! or be the leader itself (`scripted_leader.rs`).
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+#![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "measurements are printed")]
 
 mod client;

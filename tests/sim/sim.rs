@@ -6,6 +6,7 @@
 //! ... a_range`), or look for the fewest faults that a failing seed needs (`SIM_SEED=N ... minimise`).
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
+#![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 #![allow(clippy::print_stderr, reason = "a failing seed tells its story")]
 
 mod budget;
