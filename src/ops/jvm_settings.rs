@@ -96,17 +96,10 @@ mod tests {
             -Djava.security.auth.login.config=/etc/jaas.conf -Dother=1 Main zoo.cfg";
         let settings = of_command(command.split_whitespace());
         let named: Vec<&str> = settings.iter().map(|(key, _)| key.as_str()).collect();
-        assert_eq!(
-            named,
-            [
-                "jute.maxbuffer",
-                "globalOutstandingLimit",
-                "skipACL",
-                "nio.numSelectorThreads",
-                "authProvider.1",
-                JAAS
-            ]
+        let expected = format!(
+            "jute.maxbuffer globalOutstandingLimit skipACL nio.numSelectorThreads authProvider.1 {JAAS}"
         );
+        assert_eq!(named.join(" "), expected);
         let of = |zoo_cfg: &str, config: &[(&str, &str)]| {
             let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
             missed(&settings, zoo_cfg, &config).into_iter().map(|(what, _)| what).collect::<Vec<_>>()

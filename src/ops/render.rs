@@ -429,11 +429,9 @@ mod tests {
         let mut ensemble = ensemble("cluster: c\nnodes: [{name: a, id: 1, host: h}]\n");
         // A secret that was looked up may hold such characters.
         ensemble.nodes[0].config.insert("tickTime".into(), "soon".into());
-        let error = Renderer::new(None)
-            .unwrap()
-            .render(&ensemble, &ensemble.nodes[0], &ensemble.members())
-            .unwrap_err()
-            .to_string();
+        let rendered =
+            Renderer::new(None).unwrap().render(&ensemble, &ensemble.nodes[0], &ensemble.members());
+        let error = rendered.unwrap_err().to_string();
         assert!(
             error.contains("rendered for a would not start:\nzoo.cfg:3: tickTime: `soon` is not"),
             "{error}"

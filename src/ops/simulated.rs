@@ -304,8 +304,7 @@ impl State {
                 settings_sha256: changes_live.then(settings),
                 client,
                 members,
-                unit: None,
-                jvm_settings: Vec::new(),
+                ..ProcessFacts::default()
             });
         }
         self.elect();

@@ -364,7 +364,6 @@ pub fn duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::Srvr;
     use crate::agent::protocol::ProcessFacts;
 
     #[test]
@@ -380,10 +379,8 @@ mod tests {
         let summary = |facts: &[Option<NodeFacts>]| {
             let gone = || crate::facts::Unreachable::new("x".into());
             let view = |(node, facts): (&Node, &Option<NodeFacts>)| NodeView {
-                node: node.clone(),
-                in_inventory: true,
-                host: Default::default(),
                 facts: facts.clone().ok_or_else(gone),
+                ..NodeView::example(node, NodeFacts::default())
             };
             let views: Vec<NodeView> = ensemble.nodes.iter().zip(facts).map(view).collect();
             status(&ensemble, &views).summary
@@ -426,21 +423,17 @@ mod tests {
 
     /// A node that serves with this member list and client port.
     fn serving(node: &Node, mode: Mode, members: &str, port: u16) -> NodeView {
-        NodeView {
-            node: node.clone(),
-            in_inventory: true,
-            host: Default::default(),
-            facts: Ok(NodeFacts {
-                zoo_cfg: Some(format!(
-                    "tickTime=2000\ninitLimit=5\nsyncLimit=5\ndataDir=/d\nclientPort={port}\n{}",
-                    members.replace("version=0", "")
-                )),
-                process: Some(ProcessFacts { members: members.to_owned(), ..ProcessFacts::example() }),
-                answer: Answer::Serving(Srvr::example(mode)),
-                session: Some(Ok(1)),
-                ..NodeFacts::default()
-            }),
-        }
+        let members_only = members.replace("version=0", "");
+        let zoo_cfg =
+            format!("tickTime=2000\ninitLimit=5\nsyncLimit=5\ndataDir=/d\nclientPort={port}\n{members_only}");
+        let facts = NodeFacts {
+            zoo_cfg: Some(zoo_cfg),
+            process: Some(ProcessFacts { members: members.to_owned(), ..ProcessFacts::example() }),
+            answer: Answer::Serving(Srvr::example(mode)),
+            session: Some(Ok(1)),
+            ..NodeFacts::default()
+        };
+        NodeView::example(node, facts)
     }
 
     fn ensemble(text: &str) -> Ensemble {
@@ -538,17 +531,12 @@ mod tests {
         let remark = |views: &[NodeView], i: usize| {
             status(&ensemble, views).nodes[i].remark.clone().unwrap_or_default()
         };
-        assert_eq!(
-            remark(&views, 2),
-            "it is no member any more and has no vote; `zkctl deploy` adds it again"
-        );
+        let expected = "it is no member any more and has no vote; `zkctl deploy` adds it again";
+        assert_eq!(remark(&views, 2), expected);
         for (learners, says_so) in [(0, false), (2, false), (3, true)] {
             views[0].facts.as_mut().unwrap().learners = learners;
-            assert_eq!(
-                remark(&views, 0).contains("1 server follows it that no inventory"),
-                says_so,
-                "{learners}"
-            );
+            let is_said = remark(&views, 0).contains("1 server follows it that no inventory");
+            assert_eq!(is_said, says_so, "{learners}");
         }
     }
 

@@ -464,15 +464,8 @@ mod tests {
             let node = spec(Engine::Zkctl);
             fs::write(node.node_file(), spec(engine).to_node_file(false)).unwrap();
             let file = |path: String, text: &str| FileSpec { path, content: text.into(), mode: 0o644 };
-            let wanted = ApplyRequest {
-                files: vec![file(node.zoo_cfg(), now), file(format!("{data}/myid"), "3\n")],
-                node,
-                release: None,
-                programs: String::new(),
-                initialize: false,
-                forget_members: false,
-                unit: None,
-            };
+            let files = vec![file(node.zoo_cfg(), now), file(format!("{data}/myid"), "3\n")];
+            let wanted = ApplyRequest { files, node, ..ApplyRequest::default() };
             assert_eq!(has_stale_data(&wanted), expected, "{engine:?} {found} {before} {now}");
         }
         fs::remove_dir_all(place).unwrap();

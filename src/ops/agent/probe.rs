@@ -303,15 +303,8 @@ mod tests {
             let _ = is_answered.recv_timeout(Duration::from_secs(2));
             fs::write(pipe, "").unwrap();
         });
-        let request = ProbeRequest {
-            schema: SCHEMA,
-            nodes: vec![quick, slow],
-            session: false,
-            timeout_ms: 1000,
-            names: Vec::new(),
-            java: None,
-            certificates: false,
-        };
+        let nodes = vec![quick, slow];
+        let request = ProbeRequest { schema: SCHEMA, nodes, timeout_ms: 1000, ..ProbeRequest::default() };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let facts = runtime.block_on(probe(&request));
         assert_eq!(facts.nodes[0].answer, Answer::NotServing);

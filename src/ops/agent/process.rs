@@ -216,26 +216,10 @@ fn log_files(node: &NodeSpec) -> Vec<LogFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inventory::Engine;
 
     fn me() -> State {
         let pid = std::process::id() as i32;
-        State {
-            pid,
-            start_ticks: start_ticks(pid).unwrap(),
-            boot_id: boot_id(),
-            config: String::new(),
-            config_sha256: String::new(),
-            settings_sha256: None,
-            bind: None,
-            client_port: None,
-            only_tls: false,
-            members: String::new(),
-            program: String::new(),
-            unit: None,
-            user_unit: None,
-            engine: Engine::Zkctl,
-        }
+        State { pid, start_ticks: start_ticks(pid).unwrap(), boot_id: boot_id(), ..State::default() }
     }
 
     fn node(ports: [u16; 3]) -> NodeSpec {

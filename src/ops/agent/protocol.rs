@@ -157,6 +157,7 @@ impl NodeSpec {
 
 /// The request of `zkctl probe`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct ProbeRequest {
     pub schema: u32,
     /// The nodes on this host.
@@ -304,6 +305,7 @@ pub struct TakenPort {
 
 /// A running server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct ProcessFacts {
     pub pid: i32,
     pub up_ms: u64,
@@ -332,19 +334,7 @@ pub struct ProcessFacts {
 impl ProcessFacts {
     /// A running process with arbitrary values.
     pub(crate) fn example() -> ProcessFacts {
-        let (config_sha256, members) = (String::new(), String::new());
-        ProcessFacts {
-            pid: 1,
-            up_ms: 1,
-            release: None,
-            config_sha256,
-            settings_sha256: None,
-            client: None,
-            members,
-            unit: None,
-            engine: Engine::default(),
-            jvm_settings: Vec::new(),
-        }
+        ProcessFacts { pid: 1, up_ms: 1, ..ProcessFacts::default() }
     }
 }
 
@@ -376,6 +366,7 @@ pub struct FileSpec {
 
 /// The desired state of a node's files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct ApplyRequest {
     pub node: NodeSpec,
     pub files: Vec<FileSpec>,

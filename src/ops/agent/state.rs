@@ -19,6 +19,7 @@ use zkctl_proto::ids::Sid;
 
 /// What a server writes when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct State {
     pub pid: i32,
     /// When it started, in the kernel's ticks since boot.

@@ -74,7 +74,7 @@ pub fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
 mod tests {
     use super::*;
     use crate::agent::Srvr;
-    use crate::agent::protocol::{HostFacts, NodeFacts, ProcessFacts};
+    use crate::agent::protocol::{NodeFacts, ProcessFacts};
     use crate::inventory::parse as parse_inventory;
     use zkctl_proto::format::snapshot::END_MARK;
 
@@ -83,41 +83,19 @@ mod tests {
         let process = Some(ProcessFacts::example());
         let text = format!("cluster: c\nnodes: [{{ name: {name}, id: 1, host: h }}]");
         let (ensemble, _) = parse_inventory("inv", &text, std::path::Path::new("/")).unwrap();
-        NodeView {
-            node: ensemble.nodes[0].clone(),
-            in_inventory: true,
-            host: HostFacts::default(),
-            facts: Ok(NodeFacts { answer, process, ..NodeFacts::default() }),
-        }
+        NodeView::example(&ensemble.nodes[0], NodeFacts { answer, process, ..NodeFacts::default() })
     }
 
     #[test]
     fn the_newest_server_that_does_not_lead_is_read() {
         let leader = || view("leader", Mode::Leader, "0x500000009", 1);
+        let follower = |name, zxid, connections| view(name, Mode::Follower, zxid, connections);
         for (others, expected) in [
             (vec![], "leader"),
-            (vec![view("a", Mode::Follower, "0x500000008", 1)], "a"),
-            (
-                vec![
-                    view("a", Mode::Follower, "0x500000007", 1),
-                    view("b", Mode::Observer, "0x500000008", 9),
-                ],
-                "b",
-            ),
-            (
-                vec![
-                    view("a", Mode::Follower, "0x500000008", 5),
-                    view("b", Mode::Follower, "0x500000008", 2),
-                ],
-                "b",
-            ),
-            (
-                vec![
-                    view("a", Mode::Follower, "0x500000008", 2),
-                    view("b", Mode::Follower, "0x500000008", 2),
-                ],
-                "a",
-            ),
+            (vec![follower("a", "0x500000008", 1)], "a"),
+            (vec![follower("a", "0x500000007", 1), view("b", Mode::Observer, "0x500000008", 9)], "b"),
+            (vec![follower("a", "0x500000008", 5), follower("b", "0x500000008", 2)], "b"),
+            (vec![follower("a", "0x500000008", 2), follower("b", "0x500000008", 2)], "a"),
             (vec![view("a", Mode::ReadOnly, "0x500000008", 2)], "leader"),
         ] {
             let views: Vec<NodeView> = others.into_iter().chain([leader()]).collect();

@@ -35,8 +35,7 @@ fn place(fails: usize) -> (World, Arc<AtomicUsize>) {
         let is_fault = calls.fetch_add(1, Ordering::Relaxed) == fails;
         let is_done = !is_fault || fails & 1 == 1;
         let output = is_done.then(|| run_here(command)).filter(|_| !is_fault);
-        let stderr = b"the connection was lost".to_vec();
-        output.unwrap_or(Output { code: Some(255), stdout: Vec::new(), stderr })
+        output.unwrap_or_else(|| Output::example(255, "", "the connection was lost"))
     });
     (world, counter)
 }

@@ -132,11 +132,7 @@ mod tests {
 
     #[test]
     fn the_way_of_an_answer_does_not_count_as_a_difference_of_clocks() {
-        let said = |ms: i128| Output {
-            code: Some(0),
-            stdout: format!("{}\n", ms * 1_000_000).into_bytes(),
-            stderr: Vec::new(),
-        };
+        let said = |ms: i128| Output::example(0, &format!("{}\n", ms * 1_000_000), "");
         let ahead = |there| ahead_ms(&said(there), 10_000_000_000, 13_000_000_000);
         assert_eq!([ahead(9_000), ahead(10_000), ahead(13_000), ahead(15_500)], [-1000, 0, 0, 2500]);
     }

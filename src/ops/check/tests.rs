@@ -1,15 +1,8 @@
 //! Tests the findings that result from given script output.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
-
 use super::*;
 use crate::agent::protocol::{HostFacts, NodeFacts, ProcessFacts, TakenPort};
-use crate::inventory::parse;
-use crate::plan::converge::AllowedChanges;
-use crate::render::Renderer;
-use crate::transport::Program;
+use crate::plan::tests::goal;
 
 /// Three hosts that address each other by name.
 const NAMES: &str = "\
@@ -56,7 +49,7 @@ struct World {
 impl World {
     /// Healthy hosts, except that `changes` (old, new) are applied to the output of host 2.
     fn new(inventory: &str, changes: &[(&str, &str)]) -> World {
-        let (ensemble, _) = parse("inv", inventory, Path::new("/")).unwrap();
+        let goal = goal(inventory);
         let report = |number: usize| {
             let mut said = format!("{DISKS_OUTPUT}{NETWORK_OUTPUT}").replace('$', &number.to_string());
             for (old, new) in changes.iter().filter(|_| number == 2) {
@@ -67,7 +60,7 @@ impl World {
             read(&mut report, &said);
             report
         };
-        let hosts = ensemble.nodes.iter().enumerate();
+        let hosts = goal.ensemble.nodes.iter().enumerate();
         let hosts =
             hosts.map(|(i, node)| CheckedHost { nodes: vec![node.clone()], report: Ok(report(i + 1)) });
         let host = HostFacts { arch: "x86_64".into(), systemd: true, ..HostFacts::default() };
@@ -76,20 +69,7 @@ impl World {
                 NodeFacts { name: node.name.clone(), free_bytes: Some(1 << 40), ..NodeFacts::default() };
             NodeView { node: node.clone(), in_inventory: true, host: host.clone(), facts: Ok(facts) }
         };
-        World {
-            hosts: hosts.collect(),
-            views: ensemble.nodes.iter().map(view).collect(),
-            goal: Goal {
-                ensemble,
-                renderer: Arc::new(Renderer::new(None).unwrap()),
-                program: Arc::new(Program::example()),
-                archive: None,
-                allowed: AllowedChanges::default(),
-                cluster_id: "c1".into(),
-                certificates: BTreeMap::new(),
-                adopted: BTreeMap::new(),
-            },
-        }
+        World { hosts: hosts.collect(), views: goal.ensemble.nodes.iter().map(view).collect(), goal }
     }
 
     fn shown(&self) -> Vec<String> {

@@ -84,6 +84,14 @@ pub enum Service {
     Unknown,
 }
 
+#[cfg(test)]
+impl NodeView {
+    /// A node of the inventory, on a host of which nothing is known.
+    pub(crate) fn example(node: &Node, facts: NodeFacts) -> NodeView {
+        NodeView { node: node.clone(), in_inventory: true, host: HostFacts::default(), facts: Ok(facts) }
+    }
+}
+
 impl NodeView {
     pub(crate) fn process(&self) -> Option<&ProcessFacts> {
         self.facts.as_ref().ok()?.process.as_ref()

@@ -27,24 +27,13 @@ fn problems(text: &str) -> Vec<String> {
 fn prod_is_the_table_of_the_deployment() {
     let ensemble = read(PROD);
     assert_eq!((ensemble.name.as_str(), ensemble.connection), ("prod", Connection::Ssh));
-    let rows: Vec<String> = ensemble
-        .nodes
-        .iter()
-        .map(|n| {
-            format!(
-                "{} {} {} {} {} {}",
-                n.name, n.sid, n.address, n.client_port, n.quorum_port, n.election_port
-            )
-        })
-        .collect();
-    assert_eq!(
-        rows,
-        [
-            "zk1 1 192.168.10.126 2181 2182 2183",
-            "zk2 2 192.168.10.127 2181 2182 2183",
-            "zk3 3 192.168.10.128 2181 2182 2183"
-        ]
-    );
+    let nodes = ensemble.nodes.iter();
+    let rows: Vec<_> = nodes.map(|n| (n.name.as_str(), n.sid.0, n.address.as_str())).collect();
+    let expected = [("zk1", 1, "192.168.10.126"), ("zk2", 2, "192.168.10.127"), ("zk3", 3, "192.168.10.128")];
+    assert_eq!(rows, expected);
+    for node in &ensemble.nodes {
+        assert_eq!((node.client_port, node.quorum_port, node.election_port), (2181, 2182, 2183));
+    }
     let zk3 = ensemble.node("zk3").unwrap();
     assert_eq!(
         (zk3.paths.data.as_str(), zk3.paths.zoo_cfg().as_str()),
@@ -172,12 +161,10 @@ fn what_is_used_twice_is_refused() {
 #[test]
 fn nobody_or_an_even_number_votes() {
     let text = |roles: &[&str]| {
-        let nodes: Vec<String> = roles
-            .iter()
-            .enumerate()
-            .map(|(i, role)| format!("- {{name: n{i}, id: {}, host: h{i}, role: {role}}}\n", i + 1))
-            .collect();
-        format!("cluster: c\nnodes:\n{}", nodes.concat())
+        let node = |(i, role): (usize, &&str)| {
+            format!("- {{name: n{i}, id: {}, host: h{i}, role: {role}}}\n", i + 1)
+        };
+        format!("cluster: c\nnodes:\n{}", roles.iter().enumerate().map(node).collect::<String>())
     };
     assert!(problems(&text(&["observer"]))[0].contains("no node votes"));
     assert!(problems(&text(&["participant", "observer"]))[0].contains("one voter alone"));
@@ -249,50 +236,32 @@ fn a_jump_host_is_a_host_with_a_user_and_a_port_at_most() {
     }
 }
 
-#[test]
-fn a_node_is_added_in_the_list_s_own_style() {
-    let new = NewNode {
-        name: "zk4".into(),
+fn observer(name: &str, host: &str) -> NewNode {
+    NewNode {
+        name: name.into(),
         sid: Sid(4),
-        host: "10.0.0.4".into(),
+        host: host.into(),
         address: None,
         engine: Engine::Zkctl,
         role: Role::Observer,
         ports: [None; 3],
         joined: 7,
-    };
-    let edited = add_node("f", PROD, Path::new("/"), &new).unwrap();
-    assert_eq!(
-        edited,
-        format!("{PROD}  - {{ name: zk4, id: 4, host: 10.0.0.4, role: observer, joined: 7 }}\n")
-    );
-    let block = "nodes:\n- name: a\n  id: 1\n  host: h\n# tail\ncluster: c\n";
-    let edited = add_node(
-        "f",
-        &block.replace("host: h\n", "host: h\n- {name: b, id: 2, host: i}\n"),
-        Path::new("/"),
-        &new,
-    );
-    assert!(
-        edited
-            .unwrap()
-            .contains("host: i}\n- { name: zk4, id: 4, host: 10.0.0.4, role: observer, joined: 7 }\n# tail")
-    );
+    }
+}
+
+#[test]
+fn a_node_is_added_in_the_list_s_own_style() {
+    let new = observer("zk4", "10.0.0.4");
+    let add = |text: &str, new: &NewNode| add_node("f", text, Path::new("/"), new).unwrap();
+    let item = "{ name: zk4, id: 4, host: 10.0.0.4, role: observer, joined: 7 }";
+    assert_eq!(add(PROD, &new), format!("{PROD}  - {item}\n"));
+    let block = "nodes:\n- name: a\n  id: 1\n  host: h\n- {name: b, id: 2, host: i}\n# tail\ncluster: c\n";
+    assert!(add(block, &new).contains(&format!("host: i}}\n- {item}\n# tail")));
     let two = "cluster: c\nnodes:\n- name: a\n  id: 1\n  host: h\n- name: b\n  id: 2\n  host: i";
-    let edited =
-        add_node("f", two, Path::new("/"), &NewNode { address: Some("::4".into()), ..new.clone() }).unwrap();
-    assert_eq!(
-        edited,
-        format!(
-            "{two}\n- name: zk4\n  id: 4\n  host: 10.0.0.4\n  address: \"::4\"\n  role: observer\n  joined: 7"
-        )
-    );
-    let flow = "cluster: c\nnodes: [{name: a, id: 1, host: h}, {name: b, id: 2, host: i}]\n";
-    let edited = add_node("f", flow, Path::new("/"), &new).unwrap();
-    assert!(
-        edited.contains("host: i}, { name: zk4, id: 4, host: 10.0.0.4, role: observer, joined: 7 }]"),
-        "{edited}"
-    );
+    let lines = "- name: zk4\n  id: 4\n  host: 10.0.0.4\n  address: \"::4\"\n  role: observer\n  joined: 7";
+    assert_eq!(add(two, &NewNode { address: Some("::4".into()), ..new.clone() }), format!("{two}\n{lines}"));
+    let edited = add("cluster: c\nnodes: [{name: a, id: 1, host: h}, {name: b, id: 2, host: i}]\n", &new);
+    assert!(edited.contains(&format!("host: i}}, {item}]")), "{edited}");
 }
 
 #[test]
@@ -314,18 +283,8 @@ fn an_edit_that_would_be_wrong_says_what_is_wrong_with_it() {
     let two = "cluster: c\nnodes:\n- {name: a, id: 1, host: h}\n- {name: b, id: 2, host: i}\n";
     let error = set_role("f", two, Path::new("/"), "a", Role::Observer).unwrap_err().to_string();
     assert!(error.contains("f was not changed") && error.contains("one voter alone"), "{error}");
-    let text = "cluster: c\nnodes:\n- {name: a, id: 1, host: h}\n- {name: b, id: 2, host: i}\n";
-    let new = NewNode {
-        name: "d".into(),
-        sid: Sid(4),
-        host: "h".into(),
-        address: None,
-        engine: Engine::Zkctl,
-        role: Role::Observer,
-        ports: [2181, 2182, 2183].map(Some),
-        joined: 7,
-    };
-    let error = add_node("f", text, Path::new("/"), &new).unwrap_err();
+    let new = NewNode { ports: [2181, 2182, 2183].map(Some), ..observer("d", "h") };
+    let error = add_node("f", two, Path::new("/"), &new).unwrap_err();
     assert!(matches!(&error, EditError::Wrong { problems, .. } if !problems.is_empty()), "{error}");
     assert!(error.to_string().contains("2181"), "{error}");
 }
@@ -456,16 +415,7 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
     assert_eq!(of(&read(&back)), [Engine::Apache; 3]);
 
     // A new node gets the requested engine.
-    let new = NewNode {
-        name: "e".into(),
-        sid: Sid(4),
-        host: "h4".into(),
-        address: None,
-        engine: Engine::Zkctl,
-        role: Role::Observer,
-        ports: [None; 3],
-        joined: 1,
-    };
+    let new = NewNode { joined: 1, ..observer("e", "h4") };
     let more = add_node("inv.yaml", text, Path::new("/"), &new).unwrap();
     assert_eq!(read(&more).nodes[3].engine, Engine::Zkctl);
     let apache = NewNode { engine: Engine::Apache, ..new.clone() };
@@ -479,15 +429,13 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
     assert_eq!(read(&more).nodes[3].unit("c"), "zkctl-c-e.service");
     let dynamic =
         installed.replace("unit: zookeeper", "user: zookeeper") + "config: {reconfigEnabled: true}\n";
-    assert!(
-        problems(&dynamic)[0]
-            .contains("Apache's server writes into the directory of zoo.cfg, and `zookeeper` may not")
-    );
     let unnamed = text.replace("paths: {zoo_cfg: /etc/zk/zoo.cfg}\n", "");
-    assert!(
-        problems(&unnamed)[0]
-            .contains("a runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named")
-    );
+    for (text, part) in [
+        (dynamic, "Apache's server writes into the directory of zoo.cfg, and `zookeeper` may not"),
+        (unnamed, "a runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named"),
+    ] {
+        assert!(problems(&text)[0].contains(part), "{part}");
+    }
 }
 
 /// What `zkctl migrate --finish` writes.

@@ -25,7 +25,7 @@ mod reconfig_obstacles;
 mod zoo_cfg_edit;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::BTreeSet;
 

@@ -17,7 +17,7 @@ use zkctl_proto::config::Role;
 
 const PROD: &str = include_str!("../../../inventories/prod.yaml");
 
-fn goal(text: &str) -> Goal {
+pub(crate) fn goal(text: &str) -> Goal {
     let (ensemble, _) = parse("inv", text, Path::new("/")).unwrap();
     Goal {
         ensemble,
@@ -72,15 +72,11 @@ fn running(goal: &Goal, leader: &str) -> Vec<NodeView> {
             free_bytes: Some(1 << 40),
             process: Some(ProcessFacts {
                 pid: 9,
-                up_ms: 1,
                 release: Some(goal.program.release.clone()),
                 config_sha256: sha256(files.zoo_cfg.as_bytes()),
-                settings_sha256: None,
-                client: None,
                 members: members.to_dynamic_text(),
-                unit: None,
                 engine: node.engine,
-                jvm_settings: Vec::new(),
+                ..ProcessFacts::example()
             }),
             answer: Answer::Serving(Srvr::example(mode)),
             session: Some(Ok(1)),
@@ -327,14 +323,7 @@ fn a_plan_for_all_at_once_allows_no_more_than_it_said() {
 
 fn wanted(verb: Verb, goal: &Goal, names: &[&str]) -> Control {
     let nodes = names.iter().map(|name| (*name).to_owned()).collect();
-    Control {
-        ensemble: goal.ensemble.clone(),
-        verb,
-        nodes,
-        force: false,
-        before: None,
-        releases: BTreeMap::new(),
-    }
+    Control { nodes, ..Control::new(&goal.ensemble, verb, &[]) }
 }
 
 const ALL: [&str; 3] = ["zk1", "zk2", "zk3"];

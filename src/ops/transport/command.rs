@@ -133,6 +133,13 @@ pub(crate) fn run_here(command: &Command) -> Output {
 }
 
 #[cfg(test)]
+impl Output {
+    pub(crate) fn example(code: i32, stdout: &str, stderr: &str) -> Output {
+        Output { code: Some(code), stdout: stdout.into(), stderr: stderr.into() }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -155,22 +162,8 @@ mod tests {
     #[test]
     fn values_stay_arguments() {
         let command = Command::script("echo \"$1\"", ["a b; rm -rf /"]).timeout(Duration::from_secs(3));
-        assert_eq!(
-            command.wrapped(true, true),
-            [
-                "sudo",
-                "-n",
-                "--",
-                "timeout",
-                "-k",
-                "2",
-                "3",
-                "sh",
-                "-c",
-                "echo \"$1\"",
-                "zkctl",
-                "a b; rm -rf /"
-            ]
-        );
+        let limits = ["sudo", "-n", "--", "timeout", "-k", "2", "3"];
+        let script = ["sh", "-c", "echo \"$1\"", "zkctl", "a b; rm -rf /"];
+        assert_eq!(command.wrapped(true, true), [&limits[..], &script[..]].concat());
     }
 }

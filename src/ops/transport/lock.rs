@@ -115,10 +115,6 @@ mod tests {
     use std::fs;
     use std::time::Instant;
 
-    fn block_on<F: Future>(future: F) -> F::Output {
-        tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
-    }
-
     fn place(name: &str) -> String {
         let path = std::env::temp_dir().join(format!("zkctl-lock-{}-{name}", std::process::id()));
         let _ = fs::remove_dir_all(&path);
@@ -140,55 +136,50 @@ mod tests {
         out
     }
 
-    #[test]
-    fn one_process_holds_all_locks_of_a_host_out_of_reach_of_ctrl_c() {
+    #[tokio::test]
+    async fn one_process_holds_all_locks_of_a_host_out_of_reach_of_ctrl_c() {
         let base = place("all");
         let dirs: Vec<String> = (0..12).map(|i| format!("{base}/n{i}")).collect();
         let dirs: Vec<&str> = dirs.iter().map(String::as_str).collect();
-        block_on(async {
-            let remote = Remote::connect(&Target::Local, None).await.unwrap();
-            let lock = HostLock::take(&remote, &dirs, "me since now").await.ok().unwrap();
-            let own = rustix::process::getpgrp().as_raw_nonzero().to_string();
-            let groups = groups(&base);
-            assert!(!groups.is_empty() && !groups.contains(&own), "{groups:?} and {own}");
-            let (at, error) = HostLock::take(&remote, &["/proc/no", dirs[11]], "x").await.err().unwrap();
-            assert!(matches!((at, &error), (0, LockError::Failed(why)) if why.contains("/proc/no")));
-            let mine = format!("{base}/mine");
-            let (at, error) = HostLock::take(&remote, &[&mine, dirs[11]], "you").await.err().unwrap();
-            assert!(matches!((at, &error), (1, LockError::Taken(who)) if who == "held by me since now"));
-            assert!(lock.is_held().await);
-            // Simulate the release that follows a minute without heartbeats.
-            let kill = |group: &String| {
-                std::process::Command::new("kill").args(["--", &format!("-{group}")]).status()
-            };
-            assert!(groups.iter().all(|group| kill(group).is_ok()));
-            let begun = Instant::now();
-            while lock.is_held().await {
-                assert!(begun.elapsed() < Duration::from_secs(5));
-            }
-            let lock = HostLock::take(&remote, &dirs, "me again").await.ok().unwrap();
-            drop(lock);
-            let begun = Instant::now();
-            while HostLock::take(&remote, &[&mine, dirs[0], dirs[11]], "you").await.is_err() {
-                assert!(begun.elapsed() < Duration::from_secs(5));
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        });
+        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let lock = HostLock::take(&remote, &dirs, "me since now").await.ok().unwrap();
+        let own = rustix::process::getpgrp().as_raw_nonzero().to_string();
+        let groups = groups(&base);
+        assert!(!groups.is_empty() && !groups.contains(&own), "{groups:?} and {own}");
+        let (at, error) = HostLock::take(&remote, &["/proc/no", dirs[11]], "x").await.err().unwrap();
+        assert!(matches!((at, &error), (0, LockError::Failed(why)) if why.contains("/proc/no")));
+        let mine = format!("{base}/mine");
+        let (at, error) = HostLock::take(&remote, &[&mine, dirs[11]], "you").await.err().unwrap();
+        assert!(matches!((at, &error), (1, LockError::Taken(who)) if who == "held by me since now"));
+        assert!(lock.is_held().await);
+        // Simulate the release that follows a minute without heartbeats.
+        let kill =
+            |group: &String| std::process::Command::new("kill").args(["--", &format!("-{group}")]).status();
+        assert!(groups.iter().all(|group| kill(group).is_ok()));
+        let begun = Instant::now();
+        while lock.is_held().await {
+            assert!(begun.elapsed() < Duration::from_secs(5));
+        }
+        let lock = HostLock::take(&remote, &dirs, "me again").await.ok().unwrap();
+        drop(lock);
+        let begun = Instant::now();
+        while HostLock::take(&remote, &[&mine, dirs[0], dirs[11]], "you").await.is_err() {
+            assert!(begun.elapsed() < Duration::from_secs(5));
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
         fs::remove_dir_all(base).unwrap();
     }
 
-    #[test]
-    fn a_host_that_hangs_is_not_waited_for() {
+    #[tokio::test]
+    async fn a_host_that_hangs_is_not_waited_for() {
         let base = place("hangs");
         fs::create_dir_all(&base).unwrap();
         let fifo = format!("{base}/.zkctl.lock");
         assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
-        block_on(async {
-            let remote = Remote::connect(&Target::Local, None).await.unwrap();
-            let short = Duration::from_secs(1);
-            let (_, error) = HostLock::take_within(&remote, &[&base], "x", short).await.err().unwrap();
-            assert!(matches!(&error, LockError::Failed(why) if why.contains("within 1 s")));
-        });
+        let remote = Remote::connect(&Target::Local, None).await.unwrap();
+        let short = Duration::from_secs(1);
+        let (_, error) = HostLock::take_within(&remote, &[&base], "x", short).await.err().unwrap();
+        assert!(matches!(&error, LockError::Failed(why) if why.contains("within 1 s")));
         // Unblock the shell that is opening the FIFO for writing, so that it exits.
         drop(fs::File::open(&fifo).unwrap());
         fs::remove_dir_all(base).unwrap();

@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use super::*;
-use crate::agent::protocol::ProcessFacts;
-use crate::check::check;
-use crate::event::Event;
-use crate::event::{Approval, Approver, Question, Reporter};
+use crate::agent::Mode;
+use crate::agent::protocol::Answer;
+use crate::check::{Severity, check, exit_code};
+use crate::event::{Approval, Approver, Event, Question, Reporter};
 use crate::failure::{Failure, exit};
 use crate::inventory::Engine;
 use crate::job::read;
 use crate::plan::converge::AllowedChanges;
 use crate::simulated::{Fault, Hosts};
-use crate::transport::Program;
-use zkctl_proto::config::Role;
+use crate::transport::{Command, Output, Program};
+use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 
 /// Approves every question, and records all messages and questions.
@@ -80,6 +80,12 @@ impl World {
         world
     }
 
+    fn running(name: &str, nodes: &str) -> World {
+        let world = World::new(name, nodes);
+        deployed(&world);
+        world
+    }
+
     fn file(&self) -> PathBuf {
         self.place.join("inventories/prod.yaml")
     }
@@ -121,22 +127,30 @@ impl World {
         }
     }
 
+    /// These hosts and their servers are permanently lost.
+    fn lose(&self, ids: impl IntoIterator<Item = i64>) {
+        for id in ids {
+            self.hosts.cut(&format!("10.0.0.{id}"));
+            self.hosts.change(&format!("zk{id}"), |facts| facts.process = None);
+        }
+    }
+
+    /// Asserts that a command fails with this in its message.
+    #[track_caller]
+    fn refuses(&self, verb: &Invocation, part: &str) {
+        let failure = self.run(verb).unwrap_err();
+        assert!(failure.what.contains(part), "{failure}");
+    }
+
     /// The servers that run, with their modes and the number of voters they count.
     fn shown(&self) -> String {
         let node = |i: i64| {
             let facts = self.hosts.node(&format!("zk{i}"))?;
             let process = facts.process?;
-            let voters = zkctl_proto::config::MemberList::from_dynamic_text("f", &process.members)
-                .unwrap()
-                .voters()
-                .count();
+            let voters = MemberList::from_dynamic_text("f", &process.members).unwrap().voters().count();
             let mode = match facts.answer {
-                crate::agent::protocol::Answer::Serving(srvr)
-                    if srvr.mode == crate::agent::Mode::Observer =>
-                {
-                    "o"
-                }
-                crate::agent::protocol::Answer::Serving(_) => "",
+                Answer::Serving(srvr) if srvr.mode == Mode::Observer => "o",
+                Answer::Serving(_) => "",
                 _ => "?",
             };
             let engine = if process.engine == Engine::Apache { " of Apache" } else { "" };
@@ -330,8 +344,7 @@ fn servers_get_another_program_after_any_fault() {
     std::fs::create_dir_all(&place).unwrap();
     let upgrade = Invocation::Upgrade(Some(other_program(&place)));
     with_every_fault("upgrade", deployed, &upgrade, "zk1/3 zk2/3 zk3/3");
-    let world = World::new("rollback", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("rollback", "zk1 zk2 zk3");
     let release = |name: &str| world.hosts.node(name).unwrap().process.unwrap().release.unwrap();
     let old = release("zk1");
     world.run(&upgrade).unwrap();
@@ -346,8 +359,7 @@ fn servers_get_another_program_after_any_fault() {
 
 #[test]
 fn a_program_that_does_not_run_is_taken_back() {
-    let world = World::new("broken", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("broken", "zk1 zk2 zk3");
     let file = other_program(&world.place);
     let new = Program::of(Some(&file)).unwrap().release;
     world.hosts.break_program(&new);
@@ -377,8 +389,7 @@ fn one_server_grows_to_three_and_keeps_its_data() {
 
 #[test]
 fn members_change_and_no_server_is_restarted() {
-    let world = World::new("live", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("live", "zk1 zk2 zk3");
     let process = |name: &str| world.hosts.node(name).unwrap().process.map(|process| process.pid);
     let before = ["zk1", "zk2"].map(process);
     for (nodes, shown) in [
@@ -394,8 +405,7 @@ fn members_change_and_no_server_is_restarted() {
         assert_eq!(["zk1", "zk2"].map(process), before);
         assert!(!world.run(&Invocation::Deploy).unwrap().done, "nothing is left to do");
     }
-    let replace = replace("zk4", "10.0.0.9");
-    world.run(&replace).unwrap();
+    world.run(&replace("zk4", "10.0.0.9")).unwrap();
     assert_eq!(["zk1", "zk2"].map(process), before);
     // After a full restart, all use the committed list.
     world.run(&Invocation::Control(Verb::Restart, &[])).unwrap();
@@ -404,10 +414,8 @@ fn members_change_and_no_server_is_restarted() {
 
 #[test]
 fn a_dead_host_is_left_out_and_the_rest_is_done() {
-    let world = World::new("dead", "zk1 zk2 zk3");
-    deployed(&world);
-    world.hosts.cut("10.0.0.3");
-    world.hosts.change("zk3", |facts| facts.process = None);
+    let world = World::running("dead", "zk1 zk2 zk3");
+    world.lose([3]);
     world.write(&inventory("zk1 zk2 zk3 zk4o", "config: { syncLimit: 7 }\n"));
     let failure = world.run(&Invocation::Deploy).unwrap_err();
     assert_eq!(failure.exit, exit::PARTIAL);
@@ -416,17 +424,15 @@ fn a_dead_host_is_left_out_and_the_rest_is_done() {
         assert!(world.hosts.node(name).unwrap().zoo_cfg.unwrap().contains("syncLimit=7"), "{name}");
     }
     // Once it is permanently lost, it is replaced under its id.
-    let replace = replace("zk3", "10.0.0.9");
-    world.run(&replace).unwrap();
+    world.run(&replace("zk3", "10.0.0.9")).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3 zk4o/3");
 }
 
 #[test]
 fn the_node_leads_that_is_told_to() {
-    let world = World::new("lead", "zk1 zk2 zk3 zk4o");
-    deployed(&world);
+    let world = World::running("lead", "zk1 zk2 zk3 zk4o");
     let leads = |name: &str| match world.hosts.node(name).unwrap().answer {
-        crate::agent::protocol::Answer::Serving(srvr) => srvr.mode == crate::agent::Mode::Leader,
+        Answer::Serving(srvr) => srvr.mode == Mode::Leader,
         _ => false,
     };
     for nodes in [&["zk1"], &["zk2"], &["zk3"]] {
@@ -441,28 +447,23 @@ fn the_node_leads_that_is_told_to() {
 
 #[test]
 fn a_directory_of_another_cluster_is_refused() {
-    let world = World::new("other", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("other", "zk1 zk2 zk3");
     let before = world.hosts.node("zk1");
     world.write(&inventory("zk1 zk2 zk3", "defaults: { client_port: 3181 }\n").replace("prod", "test"));
-    let failure = world.run(&Invocation::Deploy).unwrap_err();
-    assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
+    world.refuses(&Invocation::Deploy, "belongs to cluster `prod`, not to `test`");
     assert_eq!(world.hosts.node("zk1"), before);
     // Commands that change no configuration must check the cluster too.
     for verb in [Verb::Stop, Verb::Start, Verb::Restart] {
-        let failure = world.run(&Invocation::Control(verb, &[])).unwrap_err();
-        assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
+        world.refuses(&Invocation::Control(verb, &[]), "belongs to cluster `prod`, not to `test`");
     }
-    let failure = world.run(&Invocation::Destroy).unwrap_err();
-    assert!(failure.what.contains("belongs to cluster `prod`, not to `test`"), "{failure}");
+    world.refuses(&Invocation::Destroy, "belongs to cluster `prod`, not to `test`");
     assert_eq!(world.hosts.node("zk1"), before);
 }
 
 /// Overwriting another cluster's unit would start an empty server in place of one with data.
 #[test]
 fn a_unit_that_runs_a_server_in_another_directory_is_refused() {
-    let world = World::new("unit", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("unit", "zk1 zk2 zk3");
     world.hosts.change("zk2", |facts| {
         facts.unit = Some("[Service]\nWorkingDirectory=/elsewhere/zk2\n".into());
     });
@@ -475,8 +476,7 @@ fn a_unit_that_runs_a_server_in_another_directory_is_refused() {
 /// The inventory loses the node before its server has left.
 #[test]
 fn a_removal_that_was_interrupted_goes_on_with_the_same_command() {
-    let world = World::new("remove-again", "zk1 zk2 zk3 zk4");
-    deployed(&world);
+    let world = World::running("remove-again", "zk1 zk2 zk3 zk4");
     world.write(&inventory("zk1 zk2 zk3", ""));
     let remove = |name: &str| Invocation::Members(MemberChange::Remove { name: name.into(), gone: false });
     let failure = world.run(&remove("zk9")).unwrap_err();
@@ -489,8 +489,7 @@ fn a_removal_that_was_interrupted_goes_on_with_the_same_command() {
 /// A leader rejects a server whose `joined` time is earlier than the one that the leader knows.
 #[test]
 fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
-    let world = World::new("joined", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("joined", "zk1 zk2 zk3");
     let before = std::fs::read_to_string(world.file()).unwrap();
     world.run(&add("zk4", 4, Role::Participant)).unwrap();
     let joined = |name: &str| {
@@ -515,8 +514,7 @@ fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
 /// A repeated rollback must not return to the release that is being abandoned.
 #[test]
 fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
-    let world = World::new("rollback-again", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("rollback-again", "zk1 zk2 zk3");
     let release = |name: &str| world.hosts.node(name).unwrap().process.unwrap().release.unwrap();
     let old = release("zk1");
     world.run(&Invocation::Upgrade(Some(other_program(&world.place)))).unwrap();
@@ -534,33 +532,18 @@ fn a_rollback_that_was_interrupted_goes_on_with_the_same_command() {
 /// Writes that two of three servers acknowledged may be lost with them, so the operator must declare them gone.
 #[test]
 fn the_last_server_goes_on_alone_when_the_others_are_gone_for_good() {
-    let world = World::new("last", "zk1 zk2 zk3");
-    deployed(&world);
-    for (name, host) in [("zk2", "10.0.0.2"), ("zk3", "10.0.0.3")] {
-        world.hosts.cut(host);
-        world.hosts.change(name, |facts| facts.process = None);
-    }
+    let world = World::running("last", "zk1 zk2 zk3");
+    world.lose(2..=3);
     world.write(&inventory("zk1", ""));
     assert!(world.run(&Invocation::Deploy).is_err());
     world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
     assert_eq!(world.shown(), "zk1/1");
 }
 
-impl World {
-    /// These hosts and their servers are permanently lost.
-    fn lose(&self, ids: impl IntoIterator<Item = i64>) {
-        for id in ids {
-            self.hosts.cut(&format!("10.0.0.{id}"));
-            self.hosts.change(&format!("zk{id}"), |facts| facts.process = None);
-        }
-    }
-}
-
 /// All voters are permanently lost. Their observers have the data, but no vote.
 #[test]
 fn observers_go_on_when_all_voters_are_gone_for_good() {
-    let world = World::new("observers", "zk1 zk2 zk3 zk4o zk5o");
-    deployed(&world);
+    let world = World::running("observers", "zk1 zk2 zk3 zk4o zk5o");
     world.lose(1..=3);
     world.write(&inventory("zk4 zk5", ""));
     assert!(world.run(&Invocation::Deploy).is_err());
@@ -573,16 +556,17 @@ fn observers_go_on_when_all_voters_are_gone_for_good() {
 /// The new machines fail while the old ones still serve without a vote.
 #[test]
 fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
-    let world = World::new("moved-back", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("moved-back", "zk1 zk2 zk3");
     let old = inventory("zk1 zk2 zk3", "");
     std::fs::write(world.place.join("old.yaml"), &old).unwrap();
     world.write(&inventory("zk4 zk5 zk6", ""));
     world.run(&Invocation::Move(true)).unwrap();
     world.write(&old);
     // The new servers still run, so a move back is enough.
-    let failure = world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap_err();
-    assert!(failure.what.contains("zk4 is not gone: 10.0.0.4 answers, and its server runs"), "{failure}");
+    world.refuses(
+        &Invocation::DeployWithout(&[4, 5, 6]),
+        "zk4 is not gone: 10.0.0.4 answers, and its server runs",
+    );
     world.lose(4..=6);
     world.run(&Invocation::DeployWithout(&[4, 5, 6])).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
@@ -592,8 +576,7 @@ fn the_servers_before_a_move_go_on_when_the_new_ones_are_gone() {
 /// Two machines are reinstalled while the third server waits. The two empty servers must not form a majority.
 #[test]
 fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
-    let world = World::new("anew", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("anew", "zk1 zk2 zk3");
     for name in ["zk2", "zk3"] {
         world.hosts.change(name, |facts| *facts = crate::agent::protocol::NodeFacts::default());
     }
@@ -606,8 +589,7 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
 
 #[test]
 fn stopped_servers_start_without_one_that_is_gone() {
-    let world = World::new("stopped-gone", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("stopped-gone", "zk1 zk2 zk3");
     world.hosts.cut("10.0.0.3");
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |facts| facts.process = None);
@@ -619,8 +601,7 @@ fn stopped_servers_start_without_one_that_is_gone() {
 
 #[test]
 fn a_member_that_cannot_be_stopped_is_not_left_out() {
-    let world = World::new("unseen", "zk1 zk2 zk3 zk4");
-    deployed(&world);
+    let world = World::running("unseen", "zk1 zk2 zk3 zk4");
     world.hosts.cut("10.0.0.4");
     world.write(&inventory("zk1 zk2 zk3", ""));
     let failure = world.run(&Invocation::Deploy).unwrap_err();
@@ -632,13 +613,11 @@ fn a_member_that_cannot_be_stopped_is_not_left_out() {
     world.hosts.heal();
     world.run(&Invocation::Deploy).unwrap();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
-    let _ = AllowedChanges::default();
 }
 
 #[test]
 fn servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once() {
-    let world = World::new("silent", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("silent", "zk1 zk2 zk3");
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |_| {});
     }
@@ -654,17 +633,10 @@ fn servers_that_do_not_say_whether_they_serve_are_not_restarted_at_once() {
 
 #[test]
 fn a_check_asks_every_host_once_and_changes_none() {
-    use crate::check::{Severity, exit_code};
-    use crate::transport::{Command, Output};
-
     let world = World::new("check", "zk1 zk2 zk3 zk4");
     world.hosts.cut("10.0.0.3");
     world.hosts.answer_commands(|host: &str, command: &Command| {
-        let said = |code: i32, stdout: &str, stderr: &str| Output {
-            code: Some(code),
-            stdout: stdout.as_bytes().to_vec(),
-            stderr: stderr.as_bytes().to_vec(),
-        };
+        let said = Output::example;
         match (host, command.words[0].as_str()) {
             ("10.0.0.4", _) => said(1, "", "sudo: a password is required"),
             (_, "date") => said(0, "1000000000\n", ""),
@@ -731,8 +703,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
 /// Days after the move, the new inventory is deployed for another reason.
 #[test]
 fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
-    let world = World::new("stranded", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("stranded", "zk1 zk2 zk3");
     std::fs::write(world.place.join("old.yaml"), inventory("zk1 zk2 zk3", "")).unwrap();
     world.write(&inventory("zk4 zk5 zk6", ""));
     world.run(&Invocation::Move(true)).unwrap();
@@ -772,23 +743,20 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     world.run(&Invocation::Deploy).unwrap();
     assert!(members("zk2").contains("weight.1=1\n") && world.told().contains("most of the weight"));
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
-    let failure = world.run(&add("zk5", 5, Role::Participant)).unwrap_err();
-    assert!(failure.what.contains("server 5 is in no group"), "{failure}");
+    world.refuses(&add("zk5", 5, Role::Participant), "server 5 is in no group");
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
 }
 
 /// The ssh login succeeds, so the advice must not be to fix ssh.
 #[test]
 fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
-    use crate::transport::{Command, Output};
-
     let world = World::new("slow", "zk1 zk2 zk3");
     let hosts = world.hosts.clone();
     world.hosts.answer_commands(move |host: &str, _: &Command| {
         if host == "10.0.0.2" {
             hosts.cut(host);
         }
-        Output { code: Some(0), stdout: b"1000000000\n".to_vec(), stderr: Vec::new() }
+        Output::example(0, "1000000000\n", "")
     });
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let slow = found.iter().find(|finding| finding.nodes == ["zk2"] && finding.what.contains("too slowly"));
@@ -798,15 +766,8 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
 /// The ssh login succeeds here too.
 #[test]
 fn a_host_that_answers_nothing_is_not_called_unreachable() {
-    use crate::transport::{Command, Output};
-
-    let world = World::new("nothing", "zk1 zk2 zk3");
-    deployed(&world);
-    world.hosts.answer_commands(|_: &str, _: &Command| Output {
-        code: Some(0),
-        stdout: b"1000000000\n".to_vec(),
-        stderr: Vec::new(),
-    });
+    let world = World::running("nothing", "zk1 zk2 zk3");
+    world.hosts.answer_commands(|_, _| Output::example(0, "1000000000\n", ""));
     world.hosts.hang("10.0.0.2");
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let of_zk2: Vec<_> = found.iter().filter(|finding| finding.nodes == ["zk2"]).collect();
@@ -818,8 +779,7 @@ fn a_host_that_answers_nothing_is_not_called_unreachable() {
 /// A new node must not get the ports of the host's other node.
 #[test]
 fn a_second_node_of_a_host_gets_ports_of_its_own() {
-    let world = World::new("beside", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("beside", "zk1 zk2 zk3");
     let ports = |name: &str| {
         let node = read(&world.file()).unwrap().ensemble.node(name).cloned().unwrap();
         [node.client_port, node.quorum_port, node.election_port]
@@ -832,8 +792,7 @@ fn a_second_node_of_a_host_gets_ports_of_its_own() {
     assert_eq!(ports("zk4"), [2281, 2282, 2283]);
     world.run(&add("zk5", [Some(3181), None, Some(4000)])).unwrap();
     assert_eq!(ports("zk5"), [3181, 3182, 4000]);
-    let replace = replace("zk3", "10.0.0.2");
-    world.run(&replace).unwrap();
+    world.run(&replace("zk3", "10.0.0.2")).unwrap();
     assert_eq!(ports("zk3"), [2281, 2282, 2283]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3 zk4o/3 zk5o/3");
 }
@@ -842,16 +801,12 @@ fn a_second_node_of_a_host_gets_ports_of_its_own() {
 #[test]
 fn a_gone_server_is_removed_only_where_that_is_enough() {
     let remove = |name: &str| Invocation::Members(MemberChange::Remove { name: name.into(), gone: true });
-    let world_without = |nodes: &str, gone: &[&str]| {
-        let world = World::new(&format!("gone-{}", gone.len()), nodes);
-        deployed(&world);
-        for name in gone {
-            world.hosts.cut(&format!("10.0.0.{}", &name[2..]));
-            world.hosts.change(name, |facts| facts.process = None);
-        }
+    let world_without = |nodes: &str, gone: &[i64]| {
+        let world = World::running(&format!("gone-{}", gone.len()), nodes);
+        world.lose(gone.iter().copied());
         world
     };
-    let world = world_without("zk1 zk2 zk3", &["zk2", "zk3"]);
+    let world = world_without("zk1 zk2 zk3", &[2, 3]);
     let before = std::fs::read_to_string(world.file()).unwrap();
     let failure = world.run(&remove("zk3")).unwrap_err();
     assert_eq!(failure.exit, exit::QUORUM);
@@ -861,15 +816,14 @@ fn a_gone_server_is_removed_only_where_that_is_enough() {
     world.hosts.cut("10.0.0.1");
     let failure = world.run(&remove("zk3")).unwrap_err();
     assert!(failure.what.starts_with("no host can be reached"), "{failure}");
-    let world = world_without("zk1 zk2", &["zk2"]);
+    let world = world_without("zk1 zk2", &[2]);
     world.run(&remove("zk2")).unwrap();
     assert_eq!(world.shown(), "zk1/1");
 }
 
 #[test]
 fn a_change_of_members_tells_its_arithmetic_once() {
-    let world = World::new("arithmetic", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("arithmetic", "zk1 zk2 zk3");
     world.told();
     let convert = MemberChange::Convert { name: "zk3".into(), role: Role::Observer };
     world.run(&Invocation::Members(convert)).unwrap();
@@ -893,8 +847,7 @@ fn a_move_to_a_name_that_is_taken_names_a_free_one() {
 fn a_server_that_hangs_is_named_and_keeps_no_answer_back() {
     use zkctl_proto::wire::order::Order;
 
-    let world = World::new("hung", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("hung", "zk1 zk2 zk3");
     world.hosts.hang("zk2");
     world.told();
     let mut answers = Vec::new();
@@ -930,13 +883,11 @@ fn an_open_view_stays_with_its_inventory() {
 
 #[test]
 fn a_node_that_has_left_is_not_started() {
-    let world = World::new("left", "zk1 zk2 zk3 zk4");
-    deployed(&world);
+    let world = World::running("left", "zk1 zk2 zk3 zk4");
     let before = std::fs::read_to_string(world.file()).unwrap();
     world.run(&Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
     world.write(&before);
-    let failure = world.run(&Invocation::Control(Verb::Start, &["zk4"])).unwrap_err();
-    assert!(failure.what.contains("zk4: it was moved, replaced or removed"), "{failure}");
+    world.refuses(&Invocation::Control(Verb::Start, &["zk4"]), "zk4: it was moved, replaced or removed");
     world.run(&Invocation::Deploy).unwrap();
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
@@ -946,8 +897,7 @@ fn a_node_that_has_left_is_not_started() {
 fn a_local_node_cannot_go_to_another_host() {
     let world = World::new("local", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3", "connection: local\n"));
-    let replace = replace("zk3", "10.0.0.9");
-    let failure = world.run(&replace).unwrap_err();
+    let failure = world.run(&replace("zk3", "10.0.0.9")).unwrap_err();
     assert_eq!(failure.exit, exit::USAGE);
     assert!(failure.what.contains("zk3 cannot go to another host"), "{failure}");
 }
@@ -955,8 +905,7 @@ fn a_local_node_cannot_go_to_another_host() {
 /// After the first stop, the command must not wait for writes that cannot be acknowledged.
 #[test]
 fn servers_without_a_quorum_are_stopped_one_after_the_other() {
-    let world = World::new("rest", "zk1 zk2 zk3 zk4 zk5");
-    deployed(&world);
+    let world = World::running("rest", "zk1 zk2 zk3 zk4 zk5");
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |facts| facts.process = None);
     }
@@ -967,18 +916,12 @@ fn servers_without_a_quorum_are_stopped_one_after_the_other() {
 /// An interrupted run has asked the host to start the server.
 #[test]
 fn a_server_that_starts_while_the_operator_is_asked_hinders_nothing() {
-    struct Starting(Hosts, Option<ProcessFacts>);
-    impl Approver for Starting {
-        fn approve(&self, _: &Question) -> Approval {
-            self.0.change("zk3", |facts| facts.process.clone_from(&self.1));
-            Approval::Yes
-        }
-    }
-    let world = World::new("meanwhile", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("meanwhile", "zk1 zk2 zk3");
     let process = world.hosts.node("zk3").unwrap().process;
     world.hosts.change("zk3", |facts| facts.process = None);
-    let approver = Arc::new(Starting(world.hosts.clone(), process));
+    let hosts = world.hosts.clone();
+    let start = move || hosts.change("zk3", |facts| facts.process.clone_from(&process));
+    let approver = Arc::new(lost::Asked(start));
     let context = Context { approver, ..world.context() };
     let outcome = world.block_on(Invocation::Deploy.run(&context)).unwrap();
     assert_eq!((outcome.plan.steps.len(), world.shown().as_str()), (1, "zk1/3 zk2/3 zk3/3"));

@@ -166,27 +166,18 @@ impl World {
 
 /// Every set of voters and observers among `count` servers, with at least one voter.
 fn lists(count: usize) -> Vec<Arc<List>> {
-    let mut out = Vec::new();
-    for voters in 1..1 << count {
-        for observers in 0..1 << count {
-            if voters & observers == 0 {
-                out.push(list(count, voters, observers));
-            }
-        }
-    }
-    out
+    let pairs = (1..1 << count)
+        .flat_map(|voters: Set| (0..1 << count).map(move |observers: Set| (voters, observers)));
+    let disjoint = pairs.filter(|(voters, observers)| voters & observers == 0);
+    disjoint.map(|(voters, observers)| list(count, voters, observers)).collect()
 }
 
 #[test]
 fn every_change_among_four_servers_is_safe_after_every_move() {
     let all = lists(4);
     let mut cases = 0;
-    for (now, goal, live) in all
-        .iter()
-        .flat_map(|now| all.iter().map(move |goal| (now, goal)))
-        .flat_map(|(a, b)| [(a, b, false), (a, b, true)])
-    {
-        {
+    for (now, goal) in all.iter().flat_map(|now| all.iter().map(move |goal| (now, goal))) {
+        for live in [false, true] {
             let whole = World { live, ..World::new(4, now, goal) };
             for fault in 0..=3 * 4 {
                 let mut world = whole.clone();
@@ -204,16 +195,11 @@ fn every_change_among_four_servers_is_safe_after_every_move() {
     assert!(cases > 50_000, "{cases}");
 }
 
-/// Number of random changes; `MEMBERSHIP_CASES` overrides it.
-fn cases() -> u64 {
-    std::env::var("MEMBERSHIP_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(5_000)
-}
-
 #[test]
 fn changes_among_seven_servers_are_safe_whatever_interrupts_them() {
-    for seed in 0..cases() {
-        one_story(seed);
-    }
+    // `MEMBERSHIP_CASES` overrides the number of random changes.
+    let cases = std::env::var("MEMBERSHIP_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(5_000u64);
+    (0..cases).for_each(one_story);
 }
 
 /// Runs random changes with interruptions, new goals and faults, and asserts that the last goal is reached.

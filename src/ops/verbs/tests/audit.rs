@@ -4,8 +4,7 @@ use super::*;
 
 #[test]
 fn a_change_is_noted_here_and_on_every_host() {
-    let world = World::new("audit", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("audit", "zk1 zk2 zk3");
     world.write(&inventory("zk1 zk2 zk3", "config: { syncLimit: 7 }\n"));
     world.hosts.fail_at(4, Fault::Before);
     let failure = world.run(&Invocation::Deploy).unwrap_err();

@@ -4,10 +4,9 @@ use std::sync::atomic::Ordering;
 
 use super::*;
 use crate::agent::protocol::NodeFacts;
-use crate::transport::Output;
 
 /// Does something when the operator is asked, and agrees.
-struct Asked<F>(F);
+pub(super) struct Asked<F>(pub(super) F);
 
 impl<F: Fn() + Send + Sync> Approver for Asked<F> {
     fn approve(&self, _: &Question) -> Approval {
@@ -37,14 +36,12 @@ fn a_node_is_replaced_after_any_fault() {
 #[test]
 fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
     for has_notes in [true, false] {
-        let world = World::new("edited", "zk1 zk2 zk3");
-        deployed(&world);
+        let world = World::running("edited", "zk1 zk2 zk3");
         for name in ["zk1", "zk2", "zk3"].into_iter().filter(|_| !has_notes) {
             world.hosts.change(name, |facts| facts.cluster_file = None);
         }
         world.write(&inventory("zk1 zk2 zk3", "").replace("10.0.0.3", "10.0.0.9"));
-        let failure = world.run(&Invocation::Deploy).unwrap_err();
-        assert!(failure.what.contains("zkctl replace zk3 --host 10.0.0.9"), "{failure}");
+        world.refuses(&Invocation::Deploy, "zkctl replace zk3 --host 10.0.0.9");
         world.run(&replace("zk3", "10.0.0.9")).unwrap();
         assert!(!world.hosts.has_twins());
         assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
@@ -57,19 +54,13 @@ fn a_host_that_was_edited_by_hand_is_replaced_like_any_other() {
 /// Only sshd is down on the server's host, and no other host has an agent that could probe it.
 #[test]
 fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
-    let world = World::new("witness", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("witness", "zk1 zk2 zk3");
     world.hosts.lose_agents();
     world.hosts.cut("10.0.0.3");
     let replace = replace("zk3", "10.0.0.9");
-    let failure = world.run(&replace).unwrap_err();
-    assert!(failure.what.contains("zk3 is not gone: zk1 reaches port 2182 of 10.0.0.3"), "{failure}");
+    world.refuses(&replace, "zk3 is not gone: zk1 reaches port 2182 of 10.0.0.3");
     world.hosts.change("zk3", |facts| facts.process = None);
-    world.hosts.answer_commands(|_, _| Output {
-        code: Some(0),
-        stdout: b"missing bash\ndial zk3 2182 127 \n".to_vec(),
-        stderr: Vec::new(),
-    });
+    world.hosts.answer_commands(|_, _| Output::example(0, "missing bash\ndial zk3 2182 127 \n", ""));
     let failure = world.run(&replace).unwrap_err();
     assert!(failure.what.contains("zk3 may still run") && failure.answer.is_some(), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3");
@@ -78,22 +69,19 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
 /// After a power cut, a CI job deploys while /data is not mounted. That must not found an empty ensemble.
 #[test]
 fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
-    let world = World::new("unmounted", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("unmounted", "zk1 zk2 zk3");
     for name in ["zk1", "zk2", "zk3"] {
         let unit = Some("[Service]\nWorkingDirectory=/data/server/NAME\n".replace("NAME", name));
         world
             .hosts
             .change(name, |facts| *facts = NodeFacts { name: name.into(), unit, ..NodeFacts::default() });
     }
-    let failure = world.run(&Invocation::Deploy).unwrap_err();
-    assert!(failure.what.contains("the disk may not be mounted"), "{failure}");
+    world.refuses(&Invocation::Deploy, "the disk may not be mounted");
     // Servers without units leave no trace on the hosts.
     for name in ["zk1", "zk2", "zk3"] {
         world.hosts.change(name, |facts| facts.unit = None);
     }
-    let failure = world.run(&Invocation::Deploy).unwrap_err();
-    assert!(failure.what.contains("cluster `prod` was deployed to zk1 on 10.0.0.1, "), "{failure}");
+    world.refuses(&Invocation::Deploy, "cluster `prod` was deployed to zk1 on 10.0.0.1, ");
     assert_eq!(world.shown(), "");
     assert!(!world.run(&Invocation::Destroy).unwrap().done);
     deployed(&world);
@@ -103,8 +91,7 @@ fn no_new_ensemble_begins_in_the_place_of_one_whose_disks_are_missing() {
 /// The operator presses Ctrl-C because the server does not come back. It must not stay down.
 #[test]
 fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
-    let world = World::new("interrupted", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("interrupted", "zk1 zk2 zk3");
     let file = other_program(&world.place);
     world.hosts.break_program(&Program::of(Some(&file)).unwrap().release);
     let context = world.context();
@@ -119,22 +106,19 @@ fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
 /// An untouched server must not be reported as failing with the new release.
 #[test]
 fn a_program_that_was_not_copied_is_not_taken_back() {
-    let world = World::new("copied", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("copied", "zk1 zk2 zk3");
     let file = other_program(&world.place);
     world.told();
     // After the three locks.
     world.hosts.fail_at(3, Fault::Before);
-    let failure = world.run(&Invocation::Upgrade(Some(file))).unwrap_err();
-    assert!(failure.what.contains("could not be copied"), "{failure}");
+    world.refuses(&Invocation::Upgrade(Some(file)), "could not be copied");
     assert!(!world.told().contains("did not come back"));
 }
 
 /// The command is suspended during a rolling restart. Another operator may get the locks and begin another one.
 #[test]
 fn a_verb_ends_when_a_host_has_dropped_its_lock() {
-    let world = World::new("locks", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("locks", "zk1 zk2 zk3");
     let before = world.hosts.node("zk3");
     let hosts = world.hosts.clone();
     let context = Context { reporter: Arc::new(Begun(move |_: &str| hosts.drop_locks())), ..world.context() };
@@ -146,8 +130,7 @@ fn a_verb_ends_when_a_host_has_dropped_its_lock() {
 /// ssh closes a connection that is idle for two minutes. Later commands must reconnect.
 #[test]
 fn a_plan_may_be_read_for_as_long_as_one_likes() {
-    let world = World::new("read", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("read", "zk1 zk2 zk3");
     for verb in [add("zk4", 4, Role::Participant), replace("zk3", "10.0.0.9")] {
         let hosts = world.hosts.clone();
         let approver = Arc::new(Asked(move || hosts.end_connections()));
@@ -159,8 +142,7 @@ fn a_plan_may_be_read_for_as_long_as_one_likes() {
 /// All servers are down when the plan is made, so it has no step that stops them.
 #[test]
 fn the_files_of_a_server_are_not_removed_that_was_started_since() {
-    let world = World::new("started", "zk1 zk2 zk3");
-    deployed(&world);
+    let world = World::running("started", "zk1 zk2 zk3");
     let running = world.hosts.node("zk3").unwrap().process;
     world.run(&Invocation::Control(Verb::Stop, &[])).unwrap();
     let hosts = world.hosts.clone();
