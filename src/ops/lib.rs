@@ -35,6 +35,8 @@ pub mod pem;
 pub mod plan;
 pub mod render;
 #[cfg(test)]
+mod scratch;
+#[cfg(test)]
 mod simulated;
 pub mod status;
 mod template;

@@ -448,12 +448,11 @@ mod tests {
 
     #[test]
     fn templates_are_overridable_and_strict() {
-        let dir = std::env::temp_dir().join(format!("zkctl-templates-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
+        let dir = crate::scratch::dir("templates");
         std::fs::write(dir.join("myid.j2"), "{{ node.nome }}\n").unwrap();
         let ensemble = ensemble(PROD);
         let render =
-            || Renderer::new(Some(&dir)).unwrap().render(&ensemble, &ensemble.nodes[0], &ensemble.members());
+            || Renderer::new(Some(&*dir)).unwrap().render(&ensemble, &ensemble.nodes[0], &ensemble.members());
         let error = render().unwrap_err().to_string();
         assert!(error.starts_with("template myid.j2: line 1: undefined value"), "{error}");
         std::fs::write(dir.join("myid.j2"), "9\n").unwrap();
@@ -461,7 +460,6 @@ mod tests {
         assert!(error.contains("id 9 is not among the members"), "{error}");
         std::fs::write(dir.join("myid.j2"), "{{ node.id }}").unwrap();
         assert_eq!(render().unwrap().my_id, "1");
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]

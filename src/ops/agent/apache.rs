@@ -241,7 +241,7 @@ mod tests {
     /// dataLogDir was changed, and the server has not been restarted yet.
     #[test]
     fn a_log_that_the_next_server_would_not_read_is_found() {
-        let place = std::env::temp_dir().join(format!("zkctl-elsewhere-{}", std::process::id()));
+        let place = crate::scratch::dir("elsewhere");
         for dir in ["old/version-2", "new"] {
             fs::create_dir_all(place.join(dir)).unwrap();
         }
@@ -257,7 +257,6 @@ mod tests {
         assert!(what.contains(&format!("writes txns to {}/old", place.display())), "{what}");
         assert_eq!(log_elsewhere(&node("old"), pid), None);
         drop(log);
-        fs::remove_dir_all(place).unwrap();
     }
 
     /// `deploy` had written a setting, and was interrupted before it restarted the server.

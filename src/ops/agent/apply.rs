@@ -443,7 +443,7 @@ mod tests {
     /// Voters that joined Apache ZooKeeper by `zkctl add` must keep their vote after `migrate --to zkctl`.
     #[test]
     fn data_is_from_an_earlier_life_only_if_another_server_had_the_id_since() {
-        let place = std::env::temp_dir().join(format!("zkctl-life-{}", std::process::id()));
+        let place = crate::scratch::dir("life");
         let dir = place.display().to_string();
         let data = format!("{dir}/data");
         let spec = |engine| NodeSpec { dir: dir.clone(), data: data.clone(), engine, ..NodeSpec::default() };
@@ -457,7 +457,7 @@ mod tests {
             (Engine::Zkctl, "zoo.cfg", &past, &past, false),
             (Engine::Zkctl, "zoo.cfg.retired", &past, &future, true),
         ] {
-            let _ = fs::remove_dir_all(&place);
+            let _ = fs::remove_dir_all(&*place);
             fs::create_dir_all(place.join("data/version-2")).unwrap();
             fs::create_dir_all(place.join("conf")).unwrap();
             fs::write(place.join("conf").join(found), before).unwrap();
@@ -468,6 +468,5 @@ mod tests {
             let wanted = ApplyRequest { files, node, ..ApplyRequest::default() };
             assert_eq!(has_stale_data(&wanted), expected, "{engine:?} {found} {before} {now}");
         }
-        fs::remove_dir_all(place).unwrap();
     }
 }

@@ -81,8 +81,8 @@ mod tests {
 
     #[test]
     fn the_java_that_nodes_use_stays_until_it_is_gone() {
-        let base = std::env::temp_dir().join(format!("zkctl-java-{}", std::process::id()));
-        let base = base.display().to_string();
+        let place = crate::scratch::dir("java");
+        let base = place.display().to_string();
         let [old, new] = ["old", "new"].map(|name| format!("{base}/{name} one"));
         java(&old, "1.7.0_80");
         java(&new, "21.0.2");
@@ -96,6 +96,5 @@ mod tests {
         assert_eq!(find("", &base), found(&new, 21));
         fs::remove_dir_all(&new).unwrap();
         assert_ne!(find("", &base), found(&new, 21));
-        fs::remove_dir_all(base).unwrap();
     }
 }

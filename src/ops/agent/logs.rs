@@ -122,8 +122,7 @@ mod tests {
 
     #[test]
     fn a_log_is_followed_over_its_rotation() {
-        let logs = std::env::temp_dir().join(format!("zkctl-follow-{}", std::process::id()));
-        fs::create_dir_all(&logs).unwrap();
+        let logs = crate::scratch::dir("follow");
         let node = NodeSpec { logs: logs.display().to_string(), ..NodeSpec::default() };
         let file = logs.join("zkctl.log");
         fs::write(&file, "1\n2\n3\nhal").unwrap();
@@ -136,6 +135,5 @@ mod tests {
         fs::rename(&file, logs.join("zkctl.log.1")).unwrap();
         fs::write(&file, "new\n").unwrap();
         assert_eq!(read(&node, Some(part.place), 2).unwrap().lines, ["new"]);
-        fs::remove_dir_all(logs).unwrap();
     }
 }

@@ -276,7 +276,7 @@ mod tests {
     /// Reading one node's files must not block the thread on which another node's answer arrives.
     #[test]
     fn slow_reads_for_one_node_take_no_time_from_the_questions_to_another() {
-        let place = std::env::temp_dir().join(format!("zkctl-probe-{}", std::process::id()));
+        let place = crate::scratch::dir("probe");
         let node = |name: &str, port: u16| NodeSpec {
             name: name.into(),
             dir: place.join(name).display().to_string(),
@@ -311,6 +311,5 @@ mod tests {
         assert_eq!(facts.nodes[1].zoo_cfg.as_deref(), Some(""));
         serves.join().unwrap();
         writes.join().unwrap();
-        fs::remove_dir_all(place).unwrap();
     }
 }

@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_process_keeps_the_state_file_that_it_was_started_with() {
-        let dir = std::env::temp_dir().join(format!("zkctl-keeps-{}", std::process::id()));
+        let dir = crate::scratch::dir("keeps");
         fs::create_dir_all(dir.join("run")).unwrap();
         let file = |name: &str| dir.join(name).display().to_string();
         for name in ["run/server.json", "run/other.json"] {
@@ -254,7 +254,7 @@ mod tests {
         }
         for named in [file("run/server.json"), file("run/../run/server.json"), "run/server.json".into()] {
             let mut command = std::process::Command::new("sh");
-            command.args(["-c", "echo; read line", "serve", "--state-file", &named]).current_dir(&dir);
+            command.args(["-c", "echo; read line", "serve", "--state-file", &named]).current_dir(&*dir);
             let piped = std::process::Stdio::piped;
             let mut child = command.stdin(piped()).stdout(piped()).spawn().unwrap();
             // Its command line is set once it prints something.
@@ -266,13 +266,11 @@ mod tests {
             assert_eq!(kept, [true, false], "{named}");
         }
         assert!(!keeps(std::process::id() as i32, &file("run/server.json")));
-        fs::remove_dir_all(dir).unwrap();
     }
 
     #[test]
     fn only_lines_of_this_start_are_shown() {
-        let logs = std::env::temp_dir().join(format!("zkctl-lines-{}", std::process::id()));
-        fs::create_dir_all(&logs).unwrap();
+        let logs = crate::scratch::dir("lines");
         let node = NodeSpec { logs: logs.display().to_string(), ..node([0, 0, 0]) };
         fs::write(logs.join("zkctl.log"), "an earlier start\n").unwrap();
         let ends = log_ends(&node);
@@ -283,7 +281,6 @@ mod tests {
         // The file was rotated.
         fs::write(logs.join("zkctl.log"), "a new file\n").unwrap();
         assert_eq!(lines_after(&node, &ends, 10), ["a new file"]);
-        fs::remove_dir_all(logs).unwrap();
     }
 
     #[test]

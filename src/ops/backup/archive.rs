@@ -153,22 +153,16 @@ fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveE
 mod tests {
     use super::*;
 
-    fn place(name: &str) -> PathBuf {
-        let dir = std::env::temp_dir().join(format!("zkctl-archive-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(dir.join("version-2")).unwrap();
-        dir
-    }
-
     #[test]
     fn an_archive_holds_a_data_directory_and_every_damaged_byte_is_found() {
-        let (from, to) = (place("from"), place("to"));
+        let (from, to) = (crate::scratch::dir("archive-from"), crate::scratch::dir("archive-to"));
+        fs::create_dir(from.join("version-2")).unwrap();
         for name in ["snapshot.5", "log.3", "acceptedEpoch", "zkctl.database", "log.3.zkctl-tmp"] {
             fs::write(from.join("version-2").join(name), format!("what is in {name}")).unwrap();
         }
         let mut archive = Vec::new();
         pack(&from, "prod-1", Manifest::example(), &mut archive).unwrap();
-        let manifest = unpack(archive.as_slice(), Some(&to)).unwrap();
+        let manifest = unpack(archive.as_slice(), Some(&*to)).unwrap();
         let files = ["version-2/acceptedEpoch", "version-2/log.3", "version-2/snapshot.5"];
         assert_eq!(manifest.files.keys().collect::<Vec<_>>(), files);
         assert_eq!(Manifest { files: BTreeMap::new(), ..manifest.clone() }, Manifest::example());
@@ -185,8 +179,5 @@ mod tests {
         }
         let refused = unpack(&b"snapshot"[..], None).unwrap_err().to_string();
         assert!(refused.starts_with("this is no backup of zkctl"), "{refused}");
-        for dir in [from, to] {
-            fs::remove_dir_all(dir).unwrap();
-        }
     }
 }

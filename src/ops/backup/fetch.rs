@@ -210,9 +210,7 @@ mod tests {
 
     #[test]
     fn a_file_arrives_as_it_was_whatever_comes_before_it() {
-        let dir = std::env::temp_dir().join(format!("zkctl-expand-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = crate::scratch::dir("expand");
         let (part, to) = (dir.join("part"), dir.join("to"));
         for (sent, expected) in [
             (&b"zkctl-file plain\nabc\n"[..], Some(&b"abc\n"[..])),
@@ -225,6 +223,5 @@ mod tests {
             assert_eq!(fs::read(&to).ok().as_deref(), expected);
             let _ = fs::remove_file(&to);
         }
-        fs::remove_dir_all(dir).unwrap();
     }
 }

@@ -188,8 +188,7 @@ mod tests {
     /// The server's host did not respond when the servers were stopped.
     #[test]
     fn the_database_of_a_running_server_is_not_replaced() {
-        let dir = std::env::temp_dir().join(format!("zkctl-replace-used-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
+        let dir = crate::scratch::dir("replace-used");
         for made in ["data/zkctl.restore", "data/version-2", "txlog/version-2"] {
             fs::create_dir_all(dir.join(made)).unwrap();
         }
@@ -201,7 +200,6 @@ mod tests {
         drop(log);
         run(&swap);
         assert!(dir.join("txlog/version-2.old/log.6").exists());
-        fs::remove_dir_all(dir).unwrap();
     }
 
     /// Runs the real scripts. The whole sequence can be repeated after any of them.
@@ -209,8 +207,7 @@ mod tests {
     fn a_database_is_replaced_whatever_is_interrupted() {
         for txlog in ["data", "txlog"] {
             for interrupted in 0..=4 {
-                let dir = std::env::temp_dir().join(format!("zkctl-replace-db-{}", std::process::id()));
-                let _ = fs::remove_dir_all(&dir);
+                let dir = crate::scratch::dir("replace-db");
                 let node = node(&dir, txlog);
                 for made in [&node.paths.data, &node.paths.txlog] {
                     fs::create_dir_all(Path::new(made).join("version-2")).unwrap();
@@ -248,7 +245,6 @@ mod tests {
                 let old = all.iter().filter(|(path, text)| text == "old" && path.is_file()).count();
                 assert_eq!(old, 2, "{txlog} {interrupted}: the old files are there: {all:?}");
                 assert!(RESTORING.len() <= 40, "messages show as much of myid");
-                fs::remove_dir_all(&dir).unwrap();
             }
         }
     }

@@ -135,9 +135,7 @@ mod tests {
 
     #[test]
     fn only_the_oldest_backups_of_the_same_cluster_go() {
-        let dir = std::env::temp_dir().join(format!("zkctl-keep-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = crate::scratch::dir("keep");
         let names = [
             "prod-20261221T040000Z.tar.gz",
             "prod-20261222T040000Z.tar.gz",
@@ -148,7 +146,6 @@ mod tests {
         names.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
         assert_eq!(purge(&dir, "prod", 3).unwrap(), [""; 0].map(PathBuf::from));
         assert_eq!(purge(&dir, "prod", 2).unwrap(), [dir.join(names[0])]);
-        assert_eq!(fs::read_dir(&dir).unwrap().count(), 4);
-        fs::remove_dir_all(dir).unwrap();
+        assert_eq!(fs::read_dir(&*dir).unwrap().count(), 4);
     }
 }

@@ -107,8 +107,7 @@ mod tests {
     /// Needs root, to check access as another user.
     #[test]
     fn files_that_are_missing_or_not_readable_are_told() {
-        let place = std::env::temp_dir().join(format!("zkctl-named-{}", std::process::id()));
-        std::fs::create_dir_all(&place).unwrap();
+        let place = crate::scratch::dir("named");
         let dir = place.display().to_string();
         let text = format!(
             "cluster: c\ntls: auto\nservice: {{ user: nobody }}\nconfig: {{ java.security.auth.login.config: '{dir}/jaas', \
@@ -134,6 +133,5 @@ mod tests {
         assert_eq!(ask(), [missing.clone(), secret]);
         set_mode(0o644);
         assert_eq!(ask(), [missing]);
-        std::fs::remove_dir_all(place).unwrap();
     }
 }

@@ -111,9 +111,8 @@ mod tests {
     use zkctl_proto::format::snapshot;
 
     /// Creates dataDir and dataLogDir with snapshots, two of them incomplete, and logs.
-    fn place(name: &str) -> (PathBuf, Vec<PathBuf>) {
-        let root = std::env::temp_dir().join(format!("zkctl-purge-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&root);
+    fn place(name: &str) -> (crate::scratch::Dir, Vec<PathBuf>) {
+        let root = crate::scratch::dir(&format!("purge-{name}"));
         let directories = vec![root.join("data"), root.join("txlog")];
         for directory in &directories {
             fs::create_dir_all(directory.join("version-2")).unwrap();
@@ -136,7 +135,7 @@ mod tests {
 
     #[test]
     fn what_a_kept_snapshot_needs_stays_and_one_that_is_not_whole_does_not_count() {
-        let (root, mut directories) = place("rule");
+        let (_root, mut directories) = place("rule");
         let found = find(&directories, 3).unwrap();
         let gone = ["snapshot.5", "snapshot.a", "log.1", "log.9"];
         assert_eq!(names(&found), gone, "log.f may reach beyond snapshot.14");
@@ -148,7 +147,6 @@ mod tests {
             assert!(remove(file).unwrap() > 0);
         }
         assert_eq!(find(&directories, 3).unwrap(), Vec::<PathBuf>::new());
-        fs::remove_dir_all(root).unwrap();
     }
 
     #[test]
@@ -156,9 +154,8 @@ mod tests {
         let (root, directories) = place("unclear");
         let text = |directories: &[PathBuf], retain| find(directories, retain).unwrap_err().to_string();
         assert!(text(&directories, 2).starts_with("2 snapshots are too few to keep"));
-        assert!(text(std::slice::from_ref(&root), 3).contains("No such file"));
+        assert!(text(&[root.to_path_buf()], 3).contains("No such file"));
         fs::write(root.join("data/version-2/log.9"), "").unwrap();
         assert!(text(&directories, 3).contains("have the same name"));
-        fs::remove_dir_all(root).unwrap();
     }
 }

@@ -162,9 +162,7 @@ mod tests {
 
     #[test]
     fn a_cut_log_keeps_its_permissions() {
-        let dir = std::env::temp_dir().join(format!("zkctl-repair-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = crate::scratch::dir("repair");
         fs::write(dir.join("snapshot.0"), b"").unwrap();
         let whole = include_bytes!("../../../tests/golden/log.200000001");
         let log = dir.join("log.200000001");
@@ -176,6 +174,5 @@ mod tests {
         for file in [&log, &repaired.mark] {
             assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600, "{}", file.display());
         }
-        fs::remove_dir_all(dir).unwrap();
     }
 }

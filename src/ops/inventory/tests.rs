@@ -354,8 +354,7 @@ fn ports_for_monitoring_become_lines_of_zoo_cfg() {
 
 #[test]
 fn the_inventory_is_found_in_the_documented_order() {
-    let dir = std::env::temp_dir().join(format!("zkctl-locate-{}", std::process::id()));
-    let _ = fs::remove_dir_all(&dir);
+    let dir = crate::scratch::dir("locate");
     fs::create_dir_all(dir.join("inventories")).unwrap();
     assert!(locate(&dir, None, None).unwrap_err().0.starts_with("no inventory"));
     fs::write(dir.join("inventories/a.yaml"), "").unwrap();
@@ -381,7 +380,6 @@ fn the_inventory_is_found_in_the_documented_order() {
     remember(&dir, &dir.join("inventories/b.yml")).unwrap();
     fs::remove_file(dir.join("inventories/b.yml")).unwrap();
     assert!(locate(&dir, None, None).unwrap_err().0.contains("which is not there"));
-    fs::remove_dir_all(&dir).unwrap();
 }
 
 proptest::proptest! {

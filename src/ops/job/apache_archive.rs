@@ -203,8 +203,7 @@ mod tests {
 
     #[test]
     fn an_archive_counts_only_with_its_sha_512() {
-        let place = std::env::temp_dir().join(format!("zkctl-archive-{}", std::process::id()));
-        fs::create_dir_all(&place).unwrap();
+        let place = crate::scratch::dir("archive");
         let file = place.join("apache-zookeeper-3.9.6-bin.tar.gz");
         let bytes = archive("apache-zookeeper-3.9.6-bin", &BIN);
         fs::write(&file, &bytes).unwrap();
@@ -231,6 +230,5 @@ mod tests {
             refused.what.contains("is the source archive")
                 && refused.fix == "name apache-zookeeper-3.7.0-bin.tar.gz"
         );
-        fs::remove_dir_all(place).unwrap();
     }
 }

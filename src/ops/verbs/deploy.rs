@@ -230,8 +230,7 @@ mod tests {
 
     #[test]
     fn an_edit_keeps_what_others_wrote_meanwhile_and_links() {
-        let place = std::env::temp_dir().join(format!("zkctl-replace-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&place);
+        let place = crate::scratch::dir("replace");
         std::fs::create_dir_all(place.join("real")).unwrap();
         let (file, link) = (place.join("real/inv.yaml"), place.join("inv.yaml"));
         std::fs::write(&file, "a").unwrap();
@@ -245,6 +244,5 @@ mod tests {
         let refused = replace_file(&link, "b", "c").unwrap_err();
         assert!(refused.what.contains("changed by somebody else meanwhile"), "{refused}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "b and mine");
-        std::fs::remove_dir_all(place).unwrap();
     }
 }

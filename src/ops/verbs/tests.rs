@@ -49,15 +49,9 @@ impl Approver for Transcript {
 
 /// Hosts, and a directory with an inventory for them.
 pub(crate) struct World {
-    pub(crate) place: PathBuf,
+    pub(crate) place: crate::scratch::Dir,
     pub(crate) hosts: Hosts,
     told: Arc<Transcript>,
-}
-
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.place);
-    }
 }
 
 /// An inventory of nodes such as `zk1 zk2 zk3o`, where `o` makes an observer.
@@ -72,8 +66,7 @@ pub(crate) fn inventory(nodes: &str, more: &str) -> String {
 
 impl World {
     pub(crate) fn new(name: &str, nodes: &str) -> World {
-        let place = std::env::temp_dir().join(format!("zkctl-verbs-{}-{name}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&place);
+        let place = crate::scratch::dir(&format!("verbs-{name}"));
         std::fs::create_dir_all(place.join("inventories")).unwrap();
         let world = World { place, hosts: Hosts::default(), told: Arc::default() };
         world.write(&inventory(nodes, ""));
@@ -96,7 +89,7 @@ impl World {
 
     pub(crate) fn context(&self) -> Context {
         Context {
-            directory: self.place.clone(),
+            directory: self.place.to_path_buf(),
             argument: None,
             environment: None,
             transport: Arc::new(self.hosts.clone()),
@@ -340,8 +333,7 @@ fn other_program(place: &Path) -> PathBuf {
 
 #[test]
 fn servers_get_another_program_after_any_fault() {
-    let place = std::env::temp_dir().join(format!("zkctl-program-{}", std::process::id()));
-    std::fs::create_dir_all(&place).unwrap();
+    let place = crate::scratch::dir("program");
     let upgrade = Invocation::Upgrade(Some(other_program(&place)));
     with_every_fault("upgrade", deployed, &upgrade, "zk1/3 zk2/3 zk3/3");
     let world = World::running("rollback", "zk1 zk2 zk3");
@@ -354,7 +346,6 @@ fn servers_get_another_program_after_any_fault() {
     assert!(!world.run(&Invocation::Deploy).unwrap().done);
     world.run(&Invocation::Rollback).unwrap();
     assert!(["zk1", "zk2", "zk3"].iter().all(|name| release(name) == old));
-    std::fs::remove_dir_all(place).unwrap();
 }
 
 #[test]
