@@ -102,20 +102,17 @@ impl Renderer {
             let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
             let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
             let Ok((config, warnings)) = draft.finish(MyId::Text(&files.my_id), None) else { continue };
-            let mut add = |text: String| {
-                if !out.contains(&text) {
-                    out.push(text);
-                }
-            };
             if !config.unused.is_empty() {
                 let keys = config.unused.join(", ");
-                add(format!("config: without effect, since zkctl does not have what they tune: {keys}"));
+                out.push(format!("config: without effect, since zkctl does not have what they tune: {keys}"));
             }
             // A warning without a key concerns the members, which the inventory's validation has checked.
             for warning in warnings.into_iter().filter(|warning| warning.key.is_some()) {
-                add(Problem { file: "config".into(), line: None, ..warning }.to_string());
+                out.push(Problem { file: "config".into(), line: None, ..warning }.to_string());
             }
         }
+        let mut seen = BTreeSet::new();
+        out.retain(|text| seen.insert(text.clone()));
         out
     }
 

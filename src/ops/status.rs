@@ -131,28 +131,19 @@ fn empty_row(node: &Node) -> Row {
 fn fill_state(row: &mut Row, facts: &NodeFacts) {
     row.state = state(facts);
     row.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
+    row.writes = facts.session.as_ref().map(Result::is_ok);
     match &facts.session {
-        Some(Ok(ms)) => {
-            row.writes = Some(true);
-            row.write_ms = Some(*ms);
-        }
-        Some(Err(reason)) => {
-            row.writes = Some(false);
-            add_remark(row, reason);
-        }
+        Some(Ok(ms)) => row.write_ms = Some(*ms),
+        Some(Err(reason)) => add_remark(row, reason),
         None => {}
     }
     match &facts.answer {
-        Answer::Serving(srvr) => {
-            fill_srvr(row, srvr);
-        }
+        Answer::Serving(srvr) => fill_srvr(row, srvr),
         Answer::Refused if facts.process.is_some() => {
             add_remark(row, "its process runs, but does not listen on its client port yet");
         }
         Answer::Silent(why) if facts.process.is_some() => add_remark(row, why),
-        Answer::Strange(text) => {
-            add_remark(row, &format!("its client port answers: {}", text.trim()));
-        }
+        Answer::Strange(text) => add_remark(row, &format!("its client port answers: {}", text.trim())),
         _ => {}
     }
 }

@@ -114,8 +114,7 @@ fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
 fn nodes(members: &[Found]) -> String {
     let mut rows = vec![["NODE", "ID", "HOST", "MODE", "VERSION", "CLIENTS", "ZOO.CFG"].map(str::to_owned)];
     for found in members {
-        let place = [found.name.clone(), found.member.sid.to_string(), found.host.clone()];
-        let [name, id, host] = place;
+        let (name, id, host) = (found.name.clone(), found.member.sid.to_string(), found.host.clone());
         let row = match &found.server {
             Err(_) => [name, id, host, "?".into(), "?".into(), "?".into(), "not known".into()],
             Ok(server) => {

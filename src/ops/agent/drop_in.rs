@@ -105,8 +105,7 @@ fn node_of(config: &Path, text: &str, log_dir: Option<&Path>) -> NodeSpec {
         systemd: Some(false),
         ..NodeSpec::default()
     };
-    if let Some(deployed) = deployed(&node) {
-        let NodeSpec { unit, user_unit, systemd, user, logs, .. } = deployed;
+    if let Some(NodeSpec { unit, user_unit, systemd, user, logs, .. }) = deployed(&node) {
         node = NodeSpec { unit, user_unit, systemd, user, logs, ..node };
     }
     if let Some(given) = log_dir {

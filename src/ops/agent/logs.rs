@@ -84,13 +84,8 @@ fn journal_lines(node: &NodeSpec, lines: usize) -> Vec<String> {
     }
     let field = if node.user_unit { "USER_UNIT" } else { "UNIT" };
     let mut command = Command::new("journalctl");
-    command.args([
-        "--quiet",
-        "--no-pager",
-        "--utc",
-        "--output=short-iso-precise",
-        &format!("--lines={}", lines.min(UNIT_LINES)),
-    ]);
+    command.args(["--quiet", "--no-pager", "--utc", "--output=short-iso-precise"]);
+    command.arg(format!("--lines={}", lines.min(UNIT_LINES)));
     let output = command.arg(format!("{field}={}", node.unit)).output();
     let text = output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default();
     let line = |line: &str| {

@@ -250,13 +250,8 @@ pub(super) fn file_of_unit(unit: &str, of_user: bool) -> String {
 
 /// The least free space among a node's directories, each measured at its nearest existing ancestor.
 fn free_bytes(node: &NodeSpec) -> Option<u64> {
-    [&node.dir, &node.data, &node.txlog]
-        .into_iter()
-        .filter_map(|dir| {
-            let there = Path::new(dir).ancestors().find(|p| p.exists())?;
-            free_at(there)
-        })
-        .min()
+    let free = |dir: &String| free_at(Path::new(dir).ancestors().find(|path| path.exists())?);
+    [&node.dir, &node.data, &node.txlog].into_iter().filter_map(free).min()
 }
 
 /// The free space on the disk of a path, in bytes.

@@ -91,11 +91,7 @@ pub async fn fetch(
     tell: impl Fn(String),
 ) -> Result<Fetched, String> {
     let command = Command::script(LIST, [&node.paths.data, &node.paths.txlog]);
-    let output = fleet.run(ensemble, node, command).await?;
-    if !output.is_ok() {
-        return Err(output.said());
-    }
-    let listing = Listing::read(&String::from_utf8_lossy(&output.stdout));
+    let listing = Listing::read(&fleet.run(ensemble, node, command).await?.into_text()?);
     let wanted = needed(&listing.files, skipped);
     let Some(snapshot) = wanted.first().copied() else { return Ok(Fetched::NoSnapshot) };
     let dir = stage.join("version-2");
@@ -150,10 +146,7 @@ async fn copy(
     part.push(".part");
     let part = PathBuf::from(part);
     let command = Command::script(READ, [&file.path]).timeout(FILE).output_to(part.clone());
-    let output = fleet.run(ensemble, node, command).await?;
-    if !output.is_ok() {
-        return Err(format!("{}: {}", file.path, output.said()));
-    }
+    fleet.run(ensemble, node, command).await?.into_text().map_err(|why| format!("{}: {why}", file.path))?;
     let path = file.path.clone();
     let expanded = tokio::task::spawn_blocking(move || expand(&part, &to)).await;
     expanded.map_err(|e| e.to_string())?.map_err(|e| format!("{path}: {e}"))

@@ -20,7 +20,7 @@ use crate::plan::control::{Control, Verb, control, restore as plan_for};
 use crate::plan::converge::{FIRST_LOG_BYTES, lacks_room};
 use crate::plan::model::Effect;
 use crate::plan::{Action, Obstacle, Plan, Step, refusals};
-use crate::transport::Command;
+use crate::transport::{Command, Output};
 use zkctl_proto::format::contents::Contents;
 use zkctl_proto::zxid::Epoch;
 
@@ -68,8 +68,9 @@ async fn carry_out(
     }
     let nodes: Vec<Node> =
         views.iter().filter(|v| v.in_inventory && v.facts.is_ok()).map(|v| v.node.clone()).collect();
-    let work =
-        Restore { job, wanted, nodes, steps: Arc::new(StepCounter::new(&plan, &job.context.reporter)) };
+    let reporter = Arc::clone(&job.context.reporter);
+    let steps = Arc::new(StepCounter { reporter, begun: AtomicUsize::new(0), of: plan.steps.len() });
+    let work = Restore { job, wanted, nodes, steps };
     work.replace(&views, manifest.epoch, write).await?;
     drop(locks);
     let views = job.settled_facts().await;
@@ -119,12 +120,6 @@ struct StepCounter {
     reporter: Arc<dyn Reporter>,
     begun: AtomicUsize,
     of: usize,
-}
-
-impl StepCounter {
-    fn new(plan: &Plan, reporter: &Arc<dyn Reporter>) -> StepCounter {
-        StepCounter { reporter: Arc::clone(reporter), begun: AtomicUsize::new(0), of: plan.steps.len() }
-    }
 }
 
 impl Reporter for StepCounter {
@@ -243,11 +238,7 @@ impl Restore<'_> {
             let (fleet, ensemble) = (Arc::clone(&self.job.fleet), Arc::clone(&self.job.ensemble));
             let command = command(&node);
             tasks.spawn(async move {
-                let output = fleet.run(&ensemble, &node, command).await;
-                let said = output.and_then(|output| match output.is_ok() {
-                    true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-                    false => Err(output.said()),
-                });
+                let said = fleet.run(&ensemble, &node, command).await.and_then(Output::into_text);
                 said.map_err(|why| (node, why))
             });
         }

@@ -1,17 +1,13 @@
 //! Chooses the node and the files that a backup copies. Pure.
 
 use crate::agent::Mode;
-use crate::agent::protocol::Answer;
 use crate::facts::{NodeView, Service};
 use zkctl_proto::format::files::{SnapshotName, parse};
 use zkctl_proto::zxid::Zxid;
 
 /// The last zxid of a server that serves.
 pub fn zxid_of(view: &NodeView) -> Option<Zxid> {
-    match &view.facts.as_ref().ok()?.answer {
-        Answer::Serving(srvr) => Zxid::parse(&srvr.zxid),
-        _ => None,
-    }
+    Zxid::parse(&view.srvr()?.zxid)
 }
 
 /// The node whose files are copied: a follower or an observer that serves, the most up to date and then the one with the
@@ -74,7 +70,7 @@ pub fn needed(files: &[Listed], skipped: usize) -> Vec<&Listed> {
 mod tests {
     use super::*;
     use crate::agent::Srvr;
-    use crate::agent::protocol::{NodeFacts, ProcessFacts};
+    use crate::agent::protocol::{Answer, NodeFacts, ProcessFacts};
     use crate::inventory::parse as parse_inventory;
     use zkctl_proto::format::snapshot::END_MARK;
 

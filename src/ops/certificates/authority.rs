@@ -4,9 +4,10 @@
 
 use std::time::Duration;
 
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, DnValue, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, date_time_ymd,
+    BasicConstraints, CertificateParams, DnType, DnValue, Error, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -67,24 +68,14 @@ impl Authority {
 
     /// Issues a new private key and certificate, as PEM.
     pub fn issue(&self, holder: Holder<'_>, now: u64) -> Result<String, Error> {
+        // Without a subject alternative name, a certificate is valid for the host in its subject, so a client named `zk1`
+        // could impersonate that server. A client's subject has only a CN: ZooKeeper shells cannot parse an ACL whose
+        // subject contains a comma.
         let (cluster, name, hosts, usages) = match holder {
-            Holder::Server(name, hosts) => (
-                Some(self.cluster.as_str()),
-                name,
-                hosts.to_vec(),
-                vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
-            ),
-            // Without a subject alternative name, a certificate is valid for the host in its subject, so a client named
-            // `zk1` could impersonate that server.
-            Holder::Client(name) => {
-                // The subject has only a CN: ZooKeeper shells cannot parse an ACL whose subject contains a comma.
-                (
-                    None,
-                    name,
-                    vec![format!("{name}.client.invalid")],
-                    vec![ExtendedKeyUsagePurpose::ClientAuth],
-                )
+            Holder::Server(name, hosts) => {
+                (Some(self.cluster.as_str()), name, hosts.to_vec(), vec![ServerAuth, ClientAuth])
             }
+            Holder::Client(name) => (None, name, vec![format!("{name}.client.invalid")], vec![ClientAuth]),
         };
         let key = KeyPair::generate()?;
         let mut params = params(cluster, name, hosts)?;

@@ -193,13 +193,7 @@ fn made(
         let new = match (why, &authority) {
             (None, _) => None,
             (Some(why), Some(authority)) => {
-                let pem = authority.issue(Holder::Server(&node.name, &hosts), now);
-                Some((
-                    pem.map_err(|e| {
-                        invalid(format!("tls: no certificate could be made for {}: {e}", node.name))
-                    })?,
-                    why,
-                ))
+                Some((issue_to(authority, Holder::Server(&node.name, &hosts), now)?, why))
             }
             (Some(why), None) => {
                 let what = format!(
@@ -229,9 +223,7 @@ pub fn client_certificate(context: &Context, name: &str) -> Result<ClientCertifi
     if name == "ca" {
         return Err(Failure::new(exit::USAGE, "`ca` names the CA; give the client another name"));
     }
-    if let Err(why) = inventory::refuse_name(name) {
-        return Err(Failure::new(exit::USAGE, why));
-    }
+    inventory::refuse_name(name).map_err(|why| Failure::new(exit::USAGE, why))?;
     of_client(&inventory.ensemble, name)
 }
 
@@ -256,9 +248,14 @@ fn no_authority(ensemble: &Ensemble, place: &str) -> Failure {
         .next("the first deploy makes it; if that was done elsewhere, copy the file from there")
 }
 
+fn issue_to(authority: &Authority, holder: Holder<'_>, now: u64) -> Result<String, Failure> {
+    let (Holder::Server(name, _) | Holder::Client(name)) = holder;
+    let failed = |e| invalid(format!("tls: no certificate could be made for {name}: {e}"));
+    authority.issue(holder, now).map_err(failed)
+}
+
 fn for_client(authority: &Authority, name: &str) -> Result<ClientCertificate, Failure> {
-    let pem = authority.issue(Holder::Client(name), unix_seconds());
-    let pem = pem.map_err(|e| invalid(format!("tls: no certificate could be made for {name}: {e}")))?;
+    let pem = issue_to(authority, Holder::Client(name), unix_seconds())?;
     let subject = format!("CN={name}");
     Ok(ClientCertificate { pem, authority: authority.certificate().to_owned(), subject })
 }

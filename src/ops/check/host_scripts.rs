@@ -190,12 +190,8 @@ pub fn ways(ensemble: &Ensemble, here: &[Node]) -> Command {
         let quorum = other && votes(node);
         let election = other && (votes(node) || here.iter().any(votes));
         let port = |wanted: bool, port: u16| if wanted { port.to_string() } else { String::new() };
-        [
-            node.name.clone(),
-            node.address.clone(),
-            port(quorum, node.quorum_port),
-            port(election, node.election_port),
-        ]
+        let (quorum, election) = (port(quorum, node.quorum_port), port(election, node.election_port));
+        [node.name.clone(), node.address.clone(), quorum, election]
     });
     Command::script(NETWORK, values).timeout(SCRIPT_TIMEOUT)
 }
@@ -205,11 +201,8 @@ pub fn dial(node: &Node) -> Command {
     let [name, address] = [&node.name, &node.address].map(Clone::clone);
     let [client, quorum, election] =
         [node.client_port, node.quorum_port, node.election_port].map(|port| port.to_string());
-    Command::script(
-        NETWORK,
-        [name.clone(), address.clone(), quorum, election, name, address, client, String::new()],
-    )
-    .timeout(SCRIPT_TIMEOUT)
+    let values = [name.clone(), address.clone(), quorum, election, name, address, client, String::new()];
+    Command::script(NETWORK, values).timeout(SCRIPT_TIMEOUT)
 }
 
 /// Parses the output of `disks`, `ways` or `dial` into `report`.

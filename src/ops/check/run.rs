@@ -13,7 +13,7 @@ use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::Failure;
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, archive, chosen, goal, program, renderer};
+use crate::job::{Context, Job, archive, chosen, goal, in_order, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, by_host};
 
@@ -77,9 +77,7 @@ async fn ask_all(job: &Job<'_>) -> Vec<CheckedHost> {
             (place, CheckedHost { nodes, report })
         });
     }
-    let mut out = tasks.join_all().await;
-    out.sort_by_key(|(place, _)| *place);
-    out.into_iter().map(|(_, host)| host).collect()
+    in_order(tasks).await
 }
 
 /// Asks the host of these nodes.
@@ -87,10 +85,7 @@ async fn ask(fleet: &Fleet, ensemble: &Ensemble, here: &[Node]) -> Result<HostRe
     let run = async |command: Command| fleet.run(ensemble, &here[0], command).await.map_err(Trouble::Slow);
     fleet.reach(ensemble, &here[0]).await.map_err(Trouble::Unreachable)?;
     // The first command shows whether commands can run at all.
-    let first = run(clock()).await?;
-    if !first.is_ok() {
-        return Err(Trouble::NoCommands(first.said()));
-    }
+    run(clock()).await?.into_text().map_err(Trouble::NoCommands)?;
     let (disks, ways) = tokio::join!(run(disks(here)), run(ways(ensemble, here)));
     let mut report = HostReport::default();
     for output in [disks?, ways?] {

@@ -5,7 +5,7 @@
 mod cluster_file;
 pub(crate) mod named_files;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,6 +105,12 @@ impl NodeView {
         ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
     }
 
+    /// What the server answered to `srvr`, if it serves.
+    pub(crate) fn srvr(&self) -> Option<&Srvr> {
+        let Answer::Serving(srvr) = &self.facts.as_ref().ok()?.answer else { return None };
+        Some(srvr)
+    }
+
     pub fn is_running(&self) -> bool {
         self.process().is_some()
     }
@@ -138,23 +144,14 @@ impl NodeView {
 
     /// Whether the server reports that it leads. Its client port may be reachable when ssh is not.
     pub fn says_it_leads(&self) -> bool {
-        let mode = match &self.facts {
-            Ok(_) => match self.service() {
-                Service::As(mode) => Some(mode),
-                _ => None,
-            },
-            Err(gone) => gone.srvr.as_ref().map(|srvr| srvr.mode),
-        };
-        matches!(mode, Some(Mode::Leader | Mode::Standalone))
+        let srvr = self.srvr().or_else(|| self.facts.as_ref().err()?.srvr.as_ref());
+        srvr.is_some_and(|srvr| matches!(srvr.mode, Mode::Leader | Mode::Standalone))
     }
 
     /// The number of client connections, if the server reports it.
     pub fn clients(&self) -> Option<u64> {
-        match &self.facts.as_ref().ok()?.answer {
-            // The connection on which `srvr` was asked is one of them.
-            Answer::Serving(srvr) => Some(srvr.connections.saturating_sub(1)),
-            _ => None,
-        }
+        // The connection on which `srvr` was asked is one of them.
+        Some(self.srvr()?.connections.saturating_sub(1))
     }
 
     /// The number of client connections with or without TLS, if the server reports it.
@@ -230,9 +227,7 @@ impl NodeView {
 
     /// Whether the server leads and accepts no sessions (`leaderServes=no`). Only the others can show that writes succeed.
     pub fn takes_no_clients(&self) -> bool {
-        self.facts
-            .as_ref()
-            .is_ok_and(|facts| matches!(facts.answer, Answer::Serving(_)) && facts.session.is_none())
+        self.srvr().is_some() && self.facts.as_ref().is_ok_and(|facts| facts.session.is_none())
     }
 
     fn has_just_started(&self) -> bool {
@@ -361,11 +356,8 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
 /// Whether the running servers form a quorum by the member list of any of them.
 fn can_settle(views: &[NodeView]) -> bool {
     let runs = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.is_running());
-    views
-        .iter()
-        .filter(|view| view.is_running())
-        .filter_map(NodeView::members)
-        .any(|list| list.is_quorum(runs))
+    let mut lists = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
+    lists.any(|list| list.is_quorum(runs))
 }
 
 /// The nodes' cluster files that belong to this cluster.
@@ -393,9 +385,7 @@ pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> O
 /// Servers that the cluster files list and the inventory does not.
 fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
     let files = cluster_files(ensemble, views);
-    let mut sids: Vec<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
-    sids.sort_unstable();
-    sids.dedup();
+    let sids: BTreeSet<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
     let sids = sids.into_iter().map(Sid).filter(|sid| ensemble.node_of(*sid).is_none());
     sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble))).collect()
 }
@@ -404,6 +394,7 @@ fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
 fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {
     let view = |node: &Node| {
         let target = Target::of(ensemble, node);
+        let unknown = |why: Unreachable| (HostFacts::default(), Err(why));
         let (host, facts) = match found.get(&target) {
             Some(Ok(host)) => {
                 let missing = || format!("{}: no facts about {}", node.host, node.name);
@@ -414,15 +405,9 @@ fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool)
                 });
                 (HostFacts { nodes: Vec::new(), ..host.clone() }, facts.map_err(Unreachable::without_answer))
             }
-            Some(Err(NoFacts::Unanswered(reason))) => {
-                (HostFacts::default(), Err(Unreachable::without_answer(reason.clone())))
-            }
-            Some(Err(NoFacts::Unreachable(reason))) => {
-                (HostFacts::default(), Err(Unreachable::new(reason.clone())))
-            }
-            None => {
-                (HostFacts::default(), Err(Unreachable::new(format!("{}: not connected", target.name()))))
-            }
+            Some(Err(NoFacts::Unanswered(reason))) => unknown(Unreachable::without_answer(reason.clone())),
+            Some(Err(NoFacts::Unreachable(reason))) => unknown(Unreachable::new(reason.clone())),
+            None => unknown(Unreachable::new(format!("{}: not connected", target.name()))),
         };
         NodeView { node: node.clone(), in_inventory, host, facts }
     };

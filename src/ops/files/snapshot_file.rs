@@ -25,15 +25,9 @@ pub struct Snapshot<'a> {
 pub fn read(bytes: &[u8]) -> Result<Snapshot<'_>, SnapshotError> {
     let mut verifier = Verifier::begin(bytes)?;
     let mut reader = Reader::with_field_max(&bytes[HEADER_LEN..], limits::RECORD_BYTES_MAX);
-    let mut sessions = Vec::new();
-    for _ in 0..read_count(&mut reader)? {
-        sessions.push(read_session(&mut reader)?);
-    }
-    let mut acls = BTreeMap::new();
-    for _ in 0..read_count(&mut reader)? {
-        let (id, acl) = read_acl(&mut reader)?;
-        acls.insert(id, acl);
-    }
+    let sessions =
+        (0..read_count(&mut reader)?).map(|_| read_session(&mut reader)).collect::<Result<_, _>>()?;
+    let acls = (0..read_count(&mut reader)?).map(|_| read_acl(&mut reader)).collect::<Result<_, _>>()?;
     let mut znodes = BTreeMap::new();
     while let Some(znode) = NodeRecord::read(&mut reader)? {
         znodes.insert(znode.path, znode);

@@ -349,23 +349,19 @@ impl Process {
         self.command.iter().filter_map(|word| word.strip_prefix("-Dzookeeper.")?.split_once('='))
     }
 
+    /// The argument that follows a flag.
+    fn value_of(&self, flag: &str) -> Option<&str> {
+        self.command.iter().skip_while(|word| *word != flag).nth(1).map(String::as_str)
+    }
+
     /// The directory that zkctl gave the node, if `deploy` set it up.
     pub fn own_dir(&self) -> Option<&str> {
-        let flag = self.command.iter().position(|word| word == "--state-file")?;
-        self.command.get(flag + 1)?.strip_suffix("/run/server.json")
+        self.value_of("--state-file")?.strip_suffix("/run/server.json")
     }
 
     pub fn log_dir(&self) -> Option<String> {
-        let own = || {
-            let flag = self.command.iter().position(|word| word == "--log-dir")?;
-            self.command.get(flag + 1).map(String::as_str)
-        };
-        let dir = self
-            .properties()
-            .filter(|(key, _)| *key == "log.dir")
-            .map(|(_, value)| value)
-            .last()
-            .or_else(own)?;
+        let property = self.properties().filter(|(key, _)| *key == "log.dir").last();
+        let dir = property.map(|(_, value)| value).or_else(|| self.value_of("--log-dir"))?;
         dir.starts_with('/').then(|| normal(dir))
     }
 
@@ -384,11 +380,9 @@ impl Process {
 
     /// Candidate paths of zkServer.sh: beside the paths on the JVM's command line, and where packages install it.
     pub fn scripts(&self) -> Vec<String> {
-        let mut out = Vec::new();
         let paths = self.command.iter().flat_map(|word| word.split([':', '=']));
-        for home in paths.filter_map(|path| path.split_once("/bin/../")).map(|(home, _)| home) {
-            out.push(format!("{home}/bin/zkServer.sh"));
-        }
+        let homes = paths.filter_map(|path| path.split_once("/bin/../"));
+        let mut out: Vec<String> = homes.map(|(home, _)| format!("{home}/bin/zkServer.sh")).collect();
         let conf = self.zoo_cfg_path();
         out.extend(conf.and_then(|path| Some(format!("{}/bin/zkServer.sh", path.rsplitn(3, '/').nth(2)?))));
         out.push("/usr/share/zookeeper/bin/zkServer.sh".into());

@@ -48,19 +48,9 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
         line(&mut out, 0, "engine: apache", "Apache ZooKeeper, as it is installed there");
     }
     if imported.servers().any(|(_, server)| needs_reconfig_auth(server)) {
-        line(
-            &mut out,
-            0,
-            "# To change the members, zkctl needs a user who may do that. Name a file that holds",
-            "",
-        );
-        line(
-            &mut out,
-            0,
-            "# `super:PASSWORD` (DigestAuthenticationProvider.superDigest has the digest of it):",
-            "",
-        );
-        line(&mut out, 0, "# reconfig_auth: file:super.auth", "");
+        out.push_str("# To change the members, zkctl needs a user who may do that. Name a file that holds\n");
+        out.push_str("# `super:PASSWORD` (DigestAuthenticationProvider.superDigest has the digest of it):\n");
+        out.push_str("# reconfig_auth: file:super.auth\n");
     }
     section(&mut out, "", "ssh", &ssh(imported, login));
     for (key, part) in [("service", Part::Service), ("paths", Part::Paths), ("defaults", Part::Ports)] {
@@ -100,11 +90,10 @@ pub fn has_secrets(imported: &Imported) -> bool {
 
 fn line(out: &mut String, depth: usize, text: &str, comment: &str) {
     let text = format!("{}{text}", "  ".repeat(depth));
-    let comment = if comment.is_empty() { String::new() } else { format!("  # {comment}") };
     if comment.is_empty() {
         out.push_str(&format!("{text}\n"));
     } else {
-        out.push_str(&format!("{text:width$}{comment}\n", width = COMMENTS - 2));
+        out.push_str(&format!("{text:width$}  # {comment}\n", width = COMMENTS - 2));
     }
 }
 
@@ -126,8 +115,7 @@ fn remark(key: &str, value: &str) -> &'static str {
     match (key, value) {
         ("base", _) => "zkctl's own files; made with the first change",
         ("zoo_cfg", _) => "only what you change here is changed there",
-        ("script", _) => "starts the server",
-        ("unit", _) => "starts the server",
+        ("script" | "unit", _) => "starts the server",
         ("become", _) => "commands run as `sudo -n`",
         ("tickTime", _) => "ms; a session expires after 2 to 20 of these",
         ("autopurge.purgeInterval", "0") => "nothing is ever deleted; better: 1, for every hour",
@@ -181,8 +169,9 @@ fn shared(nodes: &mut [Node<'_>], part: Part) -> Map {
         let name = &node.found.name;
         node.part_mut(part).retain(|key, _| !out.contains_key(key));
         // `base` exists only at the top level.
-        if let Some(base) = node.paths.get("base").filter(|_| part == Part::Paths).cloned() {
-            node.paths.remove("base");
+        if part == Part::Paths
+            && let Some(base) = node.paths.remove("base")
+        {
             node.paths.insert("dir".into(), format!("{base}/{name}"));
         }
     }

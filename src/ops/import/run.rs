@@ -14,7 +14,7 @@ use super::{
 use crate::event::Event;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Become, Ensemble, Ssh, parse};
-use crate::job::{Context, Job, goal, program, renderer};
+use crate::job::{Context, Job, goal, in_order, program, renderer};
 use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
 use crate::transport::{Fleet, Output, Target};
@@ -103,9 +103,7 @@ async fn ask_all(fleet: &Arc<Fleet>, hosts: &[String], login: &Login) -> Vec<Ask
             (place, Asked { host, answer })
         });
     }
-    let mut out = tasks.join_all().await;
-    out.sort_by_key(|(place, _)| *place);
-    out.into_iter().map(|(_, asked)| asked).collect()
+    in_order(tasks).await
 }
 
 /// Asks a host for its running servers, then for their files.

@@ -1,6 +1,6 @@
 //! Validation across the nodes of an inventory: unique names, ids, ports and directories, and a usable set of voters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -22,32 +22,19 @@ pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
         let said = at.document.tree.as_ref().is_some_and(|t| t.at(&at.path).is_some());
         if said { at } else { At { path: at.path[..2].to_vec(), ..at } }
     };
-    unique(
-        ensemble,
-        |n| n.name.clone(),
-        |i, other| {
-            let message = format!("`{other}` is also the name of an earlier node");
-            node_place(i, "name").problem(message, Some("give each node its own name".into()));
-        },
-    );
-    unique(
-        ensemble,
-        |n| n.sid.to_string(),
-        |i, other| {
-            let help = "ids are unique, and never change once a node is deployed";
-            node_place(i, "id").problem(format!("id {other} is used by an earlier node"), Some(help.into()));
-        },
-    );
+    for (i, other) in repeated(ensemble, |n| n.name.clone()) {
+        let message = format!("`{other}` is also the name of an earlier node");
+        node_place(i, "name").problem(message, Some("give each node its own name".into()));
+    }
+    for (i, other) in repeated(ensemble, |n| n.sid.to_string()) {
+        let help = "ids are unique, and never change once a node is deployed";
+        node_place(i, "id").problem(format!("id {other} is used by an earlier node"), Some(help.into()));
+    }
     directories(ensemble, &node_place);
-    unique(
-        ensemble,
-        |n| format!("{}:{}", n.address, n.quorum_port),
-        |i, other| {
-            let help = Some("another address, or other ports on the same one".into());
-            node_place(i, "address")
-                .problem(format!("{other} is also an earlier node's quorum address"), help);
-        },
-    );
+    for (i, other) in repeated(ensemble, |n| format!("{}:{}", n.address, n.quorum_port)) {
+        let help = Some("another address, or other ports on the same one".into());
+        node_place(i, "address").problem(format!("{other} is also an earlier node's quorum address"), help);
+    }
     ports(ensemble, &node_place);
     loopback(ensemble, &node_place);
     sudo_beside_a_user_s_unit(top, ensemble, &node_place);
@@ -69,10 +56,8 @@ pub(crate) const SETTINGS: &[(&str, &str)] = &[
 /// Reports settings that the server would refuse. Secrets are checked later, when files are rendered.
 fn settings(top: &At<'_>, ensemble: &Ensemble) {
     let members = ensemble.members().to_dynamic_text();
-    let members: String = members
-        .lines()
-        .filter(|line| !line.starts_with("version"))
-        .fold(String::new(), |text, line| text + line + "\n");
+    let members = members.lines().filter(|line| !line.starts_with("version"));
+    let members: String = members.flat_map(|line| [line, "\n"]).collect();
     let nodes = top.get("nodes").map(|nodes| nodes.items()).unwrap_or_default();
     let is_ours = |(node, _): &(&Node, At<'_>)| node.engine.profile().reads_zkctl_settings;
     for (node, at) in ensemble.nodes.iter().zip(nodes).filter(is_ours) {
@@ -100,15 +85,10 @@ fn settings(top: &At<'_>, ensemble: &Ensemble) {
     }
 }
 
-fn unique(ensemble: &Ensemble, of: impl Fn(&Node) -> String, mut clash: impl FnMut(usize, &str)) {
-    let mut seen = Vec::new();
-    for (i, node) in ensemble.nodes.iter().enumerate() {
-        let value = of(node);
-        if seen.contains(&value) {
-            clash(i, &value);
-        }
-        seen.push(value);
-    }
+/// The index and value of each node whose value an earlier node has too.
+fn repeated(ensemble: &Ensemble, of: impl Fn(&Node) -> String) -> Vec<(usize, String)> {
+    let mut seen = BTreeSet::new();
+    ensemble.nodes.iter().map(of).enumerate().filter(|(_, value)| !seen.insert(value.clone())).collect()
 }
 
 /// Each directory on a host belongs to one node. Snapshots and logs of one node may share theirs.
@@ -161,16 +141,12 @@ fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
             });
             let other = other.map(|(_, _, _, other)| other.clone());
             taken.push((&node.host, port, address, this.clone()));
-            if let Some(other) = other {
-                // The same quorum address has been reported already.
-                if other.starts_with("the quorum port") && key == "quorum_port" {
-                    continue;
-                }
+            // The same quorum address has been reported already.
+            let is_new = |other: &String| key != "quorum_port" || !other.starts_with("the quorum port");
+            if let Some(other) = other.filter(is_new) {
                 let message = format!("port {port} on {} is {other} and {this}", node.host);
-                place(i, key).problem(
-                    message,
-                    Some("give each listener on a host its own port, or its own address".into()),
-                );
+                let help = "give each listener on a host its own port, or its own address";
+                place(i, key).problem(message, Some(help.into()));
             }
         }
     }
@@ -237,10 +213,8 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
     match voters {
         0 => at.problem("no node votes", Some("at least one node must not be an observer".into())),
         1 if observers > 0 => {
-            at.problem(
-                "one voter alone cannot have observers",
-                Some("add voters; three tolerate a failure".into()),
-            );
+            let help = "add voters; three tolerate a failure";
+            at.problem("one voter alone cannot have observers", Some(help.into()));
         }
         1 => {}
         2 => at.warning("two voters tolerate no failure", Some("three tolerate one".into())),

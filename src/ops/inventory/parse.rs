@@ -146,10 +146,8 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
     let name = name.and_then(|at| at.text().filter(|name| valid_name(&at, name)));
-    let connection = top
-        .get("connection")
-        .and_then(|at| at.word(&[("ssh", Connection::Ssh), ("local", Connection::Local)]))
-        .unwrap_or(Connection::Ssh);
+    let words = [("ssh", Connection::Ssh), ("local", Connection::Local)];
+    let connection = top.word_of("connection", &words).unwrap_or(Connection::Ssh);
     let engine = top.get("engine").and_then(|at| read_engine(&at)).unwrap_or_default();
     let defaults = top.get("defaults");
     if let Some(at) = &defaults {
@@ -170,10 +168,9 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
         service: read_service(top.get("service").as_ref(), &Service::default()),
         apache: read_apache(top.get("apache").as_ref(), APACHE, base, &Apache::default()),
         paths: top.get("paths"),
-        ports: [2181, 2182, 2183],
+        ports: read_ports(defaults.as_ref(), [2181, 2182, 2183]),
         config,
     };
-    let shared = Shared { ports: read_ports(defaults.as_ref(), shared.ports), ..shared };
     if let Some(paths) = &shared.paths {
         paths.expect_keys(PATHS);
     }
@@ -260,13 +257,7 @@ fn valid_jump(at: &At<'_>, jump: &str) -> bool {
 }
 
 fn read_ports(at: Option<&At<'_>>, otherwise: [u16; 3]) -> [u16; 3] {
-    let mut out = otherwise;
-    for (key, port) in PORTS.iter().zip(&mut out) {
-        if let Some(found) = at.and_then(|at| at.get(key)) {
-            *port = found.port().unwrap_or(*port);
-        }
-    }
-    out
+    std::array::from_fn(|i| at.and_then(|at| at.get(PORTS[i])?.port()).unwrap_or(otherwise[i]))
 }
 
 fn read_monitoring(at: Option<&At<'_>>, config: &mut BTreeMap<String, String>) {
@@ -313,9 +304,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     };
     let address = at.get("address").map_or_else(|| host.clone(), read_host);
     let bind = at.get("bind").and_then(read_host);
-    let role = at
-        .get("role")
-        .and_then(|found| found.word(&[("participant", Role::Participant), ("observer", Role::Observer)]));
+    let role = at.word_of("role", &[("participant", Role::Participant), ("observer", Role::Observer)]);
     let [client_port, quorum_port, election_port] = read_ports(Some(at), shared.ports);
     let mut config = shared.config.clone();
     read_monitoring(Some(at), &mut config);
@@ -435,32 +424,23 @@ fn read_config(at: &At<'_>, into: &mut BTreeMap<String, String>) {
 fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     let mut ssh = otherwise.clone();
     let Some(at) = at.filter(|at| at.expect_keys(SSH)) else { return ssh };
-    if let Some(found) = at.get("user") {
-        ssh.user = found.text().filter(|user| valid_host(&found, user)).or(ssh.user);
-    }
-    if let Some(found) = at.get("port") {
-        ssh.port = found.port().or(ssh.port);
-    }
+    ssh.user = at.get("user").and_then(|at| at.text().filter(|user| valid_host(&at, user))).or(ssh.user);
+    ssh.port = at.get("port").and_then(|at| at.port()).or(ssh.port);
     let file = |key: &str, otherwise: Option<PathBuf>| at.text_of(key).map(|p| local(base, &p)).or(otherwise);
     ssh.key = file("key", ssh.key);
     ssh.config = file("config", ssh.config);
     ssh.known_hosts = file("known_hosts", ssh.known_hosts);
     missing_files(at, base);
-    if let Some(found) = at.get("host_keys") {
-        let words =
-            [("strict", HostKeys::Strict), ("accept-new", HostKeys::AcceptNew), ("off", HostKeys::Off)];
-        ssh.host_keys = found.word(&words).unwrap_or(ssh.host_keys);
-    }
+    let words = [("strict", HostKeys::Strict), ("accept-new", HostKeys::AcceptNew), ("off", HostKeys::Off)];
+    ssh.host_keys = at.word_of("host_keys", &words).unwrap_or(ssh.host_keys);
     if let Some(found) = at.get("jump") {
         let one = found.value.is_string();
         let items = if one { vec![found] } else { found.items() };
         let jumps = items.iter().filter_map(|item| item.text().filter(|jump| valid_jump(item, jump)));
         ssh.jump = jumps.collect();
     }
-    if let Some(found) = at.get("become") {
-        ssh.become_root =
-            found.word(&[("sudo", Become::Sudo), ("none", Become::No)]).unwrap_or(ssh.become_root);
-    }
+    let words = [("sudo", Become::Sudo), ("none", Become::No)];
+    ssh.become_root = at.word_of("become", &words).unwrap_or(ssh.become_root);
     if let Some(found) = at.get("connect_timeout") {
         let seconds = found.number(1..=300, "number of seconds").and_then(|n| u16::try_from(n).ok());
         ssh.connect_timeout_s = seconds.or(ssh.connect_timeout_s);
@@ -525,14 +505,10 @@ fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apac
 fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
     let mut service = otherwise.clone();
     let Some(at) = at.filter(|at| at.expect_keys(SERVICE)) else { return service };
-    if let Some(found) = at.get("manager") {
-        let words = [("auto", Manager::Auto), ("systemd", Manager::Systemd), ("process", Manager::Process)];
-        service.manager = found.word(&words).unwrap_or(service.manager);
-    }
-    if let Some(found) = at.get("scope") {
-        service.scope =
-            found.word(&[("system", Scope::System), ("user", Scope::User)]).unwrap_or(service.scope);
-    }
+    let words = [("auto", Manager::Auto), ("systemd", Manager::Systemd), ("process", Manager::Process)];
+    service.manager = at.word_of("manager", &words).unwrap_or(service.manager);
+    let words = [("system", Scope::System), ("user", Scope::User)];
+    service.scope = at.word_of("scope", &words).unwrap_or(service.scope);
     if let Some(found) = at.get("user") {
         service.user = found.text().filter(|user| valid_name(&found, user)).or(service.user);
     }

@@ -98,7 +98,7 @@ fn said(top: &At<'_>, cluster: &str) -> Option<Tls> {
     if !at.expect_keys(KEYS) {
         return None;
     }
-    let clients = at.get("clients").and_then(|at| at.word(&[("accepted", false), ("required", true)]));
+    let clients = at.word_of("clients", &[("accepted", false), ("required", true)]);
     let given = ["cert", "key", "ca"].map(|key| at.text_of(key));
     let certificates = match (at.text_of("authority"), given) {
         (None, [Some(cert), Some(key), Some(ca)]) => Certificates::Given { cert, key, ca },

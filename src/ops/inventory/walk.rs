@@ -114,17 +114,20 @@ impl<'a> At<'a> {
         self.get(key)?.text()
     }
 
+    /// The `word` under a key, if present.
+    pub(super) fn word_of<T: Copy>(&self, key: &str, words: &[(&str, T)]) -> Option<T> {
+        self.get(key)?.word(words)
+    }
+
     /// An integer within `range`; anything else is reported as an invalid `what`.
     pub(super) fn number(&self, range: std::ops::RangeInclusive<i64>, what: &str) -> Option<i64> {
-        match self.value.as_i64().filter(|n| range.contains(n)) {
-            Some(n) => Some(n),
-            None => {
-                let found = plain(self.value).unwrap_or_else(|| "this".into());
-                let help = format!("{what} is a number from {} to {}", range.start(), range.end());
-                self.problem(format!("`{found}` is no {what}"), Some(help));
-                None
-            }
+        let number = self.value.as_i64().filter(|n| range.contains(n));
+        if number.is_none() {
+            let found = plain(self.value).unwrap_or_else(|| "this".into());
+            let help = format!("{what} is a number from {} to {}", range.start(), range.end());
+            self.problem(format!("`{found}` is no {what}"), Some(help));
         }
+        number
     }
 
     pub(super) fn port(&self) -> Option<u16> {

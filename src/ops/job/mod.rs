@@ -257,6 +257,13 @@ pub(crate) fn stem(name: &str) -> &str {
     name.trim_end_matches(|c: char| c.is_ascii_digit())
 }
 
+/// The results of numbered tasks, in the order of their numbers.
+pub(crate) async fn in_order<T: Send + 'static>(tasks: tokio::task::JoinSet<(usize, T)>) -> Vec<T> {
+    let mut out = tasks.join_all().await;
+    out.sort_by_key(|(place, _)| *place);
+    out.into_iter().map(|(_, result)| result).collect()
+}
+
 /// The failure when the facts gathered under the locks lead to other steps than were agreed to.
 pub(crate) fn changed_since() -> Failure {
     let what = "something changed on the hosts since the plan was made; nothing was done";

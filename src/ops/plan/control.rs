@@ -106,13 +106,9 @@ impl Control {
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
-    let mut plan = Plan::default();
     let chosen = || views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
-    for view in chosen() {
-        if let Err(gone) = &view.facts {
-            plan.later.push(format!("{}: {gone}", view.node.name));
-        }
-    }
+    let unreachable = |view: &NodeView| Some(format!("{}: {}", view.node.name, view.facts.as_ref().err()?));
+    let mut plan = Plan { later: chosen().filter_map(unreachable).collect(), ..Plan::default() };
     plan.refusals = refuse_other_clusters(&wanted.ensemble.name, chosen());
     if wanted.verb != Verb::Stop && plan.refusals.is_empty() {
         let obstacles = chosen().filter_map(|view| {

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::converge::Goal;
 use super::{Obstacle, Refusal};
 use crate::agent::configuration;
-use crate::facts::{ClusterFile, NodeView};
+use crate::facts::NodeView;
 use crate::failure::exit;
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, ServerConfig};
@@ -60,7 +60,7 @@ fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     }
     let has_left = |view: &&NodeView| {
         let left = view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data);
-        view.in_inventory && left && !allowed(goal, &view.node)
+        view.in_inventory && left && !goal.allowed.moves.contains(&view.node.name)
     };
     let obstacle = |view: &NodeView| {
         let name = &view.node.name;
@@ -107,8 +107,7 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
     if goal.allowed.moves.contains(node) {
         return None;
     }
-    let file = facts.cluster_file.as_deref().and_then(ClusterFile::read);
-    if let Some(file) = file {
+    if let Some(file) = view.cluster_file() {
         let name = &goal.ensemble.name;
         let way_out = "give the node another directory, or correct the inventory";
         if let Some(what) = view.of_other_cluster(name) {
@@ -138,16 +137,12 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
     })
 }
 
-fn allowed(goal: &Goal, node: &Node) -> bool {
-    goal.allowed.moves.contains(&node.name)
-}
-
 fn paths(goal: &Goal, node: &Node, config: &ServerConfig, refuse: &mut impl FnMut(Obstacle)) {
     for (what, old, new) in
         [("data", &config.data_dir, &node.paths.data), ("txn log", &config.data_log_dir, &node.paths.txlog)]
     {
         // `Path` comparison ignores a trailing slash.
-        if Path::new(old) != Path::new(new) && !allowed(goal, node) {
+        if Path::new(old) != Path::new(new) && !goal.allowed.moves.contains(&node.name) {
             let what = format!(
                 "its {what} directory would change from {old} to {new}, and what is in {old} would stay behind"
             );
@@ -195,7 +190,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
 }
 
 fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
-    if allowed(goal, node) {
+    if goal.allowed.moves.contains(&node.name) {
         return;
     }
     let view = views.iter().find(|view| view.node.name == node.name);

@@ -55,9 +55,7 @@ impl Failure {
     pub(crate) fn refused(refusals: &[Refusal]) -> Option<Failure> {
         let exit = refusals.first()?.exit;
         let lines: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
-        let mut failure = Failure::new(exit, lines.join("\n"));
-        failure.state = Some("nothing was changed".into());
-        Some(failure)
+        Some(Failure::new(exit, lines.join("\n")).state("nothing was changed"))
     }
 }
 
@@ -405,14 +403,11 @@ impl Observation {
         let count = members.as_ref().map(|list| list.voters().count());
         let changes = |view: &NodeView| view.members().is_some_and(|now| Some(now.voters().count()) != count);
         Step {
-            action,
-            nodes: self.names(views, next.servers),
             members,
             voters: count.filter(|_| views.iter().any(changes)),
-            release: None,
             writes: next.effect,
-            change: String::new(),
             serves: after.serving() & next.servers == next.servers,
+            ..Step::new(action, self.names(views, next.servers))
         }
     }
 }

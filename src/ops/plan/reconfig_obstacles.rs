@@ -110,16 +110,12 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstac
 
 /// Nodes whose client port in the member list differs from the inventory's.
 fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
-    views.iter().filter(|view| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg)).filter_map(
-        |view| {
-            let port = now.get(view.node.sid)?.client.as_ref()?.port;
-            let wanted = view.node.client_port;
-            (port != wanted).then(|| {
-                let what =
-                    format!("its client port is {port} in the member list, and {wanted} in the inventory");
-                let fix = "correct the inventory, or change the port with `reconfig` in `zkctl shell`";
-                Obstacle::new(&view.node.name, what, fix)
-            })
-        },
-    )
+    let rewrites = |view: &&NodeView| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg);
+    views.iter().filter(rewrites).filter_map(|view| {
+        let port = now.get(view.node.sid)?.client.as_ref()?.port;
+        let wanted = view.node.client_port;
+        let what = format!("its client port is {port} in the member list, and {wanted} in the inventory");
+        let fix = "correct the inventory, or change the port with `reconfig` in `zkctl shell`";
+        (port != wanted).then(|| Obstacle::new(&view.node.name, what, fix))
+    })
 }

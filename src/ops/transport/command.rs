@@ -93,6 +93,11 @@ impl Output {
         self.with_code(out)
     }
 
+    /// The standard output as text, or what a failed command said.
+    pub(crate) fn into_text(self) -> Result<String, String> {
+        if self.is_ok() { Ok(String::from_utf8_lossy(&self.stdout).into_owned()) } else { Err(self.said()) }
+    }
+
     /// Like `said`, but never includes stdout, which may contain files with secrets.
     pub fn complaint(&self) -> String {
         self.with_code(&self.stderr)

@@ -125,13 +125,17 @@ impl Fleet {
         let names: BTreeSet<&String> = addresses.filter(|a| a.parse::<IpAddr>().is_err()).collect();
         let names: Vec<String> = names.into_iter().cloned().collect();
         for (target, here) in by_host(ensemble, nodes) {
-            let names = names.clone();
             let base = here[0].paths.base();
-            let specs: Vec<NodeSpec> =
-                here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect();
             let with_java = here.iter().find(|node| node.needs_java());
-            let java = with_java.map(|node| node.apache.java.clone().unwrap_or_default());
-            let certificates = ensemble.tls.is_some();
+            let mut request = ProbeRequest {
+                schema: SCHEMA,
+                nodes: here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect(),
+                session,
+                timeout_ms: 0,
+                names: names.clone(),
+                java: with_java.map(|node| node.apache.java.clone().unwrap_or_default()),
+                certificates: ensemble.tls.is_some(),
+            };
             let fleet = Arc::clone(self);
             tasks.spawn(async move {
                 let within = match patience {
@@ -141,16 +145,7 @@ impl Fleet {
                 let (connected, gone) = fleet.host_and_time(&target, within).await;
                 let facts = match connected {
                     Ok(host) => {
-                        let timeout_ms = patience.left(gone).as_millis() as u64;
-                        let request = ProbeRequest {
-                            schema: SCHEMA,
-                            nodes: specs,
-                            session,
-                            timeout_ms,
-                            names,
-                            java,
-                            certificates,
-                        };
+                        request.timeout_ms = patience.left(gone).as_millis() as u64;
                         host.survey(&base, &request).await.map_err(NoFacts::Unanswered)
                     }
                     Err(reason) => Err(NoFacts::Unreachable(reason)),

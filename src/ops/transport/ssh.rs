@@ -101,11 +101,8 @@ impl Remote {
         match timeout(limit + grace, builder.connect_mux(name)).await {
             Ok(Ok(session)) => {
                 let sudo = ssh.become_root == Become::Sudo;
-                Ok(Remote {
-                    host,
-                    connection: Connection::Ssh { session: Arc::new(session), sudo, _files: files },
-                    slots,
-                })
+                let connection = Connection::Ssh { session: Arc::new(session), sudo, _files: files };
+                Ok(Remote { host, connection, slots })
             }
             Ok(Err(error)) => Err(fail(attempt.explain(&error, EXPLAIN_TIMEOUT).await)),
             Err(_) => Err(fail(attempt.silence())),
@@ -143,14 +140,6 @@ impl Remote {
         match timeout(command.timeout, held).await {
             Ok(held) => held.map_err(lost),
             Err(_) => Err(lost(format!("nothing came back within {} s", command.timeout.as_secs()))),
-        }
-    }
-
-    async fn end(self) {
-        if let Connection::Ssh { session, .. } = self.connection
-            && let Ok(session) = Arc::try_unwrap(session)
-        {
-            let _ = timeout(Duration::from_secs(2), session.close()).await;
         }
     }
 }
@@ -216,8 +205,11 @@ impl Host for Remote {
 
     fn close(self: Arc<Self>) -> Reply<'static, ()> {
         Box::pin(async move {
-            if let Ok(remote) = Arc::try_unwrap(self) {
-                remote.end().await;
+            if let Ok(Remote { connection: Connection::Ssh { session, _files, .. }, .. }) =
+                Arc::try_unwrap(self)
+                && let Ok(session) = Arc::try_unwrap(session)
+            {
+                let _ = timeout(Duration::from_secs(2), session.close()).await;
             }
         })
     }

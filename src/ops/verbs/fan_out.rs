@@ -10,7 +10,7 @@ use crate::agent::{time_for, time_of};
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, Said};
+use crate::job::{Context, Job, Said, in_order};
 use crate::plan::Plan;
 use crate::render::settings;
 use crate::transport::{Command, Fleet, Output, Patience, Program, by_host};
@@ -169,13 +169,6 @@ fn text_of(response: Response) -> Option<String> {
         Response::Word(text) | Response::Ordered(text) => Some(text),
         _ => None,
     }
-}
-
-/// All answers, in the order of the nodes.
-async fn in_order<T: Send + 'static>(tasks: JoinSet<(usize, Said<T>)>) -> Vec<Said<T>> {
-    let mut out = tasks.join_all().await;
-    out.sort_by_key(|(place, _)| *place);
-    out.into_iter().map(|(_, said)| said).collect()
 }
 
 /// Sends a request to all nodes at once. Each task returns its node's index and result.

@@ -10,7 +10,7 @@ use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
 use crate::job::Job;
-use crate::transport::by_host;
+use crate::transport::{Output, by_host};
 
 /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
 /// can, that fails too.
@@ -65,9 +65,8 @@ async fn dials(job: &Job<'_>, from: &[Node], to: &Node) -> (Vec<(String, Dial)>,
     let (mut dials, mut troubles) = (Vec::new(), Vec::new());
     for (output, name) in tasks.join_all().await {
         let mut report = HostReport::default();
-        match output {
-            Ok(output) if output.is_ok() => read(&mut report, &String::from_utf8_lossy(&output.stdout)),
-            Ok(output) => troubles.push(format!("{name}: {}", output.said())),
+        match output.and_then(Output::into_text) {
+            Ok(text) => read(&mut report, &text),
             Err(why) => troubles.push(format!("{name}: {why}")),
         }
         let failed = report.dials.iter().filter_map(|dial| match &dial.reach {

@@ -12,7 +12,7 @@ use crate::inventory::{
     Connection, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of, of_text,
     remove_node, set_host, set_role,
 };
-use crate::job::{Context, Job, Outcome, no_such_node};
+use crate::job::{Context, Job, Outcome, no_such_node, stem};
 use crate::plan::Plan;
 use crate::plan::control::leave;
 use crate::status::NodeState;
@@ -239,8 +239,7 @@ fn of_role(role: Role) -> &'static str {
 fn new_node(ensemble: &Ensemble, wanted: &NewMember, role: Role) -> Result<NewNode, Failure> {
     let ids: Vec<i64> = ensemble.nodes.iter().map(|n| n.sid.0).collect();
     // The number at the name's end where it is free, else the next above all: ids are never reused.
-    let digits: String = wanted.name.chars().rev().take_while(char::is_ascii_digit).collect();
-    let of_name = digits.chars().rev().collect::<String>().parse::<i64>().ok();
+    let of_name = wanted.name[stem(&wanted.name).len()..].parse::<i64>().ok();
     let free = |id: &i64| (1..=255).contains(id) && !ids.contains(id);
     let above = ids.iter().max().map_or(1, |id| id + 1);
     let id = wanted.id.or(of_name.filter(free)).unwrap_or(above);
@@ -422,8 +421,7 @@ fn verify(outcome: &Outcome, change: &MemberChange) -> Result<(), Failure> {
     }
     let what =
         format!("{name} is {} instead of serving as {}", row.state.word(), role.map_or("before", of_role));
-    let mut failure = Failure::new(exit::FAILED, what);
-    failure.state = Some(status.summary.clone());
+    let failure = Failure::new(exit::FAILED, what).state(status.summary.clone());
     Err(failure.next("run the same command again; it goes on from here"))
 }
 

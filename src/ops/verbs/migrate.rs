@@ -49,12 +49,8 @@ pub async fn migrate(
         let text = "JMX ends with Apache's servers. The admin server goes on if zoo.cfg has `admin.*` lines, the metrics for Prometheus if it names their provider";
         context.note(text);
     }
-    let question = format!(
-        "Let {} of cluster {} run {}?",
-        names.join(", "),
-        inventory.ensemble.name,
-        engine.profile().title
-    );
+    let (cluster, title) = (&inventory.ensemble.name, engine.profile().title);
+    let question = format!("Let {} of cluster {cluster} run {title}?", names.join(", "));
     let deployment = Deployment {
         before: is_new.then_some(before),
         question: Some(question),
@@ -91,19 +87,12 @@ fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
         // Settings that zkctl does not have are found when the files are rendered.
         return Ok(());
     }
-    let refused = |node: &Node, what: &str, fix: &str| {
-        let what = format!("{}: {what}", node.name);
-        Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
-    };
-    for node in nodes {
-        if !node.has_apache() {
-            let fix = "name its archive in the inventory, `apache: { archive: apache-zookeeper-VERSION-bin.tar.gz }`, and zkctl \
-                       installs it; or, if it is installed there, `service: { unit: ... }` or `service: { script: ... }`, and \
-                       `paths: { zoo_cfg: ... }`";
-            return refused(node, "the inventory names no Apache ZooKeeper there", fix);
-        }
-    }
-    Ok(())
+    let Some(node) = nodes.iter().find(|node| !node.has_apache()) else { return Ok(()) };
+    let what = format!("{}: the inventory names no Apache ZooKeeper there", node.name);
+    let fix = "name its archive in the inventory, `apache: { archive: apache-zookeeper-VERSION-bin.tar.gz }`, and zkctl \
+               installs it; or, if it is installed there, `service: { unit: ... }` or `service: { script: ... }`, and \
+               `paths: { zoo_cfg: ... }`";
+    Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
 }
 
 /// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and session passwords are derived from the

@@ -34,12 +34,8 @@ impl KeyRollout<'_> {
     /// Deploys a new inventory. `before` is the file's current text.
     async fn take(&self, context: &Context, before: &str, new: Inventory) -> Result<Outcome, Failure> {
         let before = (before != new.text).then(|| before.to_owned());
-        converge(
-            context,
-            self.options,
-            Deployment { before, ..Deployment::new("migrate", self.path.to_owned(), new) },
-        )
-        .await
+        let deployment = Deployment { before, ..Deployment::new("migrate", self.path.to_owned(), new) };
+        converge(context, self.options, deployment).await
     }
 
     /// Deploys further settings, under the consent given for the first step.
