@@ -2,7 +2,6 @@
 
 use super::plan::Plan;
 
-/// A progress event.
 #[derive(Clone, Debug)]
 pub enum Event<'a> {
     /// The inventory that was selected, and why.
@@ -39,7 +38,6 @@ pub enum Event<'a> {
     Warning(String),
 }
 
-/// Displays events.
 pub trait Reporter: Send + Sync {
     fn report(&self, event: &Event<'_>);
 }
@@ -71,7 +69,6 @@ impl Question {
     }
 }
 
-/// The answer to a confirmation prompt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Approval {
     Yes,
@@ -82,7 +79,6 @@ pub enum Approval {
     Interrupted,
 }
 
-/// Answers confirmation prompts.
 pub trait Approver: Send + Sync {
     fn approve(&self, question: &Question) -> Approval;
 }

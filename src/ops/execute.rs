@@ -58,7 +58,6 @@ struct StepContext {
 /// Plans the remaining steps from fresh facts.
 pub type Planner = Arc<dyn Fn(&[NodeView]) -> Plan + Send + Sync>;
 
-/// Executes plans.
 #[derive(Clone)]
 pub struct Executor {
     pub ensemble: Arc<Ensemble>,

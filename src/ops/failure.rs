@@ -30,7 +30,6 @@ pub mod exit {
     pub const INTERRUPTED: u8 = 130;
 }
 
-/// The error of a failed command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure(Box<Details>);
 
@@ -47,7 +46,6 @@ impl DerefMut for Failure {
     }
 }
 
-/// The contents of a `Failure`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     pub exit: u8,

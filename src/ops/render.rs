@@ -57,7 +57,6 @@ pub const SCRIPTS: &[(&str, &str)] = &[
     ("zkCleanup.sh", include_str!("../../templates/zkCleanup.sh")),
 ];
 
-/// Renders nodes' files.
 pub struct Renderer {
     environment: Environment<'static>,
     /// Keys of zoo.cfg whose values are not shown.

@@ -355,7 +355,6 @@ pub enum Answer {
     Strange(String),
 }
 
-/// A file to write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSpec {
     /// Absolute path.
@@ -479,7 +478,6 @@ pub struct LogPart {
     pub cut: bool,
 }
 
-/// A started process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Started {
     pub pid: i32,
@@ -487,7 +485,6 @@ pub struct Started {
     pub already: bool,
 }
 
-/// The result of `Request::Await`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Awaited {
     /// The last response to `srvr`.

@@ -12,9 +12,7 @@ pub struct Srvr {
     pub version: String,
     /// Minimum, average and maximum latency, in ms.
     pub latency: [f64; 3],
-    /// Packets received.
     pub received: u64,
-    /// Packets sent.
     pub sent: u64,
     /// Client connections.
     pub connections: u64,

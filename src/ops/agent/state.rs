@@ -95,7 +95,6 @@ fn settings_of(text: &str) -> String {
     lines.concat()
 }
 
-/// SHA-256 of `settings_of`.
 pub(crate) fn settings_sha256(text: &str) -> String {
     sha256(settings_of(text).as_bytes())
 }

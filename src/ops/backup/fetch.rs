@@ -68,7 +68,6 @@ impl Listing {
     }
 }
 
-/// The result of `fetch`.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Fetched {
     /// All files were copied. Holds the last epoch that the server has accepted.

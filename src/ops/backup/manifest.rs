@@ -8,7 +8,6 @@ use zkctl_proto::zxid::Epoch;
 /// The version of these types.
 pub const VERSION: u32 = 1;
 
-/// `backup.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub version: u32,
@@ -25,7 +24,6 @@ pub struct Manifest {
     pub files: BTreeMap<String, FileSum>,
 }
 
-/// A file's size and checksum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSum {
     pub bytes: u64,
@@ -48,7 +46,6 @@ mod epoch {
 
 #[cfg(test)]
 impl Manifest {
-    /// A small backup, for tests.
     pub(crate) fn example() -> Manifest {
         use zkctl_proto::format::contents::Digest;
         use zkctl_proto::zxid::Zxid;

@@ -129,7 +129,6 @@ pub fn admit(node: &Node) -> Command {
     Command::script(ADMIT, [&node.paths.data])
 }
 
-/// A file's SHA-256.
 pub fn sha256(path: &Path) -> std::io::Result<String> {
     Ok(super::archive::copy(&mut std::fs::File::open(path)?, &mut std::io::sink())?.sha256)
 }

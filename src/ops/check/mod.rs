@@ -1,11 +1,5 @@
 //! Preflight checks: finds what would make a deploy fail or a server slow, from facts already gathered. No I/O.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `host_scripts` | the scripts that hosts run, and their parsers |
-//! | `host` | findings about one host: clock, disks, limits, service |
-//! | `network` | findings between hosts: names, ports |
-//!
 //! The reasons to refuse a deploy come from `plan::converge`, so that `check` and `deploy` agree.
 
 mod host;
@@ -37,7 +31,6 @@ pub enum Severity {
     Warning,
 }
 
-/// A problem and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub severity: Severity,

@@ -17,7 +17,6 @@ use crate::job::{Context, Job, archive, chosen, goal, in_order, program, rendere
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, by_host};
 
-/// The result of `check`.
 #[derive(Clone, Debug)]
 pub struct Checked {
     pub cluster: String,

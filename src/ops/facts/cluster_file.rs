@@ -11,7 +11,6 @@ use crate::agent::protocol::NodeSpec;
 use crate::inventory::{Become, Ensemble, Node, Paths, Service};
 use zkctl_proto::ids::Sid;
 
-/// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterFile {
     /// Random digits, chosen by the first deploy.

@@ -62,7 +62,6 @@ pub enum RepairError {
     NoDataDir,
 }
 
-/// The result of a repair.
 #[derive(Debug)]
 pub struct Repaired {
     /// The last txn that is left in the file, if there is one.

@@ -1,13 +1,5 @@
 //! `zkctl import`: reads an ensemble that was set up by hand, reports its problems, and writes an inventory that leaves it
 //! unchanged.
-//!
-//! | file | owns |
-//! |---|---|
-//! | `run` | the command; the only file that reaches hosts |
-//! | `host_scripts` | the read-only scripts, and the parsing of their output |
-//! | `findings` | problems and their fixes |
-//! | `inventory_text` | the inventory |
-//! | here | assembling one ensemble from the hosts' reports |
 
 mod findings;
 mod host_scripts;
@@ -32,7 +24,6 @@ use zkctl_proto::config::{
 };
 use zkctl_proto::ids::Sid;
 
-/// A server as it was found.
 #[derive(Clone, Debug)]
 pub struct Server {
     pub process: Process,

@@ -19,7 +19,6 @@ use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
 use crate::transport::{Fleet, Output, Target};
 
-/// Options of `import`.
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
     /// The ssh hosts; at least one.
@@ -33,7 +32,6 @@ pub struct ImportOptions {
     pub file: Option<PathBuf>,
 }
 
-/// The result of `import`.
 #[derive(Clone, Debug)]
 pub struct Import {
     pub cluster: String,

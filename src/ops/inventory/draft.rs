@@ -23,17 +23,14 @@ pub struct Draft {
     pub base: Option<String>,
 }
 
-/// Validates an ensemble name.
 pub fn refuse_name(cluster: &str) -> Result<(), String> {
     is_name(cluster).then_some(()).ok_or_else(|| format!("`{cluster}` is no good name: write {NAME_FORM}"))
 }
 
-/// Validates a host name or address.
 pub fn refuse_host(host: &str) -> Result<(), String> {
     is_host(host).then_some(()).ok_or_else(|| format!("`{host}` is no host: write {HOST_FORM}"))
 }
 
-/// Validates an ssh user name.
 pub fn refuse_user(user: &str) -> Result<(), String> {
     is_host(user).then_some(()).ok_or_else(|| format!("`{user}` is no login name"))
 }

@@ -42,7 +42,6 @@ use thiserror::Error;
 /// JSON schema of inventories, for editors.
 pub const SCHEMA: &str = include_str!("../../../templates/inventory.schema.json");
 
-/// A parsed inventory.
 #[derive(Clone, Debug)]
 pub struct Inventory {
     pub ensemble: Ensemble,

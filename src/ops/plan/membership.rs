@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use super::model::{Effect, Life, List, Model, Set, bit, each, set_of};
 
-/// The action of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Act {
     Start,

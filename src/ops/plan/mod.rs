@@ -1,17 +1,5 @@
 //! Turns facts and a goal into steps. Pure: nothing here reaches a host.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `model` | the effect of a restart or stop on servers that each have their own member list |
-//! | `membership` | the safe order of membership changes |
-//! | `converge` | the plan of `deploy` |
-//! | `control` | the plans of `start`, `stop`, `restart`, `upgrade`, `destroy` and `restore` |
-//! | `differences` | what differs on a node: file diffs and reasons to restart |
-//! | `connections` | the stages that enable or disable TLS and authentication between servers |
-//! | `reconfig_obstacles` | what blocks a membership change of Apache ZooKeeper |
-//! | `identity` | what must not change by mistake: ids, addresses, data directories, clusters |
-//! | `zoo_cfg_edit` | edits of a zoo.cfg that zkctl did not write |
-//!
 //! Planning again after a step yields the rest of the plan, unless something else has changed.
 
 pub mod connections;

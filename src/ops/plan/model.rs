@@ -147,7 +147,6 @@ impl Registry {
     }
 }
 
-/// The state of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
     Down,

@@ -11,7 +11,6 @@ use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
 use crate::plan::model::Effect;
 
-/// Options of `control`.
 #[derive(Clone, Debug, Default)]
 pub struct ControlOptions {
     /// The nodes; all when empty.

@@ -46,7 +46,6 @@ pub(super) struct Deployment<'a> {
     pub(super) authority: Option<NewAuthority>,
 }
 
-/// `deploy`.
 pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
     let (path, inventory) = context.load()?;
     context.warn(&inventory.warnings);

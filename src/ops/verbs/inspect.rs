@@ -100,7 +100,6 @@ pub fn lint(file: &Path) -> Result<Linted, Failure> {
     Ok(Linted { errors: ensemble.nodes.iter().filter_map(wrong).collect(), warnings: warnings.collect() })
 }
 
-/// A rendered file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rendering {
     /// Node and file name, as a relative path.

@@ -36,7 +36,6 @@ pub struct NewMember {
 /// Client, quorum and election port, each if the operator specified it.
 pub type Ports = [Option<u16>; 3];
 
-/// A change of members.
 #[derive(Clone, Debug)]
 pub enum MemberChange {
     Add {
@@ -62,7 +61,6 @@ pub enum MemberChange {
     },
 }
 
-/// Changes the members.
 pub async fn change_members(
     context: &Context,
     options: &ConvergeOptions,
