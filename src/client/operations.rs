@@ -84,7 +84,8 @@ pub enum WatchMode {
     PersistentRecursive = 1,
 }
 
-fn body(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+/// The bytes that `encode` writes.
+pub(super) fn body(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::new();
     encode(&mut out);
     out

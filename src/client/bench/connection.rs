@@ -147,9 +147,11 @@ impl Connection {
         }
     }
 
-    pub(super) fn take_xid(&mut self) -> i32 {
+    /// Notes a request as in flight. Returns its xid; the caller appends it to `out`.
+    pub(super) fn begin(&mut self, kind: Kind, at: u64) -> i32 {
         let xid = self.next_xid;
         self.next_xid = if xid == i32::MAX { 1 } else { xid + 1 };
+        self.in_flight.push_back(InFlight { kind, at, xid });
         xid
     }
 
@@ -270,7 +272,7 @@ mod tests {
     use mio::{Events, Poll};
     use std::time::Duration;
     use zkctl_proto::wire::errcode::ErrorCode;
-    use zkctl_proto::wire::reply::ReplyHeader;
+    use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
 
     /// A server that restarts sends its last answers and closes. The session stayed there until its next ping, 8 seconds.
     #[test]
@@ -286,9 +288,7 @@ mod tests {
         };
         connection.state = State::Open(stream);
         let mut answer = Vec::new();
-        let open = frame::begin(&mut answer);
-        ReplyHeader { xid: 1, zxid: 1, err: ErrorCode::OK }.write(&mut answer);
-        open.end(&mut answer);
+        put_header_only(&mut answer, ReplyHeader { xid: 1, zxid: 1, err: ErrorCode::OK });
         server.write_all(&answer).unwrap();
         drop(server);
 

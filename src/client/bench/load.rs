@@ -144,13 +144,9 @@ impl<'a> Load<'a> {
             }
             self.watch(now)?;
             self.wait(&mut events)?;
-            for event in &events {
-                if let Token(n) = event.token()
-                    && event.token() != TIMER
-                {
-                    self.on_event(n, event)?;
-                    touched.push(n);
-                }
+            for event in events.iter().filter(|event| event.token() != TIMER) {
+                self.on_event(event)?;
+                touched.push(event.token().0);
             }
         };
         self.close_sessions();
@@ -278,12 +274,8 @@ impl<'a> Load<'a> {
         let mut events = Events::with_capacity(1024);
         while self.connections.iter().any(|c| !c.in_flight.is_empty()) && self.now() < self.phase_until {
             self.poll.poll(&mut events, Some(Duration::from_millis(10)))?;
-            for event in &events {
-                if let Token(n) = event.token()
-                    && event.token() != TIMER
-                {
-                    self.on_event(n, event)?;
-                }
+            for event in events.iter().filter(|event| event.token() != TIMER) {
+                self.on_event(event)?;
             }
         }
         Ok(())
@@ -292,7 +284,7 @@ impl<'a> Load<'a> {
     /// Closes the sessions without waiting for the answers.
     fn close_sessions(&mut self) {
         for connection in self.connections.iter_mut().filter(|c| c.is_open()) {
-            let request_xid = connection.take_xid();
+            let request_xid = connection.begin(Kind::Write, 0);
             close(&mut connection.out, request_xid);
             let _ = connection.flush();
         }
@@ -327,7 +319,8 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn on_event(&mut self, n: usize, event: &Event) -> Result<(), BenchError> {
+    fn on_event(&mut self, event: &Event) -> Result<(), BenchError> {
+        let Token(n) = event.token();
         if event.is_writable()
             && let Err(error) = self.connections[n].on_writable()
         {
@@ -389,9 +382,8 @@ impl<'a> Load<'a> {
                     self.usage = Usage::read(self.options)?;
                 }
                 let connection = &mut self.connections[0];
-                let request_xid = connection.take_xid();
-                self.templates.set(&mut connection.out, request_xid, 0);
-                connection.in_flight.push_back(InFlight { kind: Kind::Write, at: now, xid: request_xid });
+                let request_xid = connection.begin(Kind::Write, now);
+                self.templates.set.put(&mut connection.out, request_xid, 0);
                 self.flush(0, now)?;
             }
             Next::Heard(since) => {
@@ -456,9 +448,8 @@ impl<'a> Load<'a> {
                     if self.phase == Phase::Measuring {
                         self.left -= 1;
                     }
-                    let (at, request_xid) = (connection.began, connection.take_xid());
+                    let request_xid = connection.begin(Kind::Write, connection.began);
                     close(&mut connection.out, request_xid);
-                    connection.in_flight.push_back(InFlight { kind: Kind::Write, at, xid: request_xid });
                 }
                 Mix::Connect | Mix::Watch | Mix::Idle => {}
             }
@@ -474,9 +465,8 @@ impl<'a> Load<'a> {
             && let Some(n) = self.fan_out.next_to_watch()
         {
             let connection = &mut self.connections[n];
-            let request_xid = connection.take_xid();
-            self.templates.watch(&mut connection.out, request_xid, 0);
-            connection.in_flight.push_back(InFlight { kind: Kind::Read, at: now, xid: request_xid });
+            let request_xid = connection.begin(Kind::Read, now);
+            self.templates.watch.put(&mut connection.out, request_xid, 0);
             self.flush(n, now)?;
         }
         Ok(())
@@ -512,25 +502,18 @@ impl<'a> Load<'a> {
 
     fn issue(&mut self, n: usize, at: u64) {
         let connection = &mut self.connections[n];
-        let request_xid = connection.take_xid();
         let reads = match self.options.mix {
             Mix::Get => true,
             Mix::Mixed => self.prng.chance(9, 10),
             _ => false,
         };
+        let request_xid = connection.begin(if reads { Kind::Read } else { Kind::Write }, at);
         if self.options.mix == Mix::Create {
-            let key = connection.created;
+            self.templates.create[n].put(&mut connection.out, request_xid, connection.created);
             connection.created += 1;
-            self.templates.create(&mut connection.out, request_xid, n, key);
         } else {
-            let key = self.prng.below(self.options.keys);
-            if reads {
-                self.templates.get(&mut connection.out, request_xid, key);
-            } else {
-                self.templates.set(&mut connection.out, request_xid, key);
-            }
+            let template = if reads { &self.templates.get } else { &self.templates.set };
+            template.put(&mut connection.out, request_xid, self.prng.below(self.options.keys));
         }
-        let kind = if reads { Kind::Read } else { Kind::Write };
-        connection.in_flight.push_back(InFlight { kind, at, xid: request_xid });
     }
 }

@@ -239,14 +239,14 @@ pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
     check(options)?;
     if options.null {
         let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
-        let servers = [server.address()];
+        let servers = [server.address];
         let report = Load::new(options, &servers, "/zkctl-bench-null").and_then(Load::run);
         server.stop();
         return report;
     }
     let servers = resolve(&options.servers)?;
     let subtree = Subtree::make(options, &servers)?;
-    let report = Load::new(options, &servers, subtree.root()).and_then(Load::run);
+    let report = Load::new(options, &servers, &subtree.root).and_then(Load::run);
     let removed = if options.keep { Ok(()) } else { subtree.remove() };
     let report = report?;
     removed.map(|()| report)

@@ -23,7 +23,7 @@ const FRAME_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct NullServer {
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     over: Arc<AtomicBool>,
     waker: Arc<Waker>,
     thread: JoinHandle<()>,
@@ -45,10 +45,6 @@ impl NullServer {
             while !stop.load(Ordering::Relaxed) && server.turn().is_ok() {}
         })?;
         Ok(NullServer { address, over, waker, thread })
-    }
-
-    pub(super) fn address(&self) -> SocketAddr {
-        self.address
     }
 
     /// Stops the server and waits for its thread.
@@ -214,9 +210,7 @@ fn answer(client: &mut NullClient, answers: &Answers) {
                 password: [0; PASSWORD_LEN],
                 read_only: Some(false),
             };
-            let open = frame::begin(&mut client.out);
-            response.encode(&mut client.out);
-            open.end(&mut client.out);
+            client.out.extend(crate::connection::framed(|out| response.encode(out)));
         } else if let Ok((header, _)) = RequestHeader::split(payload) {
             client.ends |= header.op == OpCode::CloseSession.wire();
             client.changed |= header.op == OpCode::SetData.wire() && !answers.event.is_empty();

@@ -31,7 +31,7 @@ fn int(bytes: &[u8], at: usize) -> i32 {
 }
 
 impl Replies {
-    /// Reads the next bytes of the stream. Calls `each` forevery reply whose header is complete.
+    /// Reads the next bytes of the stream. Calls `each` for every reply whose header is complete.
     pub(super) fn push(&mut self, mut bytes: &[u8], mut each: impl FnMut(Head)) -> Result<(), BadLength> {
         loop {
             let skipped = self.skip.min(bytes.len());
@@ -40,11 +40,10 @@ impl Replies {
             if bytes.is_empty() {
                 return Ok(());
             }
-            let length = if self.have == 0 && bytes.len() >= HEAD {
+            let head = if self.have == 0 && bytes.len() >= HEAD {
                 let (head, rest) = bytes.split_at(HEAD);
                 bytes = rest;
-                each(Head { xid: int(head, 4), err: ErrorCode(int(head, 16)) });
-                int(head, 0)
+                head
             } else {
                 let wanted = (HEAD - self.have).min(bytes.len());
                 self.held[self.have..self.have + wanted].copy_from_slice(&bytes[..wanted]);
@@ -54,9 +53,10 @@ impl Replies {
                     return Ok(());
                 }
                 self.have = 0;
-                each(Head { xid: int(&self.held, 4), err: ErrorCode(int(&self.held, 16)) });
-                int(&self.held, 0)
+                &self.held[..]
             };
+            each(Head { xid: int(head, 4), err: ErrorCode(int(head, 16)) });
+            let length = int(head, 0);
             self.skip = usize::try_from(length)
                 .ok()
                 .and_then(|n| n.checked_sub(REPLY_HEADER_LEN))

@@ -47,11 +47,7 @@ pub(super) fn handshake(timeout_ms: i32) -> Vec<u8> {
         password: &[0; 16],
         read_only: Some(false),
     };
-    let mut out = Vec::new();
-    let open = frame::begin(&mut out);
-    request.encode(&mut out);
-    open.end(&mut out);
-    out
+    crate::connection::framed(|out| request.encode(out))
 }
 
 pub(super) fn ping(out: &mut Vec<u8>) {
@@ -64,7 +60,7 @@ pub(super) fn close(out: &mut Vec<u8>, request_xid: i32) {
 
 /// An encoded request without xid and key.
 #[derive(Clone, Debug)]
-struct Template {
+pub(super) struct Template {
     bytes: Vec<u8>,
     key_at: usize,
 }
@@ -79,7 +75,8 @@ impl Template {
         Template { bytes, key_at }
     }
 
-    fn put(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
+    /// Appends the request.
+    pub(super) fn put(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
         let at = out.len();
         out.extend_from_slice(&self.bytes);
         out[at + XID_AT..at + XID_AT + 4].copy_from_slice(&request_xid.to_be_bytes());
@@ -94,10 +91,12 @@ impl Template {
 
 #[derive(Clone, Debug)]
 pub(super) struct Templates {
-    get: Template,
-    watch: Template,
-    set: Template,
-    create: Vec<Template>,
+    pub(super) get: Template,
+    /// A getData that sets a watch.
+    pub(super) watch: Template,
+    pub(super) set: Template,
+    /// One for each connection: it creates below a parent of its own.
+    pub(super) create: Vec<Template>,
 }
 
 /// Data for a znode: pseudo-random bytes, which cannot be compressed.
@@ -131,24 +130,6 @@ impl Templates {
             create: if makes { (0..options.connections).map(create).collect() } else { Vec::new() },
         }
     }
-
-    pub(super) fn get(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
-        self.get.put(out, request_xid, key);
-    }
-
-    /// Appends a getData that sets a watch.
-    pub(super) fn watch(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
-        self.watch.put(out, request_xid, key);
-    }
-
-    pub(super) fn set(&self, out: &mut Vec<u8>, request_xid: i32, key: u64) {
-        self.set.put(out, request_xid, key);
-    }
-
-    /// Appends a create below the parent that belongs to this connection.
-    pub(super) fn create(&self, out: &mut Vec<u8>, request_xid: i32, connection: usize, key: u64) {
-        self.create[connection].put(out, request_xid, key);
-    }
 }
 
 #[cfg(test)]
@@ -161,9 +142,9 @@ mod tests {
         let options = BenchOptions { mix: Mix::Create, connections: 2, value_bytes: 3, ..Default::default() };
         let templates = Templates::new(&options, "/bench");
         let mut out = Vec::new();
-        templates.set(&mut out, 7, 42);
-        templates.get(&mut out, 8, KEYS_MAX - 1);
-        templates.create(&mut out, 9, 1, 123_456);
+        templates.set.put(&mut out, 7, 42);
+        templates.get.put(&mut out, 8, KEYS_MAX - 1);
+        templates.create[1].put(&mut out, 9, 123_456);
         let mut at = 0;
         let mut next = || {
             let (payload, used) = frame::next(&out[at..], 1000).unwrap();

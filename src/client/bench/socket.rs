@@ -2,7 +2,6 @@
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Stream};
-use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,15 +9,10 @@ use std::sync::Arc;
 /// `None`: plaintext. Host names are not verified, since the load carries nothing of value.
 pub(super) type Encryption = Option<Arc<ClientConfig>>;
 
+#[derive(Debug)]
 pub(super) struct Socket<T> {
     pub(super) tcp: T,
     tls: Option<Box<ClientConnection>>,
-}
-
-impl<T> fmt::Debug for Socket<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Socket").field("is_encrypted", &self.tls.is_some()).finish_non_exhaustive()
-    }
 }
 
 impl<T> Socket<T> {

@@ -3,6 +3,8 @@
 use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value};
 use super::socket::{Encryption, Socket};
 use super::{BenchError, BenchOptions, Mix};
+use crate::operations::body;
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -126,27 +128,22 @@ fn open_any(
 }
 
 fn create(path: &str, data: &[u8]) -> (OpCode, Vec<u8>) {
-    let mut body = Vec::new();
-    CreateRequest { path, data: Some(data), acl: AclList::OPEN, flags: 0, ttl_ms: None }.encode(&mut body);
-    (OpCode::Create, body)
+    let request = CreateRequest { path, data: Some(data), acl: AclList::OPEN, flags: 0, ttl_ms: None };
+    (OpCode::Create, body(|out| request.encode(out)))
 }
 
 fn delete(path: &str) -> (OpCode, Vec<u8>) {
-    let mut body = Vec::new();
-    PathIntRequest { path, value: -1 }.encode(&mut body);
-    (OpCode::Delete, body)
+    (OpCode::Delete, body(|out| PathIntRequest { path, value: -1 }.encode(out)))
 }
 
 fn sync() -> (OpCode, Vec<u8>) {
-    let mut body = Vec::new();
-    jute::put_string(&mut body, "/");
-    (OpCode::Sync, body)
+    (OpCode::Sync, body(|out| jute::put_string(out, "/")))
 }
 
 /// The znodes of a run: a root, below it the parents, and below these the znodes for the load.
 #[derive(Debug)]
 pub(super) struct Subtree {
-    root: String,
+    pub(super) root: String,
     servers: Vec<SocketAddr>,
     encryption: Encryption,
 }
@@ -162,10 +159,6 @@ impl Subtree {
             let _ = subtree.remove();
         }
         made.map(|()| subtree)
-    }
-
-    pub(super) fn root(&self) -> &str {
-        &self.root
     }
 
     fn failed(&self, what: &str, reason: impl ToString) -> BenchError {
@@ -188,10 +181,7 @@ impl Subtree {
         }
         session.close();
         // Followers may lag behind. After a sync, no getData can miss a znode.
-        let mut distinct = self.servers.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
-        for server in distinct {
+        for &server in BTreeSet::from_iter(&self.servers) {
             let mut session = open_any(&[server], &self.encryption, RETRY, None)?;
             session.send(&[sync()]).map_err(|e| self.failed("cannot sync", e))?;
             session.close();
@@ -240,9 +230,8 @@ impl Subtree {
         let mut all = vec![self.root.clone()];
         let mut unread = vec![self.root.clone()];
         while let Some(path) = unread.pop() {
-            let mut body = Vec::new();
-            WatchedRequest { path: &path, watch: false }.encode(&mut body);
-            let (err, children) = session.send(&[(OpCode::GetChildren, body)])?.remove(0);
+            let request = body(|out| WatchedRequest { path: &path, watch: false }.encode(out));
+            let (err, children) = session.send(&[(OpCode::GetChildren, request)])?.remove(0);
             if err == ErrorCode::NONODE {
                 continue;
             }
