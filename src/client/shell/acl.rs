@@ -31,7 +31,6 @@ fn item(text: &str) -> Result<AclItem, String> {
     Ok(AclItem { perms, scheme: scheme.into(), id: id.into() })
 }
 
-/// The letters of permission bits.
 pub(super) fn letters(perms: i32) -> String {
     LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| *letter).collect()
 }

@@ -158,7 +158,6 @@ pub(super) enum Form {
     HexDump,
 }
 
-/// A command, understood.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
     Help(Option<String>),
@@ -200,7 +199,6 @@ pub(super) enum Request {
     WhoAmI,
 }
 
-/// Describes a mistyped command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Wrong {
     /// There is no command of this name; the nearest one.
@@ -246,7 +244,7 @@ pub(super) fn parse(words: &[String]) -> Result<(Command, Option<&'static str>),
             Command::Connect(parsed.arguments.first().map(|list| list.parse()).transpose().map_err(wrong)?)
         }
         name => {
-            let request = Arguments { parsed: &parsed }.request(name).map_err(wrong)?;
+            let request = parsed.request(name).map_err(wrong)?;
             return Ok((Command::Ask(request), deprecated(name, &parsed)));
         }
     };
@@ -279,27 +277,19 @@ fn number<T: std::str::FromStr>(word: &str) -> Result<T, String> {
     word.parse().map_err(|_| format!("`{word}` is not a number"))
 }
 
-/// Options and arguments whose number has been checked.
-struct Arguments<'a> {
-    parsed: &'a Parsed,
-}
-
-impl Arguments<'_> {
+/// Makes requests of options and arguments whose number has been checked.
+impl Parsed {
     fn argument(&self, at: usize) -> String {
-        self.parsed.arguments.get(at).cloned().unwrap_or_default()
-    }
-
-    fn has(&self, letter: char) -> bool {
-        self.parsed.has(letter)
+        self.arguments.get(at).cloned().unwrap_or_default()
     }
 
     fn watch(&self) -> bool {
-        self.has('w') || self.parsed.arguments.len() > 1
+        self.has('w') || self.arguments.len() > 1
     }
 
     /// The version that is expected: -v, or the old way as the argument at this place. -1 is any.
     fn version(&self, at: usize) -> Result<i32, String> {
-        match (self.parsed.number('v')?, self.parsed.arguments.get(at)) {
+        match (self.number('v')?, self.arguments.get(at)) {
             (Some(version), _) => Ok(version),
             (None, Some(word)) => word.parse().map_err(|_| one_too_many(word)),
             (None, None) => Ok(-1),
@@ -315,9 +305,7 @@ impl Arguments<'_> {
             "config" => Request::Config { clients: self.has('c'), watch: self.has('w'), stat },
             "create" => return self.create(path),
             "delete" => Request::Delete { path, version: self.version(1)? },
-            "deleteall" => {
-                Request::DeleteAll { path, batch: self.parsed.number('b')?.unwrap_or(1000).max(1) }
-            }
+            "deleteall" => Request::DeleteAll { path, batch: self.number('b')?.unwrap_or(1000).max(1) },
             "delquota" => Request::DelQuota { path, limit: self.limit(|letter| self.has(letter))? },
             "get" => Request::Get { path, stat, watch: self.watch(), form: self.form() },
             "getAcl" => Request::GetAcl { path, stat },
@@ -327,7 +315,7 @@ impl Arguments<'_> {
             "listquota" => Request::ListQuota { path },
             "ls" if self.has('R') => Request::LsAll { path, watch: self.watch() },
             "ls" => Request::Ls { path, stat, watch: self.watch() },
-            "reconfig" => return reconfig::parse(self.parsed),
+            "reconfig" => return reconfig::parse(self),
             "removewatches" => {
                 Request::RemoveWatches { path, kind: self.watch_kind(), locally: self.has('l') }
             }
@@ -353,14 +341,14 @@ impl Arguments<'_> {
                 "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.".into()
             );
         }
-        let ttl = self.parsed.value('t').is_some();
+        let ttl = self.value('t').is_some();
         if ttl && e {
             return Err("TTLs cannot be used with Ephemeral znodes".into());
         }
         if ttl && c {
             return Err("TTLs cannot be used with Container znodes".into());
         }
-        let ttl_ms = self.parsed.number('t')?.unwrap_or(0);
+        let ttl_ms = self.number('t')?.unwrap_or(0);
         // What fits beside the mark of a TTL in `ephemeralOwner`.
         const TTL_MAX: i64 = (1 << 40) - 1;
         if ttl && !(1..=TTL_MAX).contains(&ttl_ms) {
@@ -375,13 +363,13 @@ impl Arguments<'_> {
             (.., true) => CreateMode::PersistentWithTtl,
             _ => CreateMode::Persistent,
         };
-        let acl = self.parsed.arguments.get(2).map(|text| acl::parse(text)).transpose();
+        let acl = self.arguments.get(2).map(|text| acl::parse(text)).transpose();
         let acl = acl.map_err(|why| format!("{why}. Data with blanks needs single quotes around it"))?;
-        Ok(Request::Create { path, data: self.parsed.arguments.get(1).cloned(), acl, mode, ttl_ms })
+        Ok(Request::Create { path, data: self.arguments.get(1).cloned(), acl, mode, ttl_ms })
     }
 
     fn watch_mode(&self) -> Result<WatchMode, String> {
-        match self.parsed.value('m').map(str::to_uppercase).as_deref() {
+        match self.value('m').map(str::to_uppercase).as_deref() {
             None | Some("PERSISTENT_RECURSIVE") => Ok(WatchMode::PersistentRecursive),
             Some("PERSISTENT") => Ok(WatchMode::Persistent),
             Some(other) => Err(format!("there is no mode {other}: PERSISTENT, PERSISTENT_RECURSIVE")),
@@ -418,16 +406,15 @@ impl Arguments<'_> {
     fn limit(&self, named: impl Fn(char) -> bool) -> Result<Option<Limit>, String> {
         let mut limits = Limit::ALL.into_iter().filter(|limit| named(letter(*limit)));
         match (limits.next(), limits.next()) {
-            (limit, None) => Ok(limit),
             (Some(a), Some(b)) => Err(format!("-{} and -{} cannot go together", letter(a), letter(b))),
-            (None, Some(_)) => Ok(None),
+            (limit, _) => Ok(limit),
         }
     }
 
     fn set_quota(&self, path: String) -> Result<Request, String> {
-        let limit = self.limit(|letter| self.parsed.value(letter).is_some())?;
+        let limit = self.limit(|letter| self.value(letter).is_some())?;
         let limit = limit.ok_or("one of -n, -b, -N and -B is needed")?;
-        let value = self.parsed.number(letter(limit))?.unwrap_or(0);
+        let value = self.number(letter(limit))?.unwrap_or(0);
         let least = if limit.counts_znodes() { 1 } else { 0 };
         match value >= least {
             true => Ok(Request::SetQuota { path, limit, value }),

@@ -16,45 +16,34 @@ pub(super) async fn execute(
     request: &Request,
     emit: &mut impl FnMut(Reply) -> bool,
 ) -> Result<(), ClientError> {
-    match request {
+    let replies = match request {
         Request::LsAll { path, watch } => return list_all(client, path, *watch, emit).await,
-        Request::DeleteAll { path, batch } => delete_all(client, path, *batch).await?,
-        Request::SetAclAll { path, acl, version } => set_acl_all(client, path, acl, *version).await?,
-        Request::ListQuota { path } => several(quota::list(client, path).await?, emit),
+        Request::DeleteAll { path, batch } => return delete_all(client, path, *batch).await,
+        Request::SetAclAll { path, acl, version } => return set_acl_all(client, path, acl, *version).await,
+        Request::ListQuota { path } => quota::list(client, path).await?,
         Request::Reconfig { list, version, stat: show } => {
             let (text, stat) = client.reconfig(&list.request(*version)).await?;
             let text = String::from_utf8_lossy(&text).into_owned();
-            emit(Reply::Reconfigured { text, stat, show: *show });
+            vec![Reply::Reconfigured { text, stat, show: *show }]
         }
-        Request::DelQuota { path, limit } => several(quota::delete(client, path, *limit).await?, emit),
-        Request::SetQuota { path, limit, value } => {
-            several(quota::set(client, path, *limit, *value).await?, emit);
-        }
-        _ => several(vec![ask(client, request).await?], emit),
+        Request::DelQuota { path, limit } => quota::delete(client, path, *limit).await?,
+        Request::SetQuota { path, limit, value } => quota::set(client, path, *limit, *value).await?,
+        _ => vec![ask(client, request).await?],
+    };
+    for reply in replies {
+        emit(reply);
     }
     Ok(())
 }
 
-fn several(replies: Vec<Reply>, emit: &mut impl FnMut(Reply) -> bool) {
-    for reply in replies {
-        emit(reply);
-    }
-}
-
 /// The requests with exactly one answer.
 async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
+    let done = |()| Reply::Done;
     Ok(match request {
-        Request::AddAuth { scheme, auth } => {
-            client.add_auth(scheme, auth.as_bytes()).await?;
-            Reply::Done
-        }
-        Request::AddWatch { path, mode } => {
-            client.add_watch(path, *mode).await?;
-            Reply::Done
-        }
+        Request::AddAuth { scheme, auth } => client.add_auth(scheme, auth.as_bytes()).await.map(done)?,
+        Request::AddWatch { path, mode } => client.add_watch(path, *mode).await.map(done)?,
         Request::RemoveWatches { path, kind, locally } => {
-            client.remove_watches(path, *kind, *locally).await?;
-            Reply::Done
+            client.remove_watches(path, *kind, *locally).await.map(done)?
         }
         Request::Config { clients, watch, stat: show } => {
             let (client, _) = client.absolute("/")?;
@@ -67,10 +56,7 @@ async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
             let new = NewZnode { path, data, acl: acl.as_deref(), mode: *mode, ttl_ms: *ttl_ms };
             Reply::Created(client.create_znode(new).await?)
         }
-        Request::Delete { path, version } => {
-            client.delete(path, *version).await?;
-            Reply::Done
-        }
+        Request::Delete { path, version } => client.delete(path, *version).await.map(done)?,
         Request::Get { path, stat: show, watch, form } => {
             let (data, stat) = client.get_data(path, *watch).await?;
             Reply::Data { data, form: *form, stat, show: *show }

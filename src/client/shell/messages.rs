@@ -34,7 +34,6 @@ fn subject(request: &Request) -> &str {
     }
 }
 
-/// Describes a failed request.
 pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
     let path = subject(request);
     match error {
@@ -92,14 +91,8 @@ fn keeper(code: &str, path: &str) -> String {
     }
 }
 
-fn arguments(path: &str, request: &Request) -> String {
-    match request {
-        Request::Reconfig { list, .. } => list.to_string(),
-        _ => path.to_owned(),
-    }
-}
-
 fn refused(code: ErrorCode, path: &str, request: &Request) -> Failure {
+    let arguments = if let Request::Reconfig { list, .. } = request { list.to_string() } else { path.into() };
     let what = match code {
         ErrorCode::NONODE => format!("Node does not exist: {path}"),
         ErrorCode::NOCHILDRENFOREPHEMERALS => format!("Ephemerals cannot have children: {path}"),
@@ -108,7 +101,7 @@ fn refused(code: ErrorCode, path: &str, request: &Request) -> Failure {
         ErrorCode::NOTREADONLY => format!("Not a read-only call: {path}"),
         ErrorCode::INVALIDACL => format!("Acl is not valid : {path}"),
         ErrorCode::NOAUTH => format!("Insufficient permission : {path}"),
-        ErrorCode::BADARGUMENTS => format!("Arguments are not valid : {}", arguments(path, request)),
+        ErrorCode::BADARGUMENTS => format!("Arguments are not valid : {arguments}"),
         ErrorCode::BADVERSION => format!("version No is not valid : {path}"),
         ErrorCode::QUOTAEXCEEDED => format!("Quota has exceeded : {path}"),
         ErrorCode::RECONFIGINPROGRESS => {
@@ -174,7 +167,6 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
     }
 }
 
-/// Describes a mistyped command.
 pub(super) fn wrong(wrong: &Wrong) -> Failure {
     match wrong {
         Wrong::Unknown(name, nearest) => {

@@ -48,7 +48,6 @@ async fn read(client: &Client, path: &str) -> Result<Quota, ClientError> {
     client.get(path).await.map(|(data, _)| Quota::parse(&data))
 }
 
-/// `listquota`.
 pub(super) async fn list(client: &Client, shown: &str) -> Result<Vec<Reply>, ClientError> {
     let (client, path) = client.absolute(shown)?;
     let place = place(&path);

@@ -59,12 +59,9 @@ impl Reply {
             Reply::Done | Reply::Note(_) => Vec::new(),
             Reply::Created(path) => format!("Created {path}\n").into_bytes(),
             Reply::Children { names, stat, show } => with(format!("[{}]\n", names.join(", ")), stat, *show),
-            Reply::Path(path) => format!("{path}\n").into_bytes(),
+            Reply::Path(line) | Reply::Line(line) => format!("{line}\n").into_bytes(),
             Reply::Data { data, form, stat, show } => {
-                let mut out = formed(data.as_deref().unwrap_or(b"null"), *form);
-                out.push(b'\n');
-                out.extend(with(String::new(), stat, *show));
-                out
+                [formed(data.as_deref().unwrap_or(b"null"), *form), with("\n".into(), stat, *show)].concat()
             }
             Reply::Config { text, clients, stat, show } => {
                 let text = if *clients { client_addresses(text) } else { text.clone() };
@@ -88,7 +85,6 @@ impl Reply {
             Reply::Quota { path, limits, used } => {
                 format!("Output quota for {path} {limits}\nOutput stat for {path} {used}\n").into_bytes()
             }
-            Reply::Line(text) => format!("{text}\n").into_bytes(),
         }
     }
 
@@ -214,9 +210,7 @@ fn hex_dump(data: &[u8]) -> String {
         let text: String = bytes.iter().map(visible).collect();
         out.push_str(&format!("\n|{:08x}|{hex:<48} |{text:<16}|", row * 16));
     }
-    out.push('\n');
-    out.push_str(&line);
-    out
+    format!("{out}\n{line}")
 }
 
 /// Version and client addresses out of `/zookeeper/config`, as one word each.

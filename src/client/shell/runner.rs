@@ -41,7 +41,6 @@ pub enum OutputStyle {
 pub enum Next {
     /// Read the next line.
     Line(u8),
-    /// Leave the shell.
     Leave(u8),
 }
 
@@ -59,7 +58,6 @@ pub enum Output<'a> {
     FailureJson(&'a Failure),
 }
 
-/// One shell.
 pub struct Shell {
     list: ServerList,
     options: Options,
