@@ -254,21 +254,15 @@ impl Driver {
     /// Runs until the client is closed or ends with its session.
     pub(super) async fn run(mut self, mut stream: Option<Stream>, mut queue: mpsc::Receiver<Request>) {
         loop {
-            let connection = match stream.take() {
-                Some(stream) => stream,
-                None => {
-                    let link = self.link.clone();
-                    let attached = tokio::select! {
-                        attached = self.reattach() => attached,
-                        // Completes when the last `Client` is dropped.
-                        () = link.closed() => return,
-                    };
-                    match attached {
-                        Some(stream) => stream,
-                        None => return self.expire(queue).await,
-                    }
-                }
-            };
+            if stream.is_none() {
+                let link = self.link.clone();
+                stream = tokio::select! {
+                    attached = self.reattach() => attached,
+                    // Completes when the last `Client` is dropped.
+                    () = link.closed() => return,
+                };
+            }
+            let Some(connection) = stream.take() else { return self.expire(queue).await };
             let mut waiting = Waiting::default();
             let end = self.serve(connection, &mut queue, &mut waiting).await;
             let lost = match (&end, self.link.borrow().clone()) {
@@ -405,9 +399,8 @@ impl Driver {
         if header.zxid > 0 {
             self.identity.last_zxid = header.zxid;
         }
-        match waiting.requests.front() {
-            Some(first) if first.xid == header.xid => {}
-            _ => return Some(End::Lost),
+        if waiting.requests.front().is_none_or(|first| first.xid != header.xid) {
+            return Some(End::Lost);
         }
         let first = waiting.requests.pop_front()?;
         if let Some((effect, path)) = first.effect {

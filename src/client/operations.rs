@@ -99,10 +99,6 @@ fn acl_buf(acl: &[AclItem]) -> AclBuf {
     list
 }
 
-fn read_strings(reader: &mut Reader<'_>) -> Result<Vec<String>, ClientError> {
-    Ok(reader.strings()?.iter().map(str::to_owned).collect())
-}
-
 impl Client {
     /// Checks a path and prepends the chroot.
     fn with_chroot(&self, path: &str) -> Result<String, ClientError> {
@@ -184,26 +180,20 @@ impl Client {
     /// Deletes znodes in this order. If one cannot be deleted, none is.
     pub async fn delete_together(&self, paths: &[String]) -> Result<(), ClientError> {
         let paths = paths.iter().map(|path| self.with_chroot(path)).collect::<Result<Vec<_>, _>>()?;
-        let request = body(|out| {
-            for path in &paths {
-                MultiOp::Delete(PathIntRequest { path, value: -1 }).encode(out);
-            }
-            put_multi_end(out);
-        });
-        self.multi(request).await
+        let ops = paths.iter().map(|path| MultiOp::Delete(PathIntRequest { path, value: -1 })).collect();
+        self.multi(ops).await
     }
 
     /// Commits a write that changes nothing. It appears in no audit log.
     pub async fn write_nothing(&self) -> Result<(), ClientError> {
-        let request = body(|out| {
-            MultiOp::Check(PathIntRequest { path: "/zookeeper", value: -1 }).encode(out);
-            put_multi_end(out);
-        });
-        self.multi(request).await
+        self.multi(vec![MultiOp::Check(PathIntRequest { path: "/zookeeper", value: -1 })]).await
     }
 
     /// Sends a multi of deletes and checks, and returns the first error.
-    async fn multi(&self, request: Vec<u8>) -> Result<(), ClientError> {
+    async fn multi(&self, ops: Vec<MultiOp<'_>>) -> Result<(), ClientError> {
+        let mut request = Vec::new();
+        ops.into_iter().for_each(|op| op.encode(&mut request));
+        put_multi_end(&mut request);
         let answer = self.send(OpCode::Multi, request).await?;
         let mut reader = Reader::new(&answer);
         loop {
@@ -275,7 +265,7 @@ impl Client {
     ) -> Result<(Vec<String>, Stat), ClientError> {
         let answer = self.read(OpCode::GetChildren2, path, watch.then_some(Effect::Children)).await?;
         let mut reader = Reader::new(&answer);
-        Ok((read_strings(&mut reader)?, Stat::read(&mut reader)?))
+        Ok((reader.strings()?.iter().map(str::to_owned).collect(), Stat::read(&mut reader)?))
     }
 
     /// Counts the znodes below a path, at any depth.
