@@ -1,6 +1,5 @@
 //! The answer to one HTTP request. It is sent when it is finished, or in pieces if it is long.
 
-use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
 use super::connection::Connection;
@@ -10,14 +9,15 @@ const PIECE: usize = 64 << 10;
 
 pub(super) struct Answer<'a> {
     stream: &'a mut Connection,
-    status: &'static str,
-    kind: &'static str,
-    fields: &'static [(&'static str, &'static str)],
+    pub(super) status: &'static str,
+    /// The `Content-Type`.
+    pub(super) kind: &'static str,
+    pub(super) fields: &'static [(&'static str, &'static str)],
     body: Vec<u8>,
     /// Whether the client supports chunked transfer encoding.
     takes_chunks: bool,
-    has_begun: bool,
-    has_body: bool,
+    pub(super) has_begun: bool,
+    pub(super) has_body: bool,
 }
 
 impl Answer<'_> {
@@ -32,27 +32,6 @@ impl Answer<'_> {
             has_begun: false,
             has_body: true,
         }
-    }
-
-    pub(super) fn status(&mut self, status: &'static str) {
-        self.status = status;
-    }
-
-    /// Sets the `Content-Type`.
-    pub(super) fn kind(&mut self, kind: &'static str) {
-        self.kind = kind;
-    }
-
-    pub(super) fn fields(&mut self, fields: &'static [(&'static str, &'static str)]) {
-        self.fields = fields;
-    }
-
-    pub(super) fn has_begun(&self) -> bool {
-        self.has_begun
-    }
-
-    pub(super) fn leave_out_body(&mut self) {
-        self.has_body = false;
     }
 
     pub(super) fn refuse(&mut self, status: &'static str) {
@@ -79,16 +58,9 @@ impl Answer<'_> {
 
     fn send_head(&mut self, length: &str) -> io::Result<()> {
         self.has_begun = true;
-        let mut head = String::new();
-        // Writing to a String cannot fail.
-        let _ = write!(
-            head,
-            "HTTP/1.1 {}\r\nContent-Type: {}\r\n{length}Connection: close\r\n",
-            self.status, self.kind
-        );
-        for (name, value) in self.fields {
-            let _ = write!(head, "{name}: {value}\r\n");
-        }
+        let Answer { status, kind, .. } = *self;
+        let mut head = format!("HTTP/1.1 {status}\r\nContent-Type: {kind}\r\n{length}Connection: close\r\n");
+        head.extend(self.fields.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
         head.push_str("\r\n");
         self.stream.write_all(head.as_bytes())
     }

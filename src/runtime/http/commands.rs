@@ -132,7 +132,7 @@ impl AdminServer {
     }
 
     fn list_commands(&self, answer: &mut Answer<'_>) -> io::Result<()> {
-        answer.kind("text/html; charset=utf-8");
+        answer.kind = "text/html; charset=utf-8";
         COMMANDS.iter().try_for_each(|command| {
             let name = command.names[0];
             writeln!(answer, "<a href=\"{}/{name}\">{name}</a>\n<br/>", self.url)
@@ -392,7 +392,7 @@ impl Site for AdminServer {
         if name.is_empty() {
             return self.list_commands(answer);
         }
-        answer.kind("application/json");
+        answer.kind = "application/json";
         let found = COMMANDS.iter().find(|command| command.names.contains(&name));
         let mut reply = match found {
             Some(command) if command.needs_service && self.srvr()?.is_none() => {
@@ -400,7 +400,7 @@ impl Site for AdminServer {
             }
             Some(command) => (command.run)(self)?,
             None if REFUSED.contains(&name) => {
-                answer.status("403 Forbidden");
+                answer.status = "403 Forbidden";
                 fields!["error" => format!(
                     "{name} changes the server, and the admin server does not know who asks: use `zkctl words` or `zkctl snapshot`"
                 )]

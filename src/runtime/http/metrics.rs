@@ -53,7 +53,7 @@ impl Site for MetricsPage {
                 gauge("process_resident_memory_bytes", facts.resident_bytes),
             ]);
         }
-        answer.kind(PROMETHEUS_TYPE);
+        answer.kind = PROMETHEUS_TYPE;
         answer.write_all(prometheus(&measures).as_bytes())
     }
 }

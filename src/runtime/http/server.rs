@@ -127,14 +127,11 @@ fn accept(listener: &TcpListener, served: &Arc<(impl Site, Option<Https>)>) {
         }
         open.push_back((number, other_end));
         drop(open);
-        let (served, connections) = (Arc::clone(served), Arc::clone(&connections));
-        let serve = {
-            let connections = Arc::clone(&connections);
-            move || {
-                // The client sees the end of its connection.
-                let _ = serve(stream, &served.0, served.1.as_ref());
-                lock(&connections).retain(|(other, _)| *other != number);
-            }
+        let (served, shared) = (Arc::clone(served), Arc::clone(&connections));
+        let serve = move || {
+            // The client sees the end of its connection.
+            let _ = serve(stream, &served.0, served.1.as_ref());
+            lock(&shared).retain(|(other, _)| *other != number);
         };
         if thread::Builder::new().name("http".into()).stack_size(STACK).spawn(serve).is_err() {
             lock(&connections).retain(|(other, _)| *other != number);
@@ -168,13 +165,13 @@ fn serve(tcp: TcpStream, site: &impl Site, https: Option<&Https>) -> io::Result<
         Some(_) if lacks_tls => answer.refuse("426 Upgrade Required"),
         Some(request) => match request.method.as_str() {
             "GET" => match site.answer(&request, &mut answer) {
-                Err(e) if e.kind() == io::ErrorKind::TimedOut && !answer.has_begun() => {
+                Err(e) if e.kind() == io::ErrorKind::TimedOut && !answer.has_begun => {
                     answer.refuse("503 Service Unavailable");
                 }
                 other => other?,
             },
             "HEAD" => {
-                answer.leave_out_body();
+                answer.has_body = false;
                 site.answer(&request, &mut answer)?;
             }
             _ => answer.refuse("405 Method Not Allowed"),

@@ -71,10 +71,7 @@ impl<T> Recent<T> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = match last.take().filter(|(at, _)| at.elapsed() < fresh) {
             Some(known) => known,
-            None => {
-                let made = make()?;
-                (Instant::now(), made)
-            }
+            None => make().map(|made| (Instant::now(), made))?,
         };
         Ok(read(&last.insert(known).1))
     }
@@ -135,17 +132,17 @@ impl WebUi {
         if file.is_none() && !path.starts_with("/api/") {
             return Ok(false);
         }
-        answer.fields(HEADERS);
+        answer.fields = HEADERS;
         if let Some(file) = file {
-            answer.kind(file.kind);
+            answer.kind = file.kind;
             return answer.write_all(file.text.as_bytes()).map(|()| true);
         }
-        answer.kind("application/json");
+        answer.kind = "application/json";
         let value = match self.ask(path.trim_start_matches("/api/"), query) {
             Ok(value) => value,
             Err(Refused::Busy(error)) => return Err(error),
             Err(Refused::For(status, why)) => {
-                answer.status(status);
+                answer.status = status;
                 json!({ "error": why })
             }
         };
@@ -155,11 +152,11 @@ impl WebUi {
     fn ask(&self, what: &str, query: &str) -> Reply {
         match what {
             "about" => {
-                let name = self.inspector.look(|server, _| members::name(server.sid()))?;
+                let name = self.name()?;
                 Ok(json!({ "cluster": name, "changes": false, "user": null, "can_log_in": false }))
             }
             "ensemble" => self.status.with(FRESH, || Ok(self.status()?), |status| json!(status)),
-            "history" => self.history(&wanted::<HistoryWanted>(query)?),
+            "history" => self.history(&wanted(query)?),
             "changes" => self.changes(),
             "sessions" => self.sessions(&wanted(query)?),
             "children" => self.children(&wanted(query)?),
@@ -169,12 +166,16 @@ impl WebUi {
         }
     }
 
+    fn name(&self) -> io::Result<String> {
+        self.inspector.look(|server, _| members::name(server.sid()))
+    }
+
     fn status(&self) -> io::Result<Status> {
         Ok(members::status(self.inspector.look(|server, _| Seen::by(server))?, self.keys.as_deref()))
     }
 
     fn history(&self, wanted: &HistoryWanted) -> Reply {
-        let name = self.inspector.look(|server, _| members::name(server.sid()))?;
+        let name = self.name()?;
         let seconds = serde_json::from_str(&self.history.after(wanted.after)).unwrap_or(Value::Null);
         Ok(json!({ name: seconds }))
     }
@@ -212,7 +213,7 @@ impl WebUi {
         let list =
             |word| Listing::for_operator(word).map_or(Ok(String::new()), |first| self.inspector.list(first));
         let make = || {
-            let name = self.inspector.look(|server, _| members::name(server.sid()))?;
+            let name = self.name()?;
             let mut sessions = Sessions::default();
             sessions.add(&name, &list(Word::Cons)?, &list(Word::Wchc)?, &list(Word::Dump)?);
             sessions.sort();
