@@ -44,12 +44,10 @@ impl ControlSocket {
         history: History,
     ) -> ControlSocket {
         let (send, orders) = channel();
-        let start = |dir| {
-            let views = Views { inspector: inspector.clone(), history };
-            listen(bind(dir)?, send, Arc::clone(waker), views)
-        };
+        let handler =
+            Handler { orders: send, waker: Arc::clone(waker), inspector: inspector.clone(), history };
         if let Some(dir) = dir
-            && let Err(e) = start(dir)
+            && let Err(e) = bind(dir).and_then(|listener| listen(listener, handler))
         {
             logging::warn(&format!(
                 "this server takes no admin commands, such as `zkctl lead`: {} cannot be opened: {e}",
@@ -86,14 +84,16 @@ fn bind(dir: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// Sources for the read-only commands, which bypass the hot loop's command queue.
+/// What a connection's thread works with. Read-only commands bypass the hot loop's queue `orders`.
 #[derive(Clone)]
-struct Views {
+struct Handler {
+    orders: Sender<Ordered>,
+    waker: Arc<Waker>,
     inspector: Inspector,
     history: History,
 }
 
-impl Views {
+impl Handler {
     /// The text that a word lists, as JSON: an answer has one line.
     fn list(&self, word: Word) -> Outcome {
         let listing = Listing::for_operator(word).ok_or_else(|| format!("`{}` is no list", word.text()))?;
@@ -106,18 +106,13 @@ impl Views {
     }
 }
 
-fn listen(
-    listener: UnixListener,
-    orders: Sender<Ordered>,
-    waker: Arc<Waker>,
-    views: Views,
-) -> io::Result<()> {
+fn listen(listener: UnixListener, handler: Handler) -> io::Result<()> {
     let accept = move || {
         for stream in listener.incoming().flatten() {
-            let (orders, waker, views) = (orders.clone(), Arc::clone(&waker), views.clone());
+            let handler = handler.clone();
             let serve = move || {
                 // On an error the caller sees the connection close.
-                let _ = serve(stream, &orders, &waker, &views);
+                let _ = serve(stream, &handler);
             };
             let _ = thread::Builder::new().name("order".into()).spawn(serve);
         }
@@ -125,7 +120,7 @@ fn listen(
     thread::Builder::new().name("orders".into()).spawn(accept).map(drop)
 }
 
-fn serve(mut stream: UnixStream, orders: &Sender<Ordered>, waker: &Waker, views: &Views) -> io::Result<()> {
+fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     let user = rustix::net::sockopt::socket_peercred(&stream)?.uid;
     if !user.is_root() && user != geteuid() {
         let why = "only root and the user of this server may use its control socket";
@@ -140,14 +135,14 @@ fn serve(mut stream: UnixStream, orders: &Sender<Ordered>, waker: &Waker, views:
     }
     let outcome = match order {
         Err(why) => Err(why),
-        Ok(Order::List(word)) => views.list(word),
-        Ok(Order::History(after)) => Ok(views.history.after(after)),
+        Ok(Order::List(word)) => handler.list(word),
+        Ok(Order::History(after)) => Ok(handler.history.after(after)),
         Ok(Order::LogLevel(level)) => logging::set_level(&level),
         Ok(order) => {
             let (send, outcome) = channel();
             // Both fail only when the server is ending.
-            let _ = orders.send((order, send));
-            waker.wake()?;
+            let _ = handler.orders.send((order, send));
+            handler.waker.wake()?;
             outcome.recv().unwrap_or_else(|_| Err("the server has exited".into()))
         }
     };

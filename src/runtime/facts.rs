@@ -111,11 +111,7 @@ impl Facts {
         let (send, gathered) = sync_channel(1);
         let last = ProcessFacts::default();
         thread::Builder::new().name("facts".into()).spawn(move || {
-            loop {
-                if send.send(gather(&dirs)).is_err() || waker.wake().is_err() || asked.recv().is_err() {
-                    return;
-                }
-            }
+            while send.send(gather(&dirs)).is_ok() && waker.wake().is_ok() && asked.recv().is_ok() {}
         })?;
         Ok(Facts { ask, gathered, last })
     }

@@ -159,9 +159,7 @@ impl Disk for FsDisk {
         let mut names = Vec::new();
         for entry in entries {
             let entry = entry.map_err(|e| failed("list", &path, &e))?;
-            if let Ok(name) = entry.file_name().into_string() {
-                names.push(name);
-            }
+            names.extend(entry.file_name().into_string().ok());
         }
         Ok(names)
     }

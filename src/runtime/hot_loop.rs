@@ -92,7 +92,6 @@ pub(super) fn poll_and_waker() -> io::Result<(Poll, Arc<Waker>)> {
     Ok((poll, waker))
 }
 
-#[derive(Debug)]
 pub(super) struct HotLoop {
     waker: Arc<Waker>,
     server: Server,
@@ -160,7 +159,6 @@ pub(super) struct DiskChannels {
     pub(super) done: Receiver<BatchDone>,
 }
 
-#[derive(Debug)]
 pub(super) struct Parts {
     pub(super) poll: Poll,
     pub(super) waker: Arc<Waker>,

@@ -92,15 +92,12 @@ impl ListenAddresses {
             places.dedup();
             places
         };
+        let own_or = |own: &Option<HostPort>, present: &[ListenAddress]| {
+            own.as_ref().map_or_else(|| present.to_vec(), |own| vec![ListenAddress::new(own)])
+        };
         ListenAddresses {
-            client: me
-                .client
-                .as_ref()
-                .map_or_else(|| self.client.clone(), |own| vec![ListenAddress::new(own)]),
-            secure: me
-                .secure_client
-                .as_ref()
-                .map_or_else(|| self.secure.clone(), |own| vec![ListenAddress::new(own)]),
+            client: own_or(&me.client, &self.client),
+            secure: own_or(&me.secure_client, &self.secure),
             election: peers(me.election_places()),
             quorum: peers(me.quorum_places()),
         }

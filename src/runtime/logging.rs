@@ -137,16 +137,6 @@ impl Current {
         Ok(Current { dir: dir.to_path_buf(), name, file, bytes: meta.len(), day })
     }
 
-    /// Writes a line; rotates the file first if the day has changed or the line would make the file too large. If that
-    /// fails, the line is written to the old file, and the next line tries again.
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if self.bytes > 0 && (self.day != today() || self.bytes + bytes.len() as u64 > FILE_BYTES_MAX) {
-            let _ = self.rotate();
-        }
-        self.bytes += bytes.len() as u64;
-        self.file.write_all(bytes)
-    }
-
     /// Adds the time in milliseconds to the name of the current file, begins a new one, and deletes surplus old files.
     fn rotate(&mut self) -> io::Result<()> {
         let stamp = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis());
@@ -172,9 +162,14 @@ impl Current {
 }
 
 impl Write for Current {
+    /// Writes a line; rotates the file first if the day has changed or the line would make the file too large. If that
+    /// fails, the line is written to the old file, and the next line tries again.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.put(bytes)?;
-        Ok(bytes.len())
+        if self.bytes > 0 && (self.day != today() || self.bytes + bytes.len() as u64 > FILE_BYTES_MAX) {
+            let _ = self.rotate();
+        }
+        self.bytes += bytes.len() as u64;
+        self.file.write_all(bytes).map(|()| bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -204,9 +199,9 @@ mod tests {
             fs::write(dir.join(format!("{NAME}.{n:03}")), b"old").unwrap();
         }
         let mut current = Current::open(&dir, NAME).unwrap();
-        current.put(b"first\n").unwrap();
+        current.write_all(b"first\n").unwrap();
         current.bytes = FILE_BYTES_MAX;
-        current.put(b"second\n").unwrap();
+        current.write_all(b"second\n").unwrap();
         assert_eq!(fs::read(dir.join(NAME)).unwrap(), b"second\n");
         assert_eq!(fs::read_dir(&dir).unwrap().count(), FILES_KEPT + 1);
         let reopened = Current::open(&dir, NAME).unwrap();
@@ -223,16 +218,16 @@ mod tests {
         }
         fs::create_dir_all(&dir).unwrap();
         let mut current = Current::open(&dir, NAME).unwrap();
-        current.put(b"first\n").unwrap();
+        current.write_all(b"first\n").unwrap();
         // The old file has its new name, and the new one was not opened.
         let old = format!("{NAME}.1");
         fs::rename(dir.join(NAME), dir.join(&old)).unwrap();
         fs::rename(&dir, &away).unwrap();
         current.bytes = FILE_BYTES_MAX;
-        current.put(b"second\n").unwrap();
+        current.write_all(b"second\n").unwrap();
         assert_eq!(fs::read(away.join(&old)).unwrap(), b"first\nsecond\n");
         fs::rename(&away, &dir).unwrap();
-        current.put(b"third\n").unwrap();
+        current.write_all(b"third\n").unwrap();
         assert_eq!(fs::read(dir.join(NAME)).unwrap(), b"third\n");
         fs::remove_dir_all(&dir).unwrap();
     }

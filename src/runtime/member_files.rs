@@ -4,7 +4,6 @@
 //! This server itself goes by what is in its database directory. So a failure is only reported.
 
 use super::logging;
-use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -28,12 +27,6 @@ pub(super) struct MemberFiles {
     record: Arc<dyn Record>,
     /// The version that was written last. Each list is written by a thread of its own: a disk may hang.
     written: Mutex<u64>,
-}
-
-impl fmt::Debug for MemberFiles {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemberFiles").field("zoo_cfg", &self.zoo_cfg).finish_non_exhaustive()
-    }
 }
 
 impl MemberFiles {

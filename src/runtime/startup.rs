@@ -51,10 +51,8 @@ pub(super) fn find_config(options: &ServeOptions) -> Result<PathBuf> {
     let here = PathBuf::from("conf/zoo.cfg");
     let beside =
         std::env::current_exe().ok().and_then(|exe| Some(exe.parent()?.parent()?.join("conf/zoo.cfg")));
-    for candidate in [Some(here.clone()), beside.clone()].into_iter().flatten() {
-        if candidate.is_file() {
-            return Ok(candidate);
-        }
+    if let Some(found) = std::iter::once(&here).chain(&beside).find(|path| path.is_file()) {
+        return Ok(found.clone());
     }
     let beside = beside.map_or_else(String::new, |b| format!(" and no {}", b.display()));
     let message = format!("there is no {}{beside}; name a zoo.cfg: zkctl serve PATH", here.display());
@@ -87,25 +85,15 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
     };
     let my_id = my_id.as_deref().map_or(MyId::Missing, MyId::Text);
     let dynamic = dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
-    match draft.finish(my_id, dynamic) {
-        Ok((config, warnings)) => {
-            for warning in warnings {
-                logging::warn(&warning.to_string());
-            }
-            if let Some(ms) = config.zkctl.leader_silence_ms {
-                tracing::info!(
-                    "zkctl.leader.silenceMs={ms}: a zkctl leader that is silent for longer is replaced"
-                );
-            }
-            Ok(config)
-        }
-        Err(errors) => {
-            for warning in &errors.warnings {
-                logging::warn(&warning.to_string());
-            }
-            Err(ServeFailure::new(exit_code::CONFIG, errors.to_string()))
-        }
+    let finished = draft.finish(my_id, dynamic);
+    for warning in finished.as_ref().map_or_else(|errors| &errors.warnings, |(_, warnings)| warnings) {
+        logging::warn(&warning.to_string());
     }
+    let (config, _) = finished.map_err(|errors| ServeFailure::new(exit_code::CONFIG, errors.to_string()))?;
+    if let Some(ms) = config.zkctl.leader_silence_ms {
+        tracing::info!("zkctl.leader.silenceMs={ms}: a zkctl leader that is silent for longer is replaced");
+    }
+    Ok(config)
 }
 
 /// Raises the limit of open files as far as the system allows. Every connection needs one.
@@ -163,9 +151,7 @@ pub(super) fn directories(config: &ServerConfig) -> Result<Directories> {
 
 fn first_with_prefix(dir: &Path, prefix: &str) -> Option<String> {
     let names = fs::read_dir(dir).ok()?.filter_map(|e| e.ok()?.file_name().into_string().ok());
-    let mut names: Vec<_> = names.filter(|n| n.starts_with(prefix)).collect();
-    names.sort();
-    names.into_iter().next()
+    names.filter(|name| name.starts_with(prefix)).min()
 }
 
 /// Locks both directories, so that no second server uses one of them. The locks end when the returned files are closed.

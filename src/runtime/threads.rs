@@ -34,7 +34,6 @@ const COMPARED: u32 = 16;
 /// How many writes to the log took longer than `fsync.warningthresholdms`.
 pub(super) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);
 
-#[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
     alarm: Alarm,
@@ -45,7 +44,7 @@ struct Shared {
     waker: Arc<Waker>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     /// The hot loop, while the thread that ran it executes a log batch.
     parked_loop: Option<Box<HotLoop>>,

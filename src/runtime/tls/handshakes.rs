@@ -167,8 +167,8 @@ struct Handshake<T> {
 
 enum Step {
     Waits,
-    Plain,
-    Encrypted,
+    /// With plaintext there is no `Handshake::connection`.
+    Done,
 }
 
 impl<T> Thread<T> {
@@ -244,26 +244,21 @@ impl<T> Thread<T> {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
         match handshake.step() {
             Ok(Step::Waits) => {}
-            Ok(step) => {
-                let Some(handshake) = self.pending.remove(&token) else { return };
-                let Handshake { mut task, connection, .. } = handshake;
-                let _ = self.poll.registry().deregister(&mut task.tcp);
-                let connection = connection.filter(|_| matches!(step, Step::Encrypted));
-                let subject = connection.as_ref().and_then(certificate).and_then(subject);
-                let session = connection.map(Session::new);
-                let _ = self.ended.send((task.whose, Ok(Secured { tcp: task.tcp, session, subject })));
-                let _ = self.waker.wake();
-            }
+            Ok(Step::Done) => self.end(token, Ok(())),
             Err(why) => self.end(token, Err(why)),
         }
     }
 
-    fn end(&mut self, token: usize, outcome: Outcome) {
-        if let Some(mut handshake) = self.pending.remove(&token) {
-            let _ = self.poll.registry().deregister(&mut handshake.task.tcp);
-            let _ = self.ended.send((handshake.task.whose, outcome));
-            let _ = self.waker.wake();
-        }
+    fn end(&mut self, token: usize, result: Result<(), String>) {
+        let Some(Handshake { mut task, connection, .. }) = self.pending.remove(&token) else { return };
+        let _ = self.poll.registry().deregister(&mut task.tcp);
+        let Task { whose, tcp, .. } = task;
+        let outcome = result.map(|()| {
+            let subject = connection.as_ref().and_then(certificate).and_then(subject);
+            Secured { tcp, session: connection.map(Session::new), subject }
+        });
+        let _ = self.ended.send((whose, outcome));
+        let _ = self.waker.wake();
     }
 }
 
@@ -279,7 +274,7 @@ impl<T> Handshake<T> {
                 Ask::Accept { or_plain, .. } => match first_byte(&self.task.tcp)? {
                     None => return Ok(Step::Waits),
                     Some(HANDSHAKE) => self.task.keys.accept()?.into(),
-                    Some(_) if *or_plain => return Ok(Step::Plain),
+                    Some(_) if *or_plain => return Ok(Step::Done),
                     Some(_) => return Err("the other side does not speak TLS".into()),
                 },
             };
@@ -290,7 +285,7 @@ impl<T> Handshake<T> {
         if !exchange(connection, &mut self.task.tcp)? {
             return Ok(Step::Waits);
         }
-        self.check_name().map(|()| Step::Encrypted)
+        self.check_name().map(|()| Step::Done)
     }
 
     fn dial(&self, hosts: &[String]) -> Result<Connection, String> {
