@@ -21,19 +21,16 @@ impl Problem {
         Problem { file: file.into(), line: None, key: None, reason: reason.into(), fix: None }
     }
 
-    pub fn at(mut self, line: usize) -> Problem {
-        self.line = Some(line);
-        self
+    pub fn at(self, line: usize) -> Problem {
+        Problem { line: Some(line), ..self }
     }
 
-    pub fn key(mut self, key: &str) -> Problem {
-        self.key = Some(key.into());
-        self
+    pub fn key(self, key: &str) -> Problem {
+        Problem { key: Some(key.into()), ..self }
     }
 
-    pub fn fix(mut self, fix: impl Into<String>) -> Problem {
-        self.fix = Some(fix.into());
-        self
+    pub fn fix(self, fix: impl Into<String>) -> Problem {
+        Problem { fix: Some(fix.into()), ..self }
     }
 }
 
@@ -65,13 +62,8 @@ pub struct ConfigErrors {
 
 impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.errors.iter().enumerate() {
-            if i > 0 {
-                writeln!(f)?;
-            }
-            write!(f, "{error}")?;
-        }
-        Ok(())
+        let lines: Vec<String> = self.errors.iter().map(Problem::to_string).collect();
+        f.write_str(&lines.join("\n"))
     }
 }
 

@@ -10,7 +10,7 @@ use super::logins;
 use super::members;
 use super::nearest::nearest;
 use super::observation;
-use super::server::{ClientAddress, KeyedSessions, ServerConfig, Whitelist};
+use super::server::{KeyedSessions, ServerConfig, Whitelist, ZkctlSettings};
 use super::server_line::Role;
 use super::throttles;
 use crate::format::compressed::Compression;
@@ -90,36 +90,7 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     if members::is_membership_key(s.key) {
         return;
     }
-    if let Some(name) = s.key.strip_prefix("zkctl.") {
-        match name {
-            "session.key" => return s.session_key(&mut c.zkctl.session_key),
-            "session.keyFile" => return c.zkctl.session_key_file = Some(s.path()),
-            "session.keyFrom" => return s.keyed_sessions(&mut c.zkctl.keyed_sessions),
-            "session.keyOptional" => return s.bool(&mut c.zkctl.session_key_optional),
-            "disk.softMb" => return c.zkctl.disk_soft_mb = s.number(0..=MB_MAX, FREE_MB),
-            "slowOperationMs" => {
-                return c.zkctl.slow_operation_ms = s.number(0..=i64::MAX, "milliseconds");
-            }
-            "leader.silenceMs" => {
-                return c.zkctl.leader_silence_ms = s.number(1..=i64::MAX, SILENCE_MS);
-            }
-            "fronts" => {
-                let most = limits::FRONTS_MAX;
-                let expected =
-                    format!("a number from 0 to {most}, or remove the line for the automatic choice");
-                return c.zkctl.fronts = s.number(0..=most as i64, &expected);
-            }
-            "disk.hardMb" => return c.zkctl.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
-            _ => {}
-        }
-        if let Some(member) = name.strip_prefix("joined.").and_then(|id| id.parse().ok()) {
-            c.zkctl.joined.extend(
-                s.number(0..=i64::MAX, "a number such as 20261231235959").map(|at| (Sid(member), at)),
-            );
-            return;
-        }
-    }
-    if file_key(c, s) || c.tls.apply(s) {
+    if zkctl_key(&mut c.zkctl, s) || file_key(c, s) || c.tls.apply(s) {
         return;
     }
     s.is_property = true;
@@ -146,6 +117,33 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     s.warn("unknown key, ignored", fix);
 }
 
+/// Applies keys that only zkctl has. Returns whether this is one of them.
+fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
+    match s.key {
+        "zkctl.session.key" => s.session_key(&mut z.session_key),
+        "zkctl.session.keyFile" => z.session_key_file = Some(s.path()),
+        "zkctl.session.keyFrom" => s.keyed_sessions(&mut z.keyed_sessions),
+        "zkctl.session.keyOptional" => s.bool(&mut z.session_key_optional),
+        "zkctl.disk.softMb" => z.disk_soft_mb = s.number(0..=MB_MAX, FREE_MB),
+        "zkctl.disk.hardMb" => z.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
+        "zkctl.slowOperationMs" => z.slow_operation_ms = s.number(0..=i64::MAX, "milliseconds"),
+        "zkctl.leader.silenceMs" => z.leader_silence_ms = s.number(1..=i64::MAX, SILENCE_MS),
+        "zkctl.fronts" => {
+            let most = limits::FRONTS_MAX;
+            let expected = format!("a number from 0 to {most}, or remove the line for the automatic choice");
+            z.fronts = s.number(0..=most as i64, &expected);
+        }
+        key => {
+            let Some(id) = key.strip_prefix("zkctl.joined.").and_then(|id| id.parse().ok()) else {
+                return false;
+            };
+            z.joined
+                .extend(s.number(0..=i64::MAX, "a number such as 20261231235959").map(|at| (Sid(id), at)));
+        }
+    }
+    true
+}
+
 /// Applies keys that Apache ZooKeeper's parser of zoo.cfg knows by name. Returns whether this is one of them.
 fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
@@ -154,9 +152,7 @@ fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "dynamicConfigFile" => c.dynamic_config_file = Some(s.path()),
         "clientPort" => s.int(&mut c.client.get_or_insert_default().port, 0..=65535, PORT),
         "clientPortAddress" => c.client.get_or_insert_default().address = s.bind_address(),
-        "secureClientPort" => {
-            s.int(&mut c.secure_client.get_or_insert_with(ClientAddress::default).port, 0..=65535, PORT);
-        }
+        "secureClientPort" => s.int(&mut c.secure_client.get_or_insert_default().port, 0..=65535, PORT),
         "secureClientPortAddress" => c.secure_client.get_or_insert_default().address = s.bind_address(),
         "clientPortListenBacklog" => {
             c.listen_backlog = s.number(-1..=65535, "a queue length").filter(|n| *n > 0)
@@ -203,7 +199,7 @@ fn peer_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
         "multiAddress.enabled" => s.bool(&mut c.multi_address),
         "multiAddress.reachabilityCheckTimeoutMs" => {
-            s.int(&mut c.multi_address_ms, 1..=i32::MAX.into(), "milliseconds, commonly 1000");
+            s.int(&mut c.multi_address_ms, FROM_1, "milliseconds, commonly 1000")
         }
         "quorumListenOnAllIPs" => s.bool(&mut c.quorum_listen_on_all_ips),
         "oraclePath" => c.oracle_path = Some(s.path()),
@@ -271,8 +267,7 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "snapshot.trust.empty" => s.bool(&mut c.trust_empty_snapshot),
         "datadir.autocreate" => s.bool(&mut c.datadir_autocreate),
         "db.autocreate" => {
-            let mut on = true;
-            s.bool(&mut on);
+            let on = s.bool_or(true);
             c.db_autocreate = Some(on);
             if on {
                 let why = "a server with an empty directory joins as if it had always been there, so a wiped \
@@ -289,20 +284,18 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
 fn property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
         "4lw.commands.whitelist" => c.whitelist = s.whitelist(),
-        "jute.maxbuffer" => s.int(&mut c.jute_max_buffer, 1..=i32::MAX.into(), "bytes, commonly 1048575"),
-        "jute.maxbuffer.extrasize" => s.int(&mut c.jute_extra, 0..=i32::MAX.into(), "bytes"),
-        "globalOutstandingLimit" => {
-            s.int(&mut c.global_outstanding, 0..=i32::MAX.into(), "a number of requests");
-        }
-        "nio.sessionlessCnxnTimeout" => s.int(&mut c.sessionless_ms, 1..=i32::MAX.into(), "milliseconds"),
+        "jute.maxbuffer" => s.int(&mut c.jute_max_buffer, FROM_1, "bytes, commonly 1048575"),
+        "jute.maxbuffer.extrasize" => s.int(&mut c.jute_extra, FROM_0, "bytes"),
+        "globalOutstandingLimit" => s.int(&mut c.global_outstanding, FROM_0, "a number of requests"),
+        "nio.sessionlessCnxnTimeout" => s.int(&mut c.sessionless_ms, FROM_1, "milliseconds"),
         "maxCnxns" => c.max_cnxns = s.limit().unwrap_or(c.max_cnxns),
-        "cnxTimeout" => s.int(&mut c.cnx_timeout_ms, 1..=i32::MAX.into(), "milliseconds, commonly 5000"),
+        "cnxTimeout" => s.int(&mut c.cnx_timeout_ms, FROM_1, "milliseconds, commonly 5000"),
         "electionPortBindRetry" => {
-            c.election_bind_retry = s.number(0..=i32::MAX.into(), "a number of attempts, 0 for no limit");
+            c.election_bind_retry = s.number(FROM_0, "a number of attempts, 0 for no limit")
         }
         "leaderServes" => c.leader_serves = s.value != "no",
-        "leader.maxConcurrentDiffSyncs" => s.int(&mut c.syncs_max.diff, 1..=i32::MAX.into(), "learners"),
-        "leader.maxConcurrentSnapSyncs" => s.int(&mut c.syncs_max.snap, 1..=i32::MAX.into(), "learners"),
+        "leader.maxConcurrentDiffSyncs" => s.int(&mut c.syncs_max.diff, FROM_1, "learners"),
+        "leader.maxConcurrentSnapSyncs" => s.int(&mut c.syncs_max.snap, FROM_1, "learners"),
         "tcpKeepAlive" | "clientTcpKeepAlive" => s.always_on("the system always probes idle connections"),
         "digest.enabled" => s.always_on("digests are always computed and compared"),
         "closeSessionTxn.enabled" => {
@@ -313,12 +306,8 @@ fn property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "readonlymode.enabled" => s.bool(&mut c.read_only_mode),
         "extendedTypesEnabled" => s.bool(&mut c.extended_types),
         "emulate353TTLNodes" => s.bool(&mut c.emulate_353_ttl),
-        "znode.container.checkIntervalMs" => {
-            s.int(&mut c.containers.check_ms, 1..=i32::MAX.into(), "milliseconds")
-        }
-        "znode.container.maxPerMinute" => {
-            s.int(&mut c.containers.max_per_minute, 1..=i32::MAX.into(), "znodes")
-        }
+        "znode.container.checkIntervalMs" => s.int(&mut c.containers.check_ms, FROM_1, "milliseconds"),
+        "znode.container.maxPerMinute" => s.int(&mut c.containers.max_per_minute, FROM_1, "znodes"),
         "znode.container.maxNeverUsedIntervalMs" => {
             s.int(&mut c.containers.never_used_ms, 0..=i64::MAX, "milliseconds, 0 for ever")
         }
@@ -344,6 +333,9 @@ fn decode(text: &str) -> Option<i64> {
 
 /// Shorter session keys could be guessed.
 pub const SESSION_KEY_MIN: usize = 16;
+/// The values of a Java `int` from 0 on, and from 1 on.
+pub(super) const FROM_0: RangeInclusive<i64> = 0..=i32::MAX as i64;
+pub(super) const FROM_1: RangeInclusive<i64> = 1..=i32::MAX as i64;
 const PORT: &str = "a port between 1 and 65535";
 const FREE_MB: &str = "free MB, 0 for never";
 const SILENCE_MS: &str = "a number of milliseconds above 0, or remove the line to turn it off";
@@ -351,13 +343,7 @@ const MB_MAX: i64 = 1 << 30;
 
 impl Setting<'_> {
     fn problem(&self, reason: &str, fix: Option<String>) -> Problem {
-        Problem {
-            file: self.file.into(),
-            line: self.line,
-            key: Some(self.key.into()),
-            reason: reason.into(),
-            fix,
-        }
+        Problem { line: self.line, fix, ..Problem::in_file(self.file, reason).key(self.key) }
     }
 
     pub(super) fn error(&mut self, reason: &str, fix: Option<String>) {
@@ -429,9 +415,7 @@ impl Setting<'_> {
 
     /// Parses a switch that zkctl cannot turn off. Warns if it is false.
     pub(super) fn always_on(&mut self, how_it_is: &str) {
-        let mut on = true;
-        self.bool(&mut on);
-        if !on {
+        if !self.bool_or(true) {
             self.warn(&format!("{how_it_is}; the line has no effect"), None);
         }
     }
@@ -465,11 +449,16 @@ impl Setting<'_> {
     }
 
     pub(super) fn bool(&mut self, into: &mut bool) {
-        match self.value.to_ascii_lowercase().as_str() {
-            "true" => *into = true,
-            "false" => *into = false,
-            _ => self.refuse("true or false"),
+        *into = self.bool_or(*into);
+    }
+
+    /// Parses a switch. One that is not valid is reported, and counts as `default`.
+    pub(super) fn bool_or(&mut self, default: bool) -> bool {
+        let parsed: Option<bool> = self.value.to_ascii_lowercase().parse().ok();
+        if parsed.is_none() {
+            self.refuse("true or false");
         }
+        parsed.unwrap_or(default)
     }
 
     pub(super) fn path(&mut self) -> String {

@@ -2,11 +2,11 @@
 //!
 //! Deliberately absent: reading the files, and checks that need access to a host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::Problem;
 use super::server::{MyId, ServerConfig};
-use super::{Draft, DynamicFile};
+use super::{Draft, DynamicFile, Member};
 use crate::ids::Sid;
 
 /// One zoo.cfg, with the other files of its server.
@@ -57,44 +57,30 @@ pub fn lint(inputs: &[LintInput]) -> LintReport {
 }
 
 fn dedup(problems: &mut Vec<Problem>) {
-    let mut seen = Vec::new();
-    problems.retain(|p| {
-        let new = !seen.contains(p);
-        if new {
-            seen.push(p.clone());
-        }
-        new
-    });
+    let mut seen = BTreeSet::new();
+    problems.retain(|problem| seen.insert(problem.clone()));
 }
 
 /// Different member lists are an error. Other settings that should agree on all servers give a warning.
 fn compare(first: &ServerConfig, other: &ServerConfig, report: &mut LintReport) {
-    for member in &first.members.members {
+    let missing = |member: &Member, here: &ServerConfig, there: &ServerConfig| {
         let key = format!("server.{}", member.sid);
+        let reason = format!("is not listed here, but in {}", there.file);
+        Problem::in_file(&here.file, reason).key(&key).fix(format!("add {key}={member}"))
+    };
+    for member in &first.members.members {
         match other.members.get(member.sid) {
-            None => report.errors.push(
-                Problem::in_file(&other.file, format!("is not listed here, but in {}", first.file))
-                    .key(&key)
-                    .fix(format!("add {key}={member}")),
-            ),
+            None => report.errors.push(missing(member, other, first)),
             Some(same) if same == member => {}
             Some(same) => report.errors.push(
                 Problem::in_file(&other.file, format!("is `{same}` here, but `{member}` in {}", first.file))
-                    .key(&key)
+                    .key(&format!("server.{}", member.sid))
                     .fix("every server must have the same list"),
             ),
         }
     }
-    for member in &other.members.members {
-        if first.members.get(member.sid).is_none() {
-            let key = format!("server.{}", member.sid);
-            report.errors.push(
-                Problem::in_file(&first.file, format!("is not listed here, but in {}", other.file))
-                    .key(&key)
-                    .fix(format!("add {key}={member}")),
-            );
-        }
-    }
+    let unknown = other.members.members.iter().filter(|member| first.members.get(member.sid).is_none());
+    report.errors.extend(unknown.map(|member| missing(member, first, other)));
     let values = |c: &ServerConfig| {
         [
             ("tickTime", c.tick_ms.to_string()),
@@ -124,9 +110,10 @@ fn check_shared(all: &[ServerConfig], report: &mut LintReport) {
     let mut dirs: BTreeMap<(String, String), &str> = BTreeMap::new();
     for config in all {
         let Some(sid) = config.my_sid else { continue };
+        let problem = |reason: String| Problem::in_file(&config.file, reason);
         if let Some(other) = ids.insert(sid, &config.file) {
             let reason = format!("id {sid} is also the id of {other}");
-            report.errors.push(Problem::in_file(&config.file, reason).fix("give each server its own myid"));
+            report.errors.push(problem(reason).fix("give each server its own myid"));
             continue;
         }
         let Some(me) = config.me() else { continue };
@@ -136,17 +123,11 @@ fn check_shared(all: &[ServerConfig], report: &mut LintReport) {
             && let Some(other) = ports.insert((host.clone(), client.port), &config.file)
         {
             let reason = format!("port {} of {host} is also the client port of {other}", client.port);
-            report.errors.push(
-                Problem::in_file(&config.file, reason).key("clientPort").fix("give each server its own port"),
-            );
+            report.errors.push(problem(reason).key("clientPort").fix("give each server its own port"));
         }
         if let Some(other) = dirs.insert((host.clone(), config.data_dir.clone()), &config.file) {
             let reason = format!("`{}` on {host} is also the directory of {other}", config.data_dir);
-            report.errors.push(
-                Problem::in_file(&config.file, reason)
-                    .key("dataDir")
-                    .fix("give each server its own directory"),
-            );
+            report.errors.push(problem(reason).key("dataDir").fix("give each server its own directory"));
         }
     }
 }

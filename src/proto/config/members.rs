@@ -34,22 +34,15 @@ impl MemberList {
         let mut errors = Vec::new();
         let mut list = MemberList::from_properties(file, &properties, &mut errors);
         for entry in &properties.entries {
+            let problem = |reason: &str| Problem::in_file(file, reason).at(entry.line).key(&entry.key);
             if entry.key == "version" {
                 match u64::from_str_radix(&entry.value, 16) {
                     Ok(version) => list.version = version,
-                    Err(_) => errors.push(
-                        Problem::in_file(file, format!("`{}` is no hexadecimal number", entry.value))
-                            .at(entry.line)
-                            .key("version"),
-                    ),
+                    Err(_) => errors.push(problem(&format!("`{}` is no hexadecimal number", entry.value))),
                 }
             } else if !is_membership_key(&entry.key) {
-                errors.push(
-                    Problem::in_file(file, "only server.N lines belong in a dynamic file")
-                        .at(entry.line)
-                        .key(&entry.key)
-                        .fix("move it to zoo.cfg"),
-                );
+                errors
+                    .push(problem("only server.N lines belong in a dynamic file").fix("move it to zoo.cfg"));
             }
         }
         if errors.is_empty() { Ok(list) } else { Err(errors) }

@@ -76,11 +76,7 @@ const PORT: &str = "a port, 1 to 65535";
 /// Applies properties of the admin server. Returns whether this is one of them.
 pub(super) fn admin_property(o: &mut Observation, s: &mut Setting<'_>) -> bool {
     match s.key {
-        "admin.enableServer" => {
-            let mut on = false;
-            s.bool(&mut on);
-            o.admin_enabled = Some(on);
-        }
+        "admin.enableServer" => o.admin_enabled = Some(s.bool_or(false)),
         "admin.serverAddress" => o.admin_address = Some(s.value.into()),
         "admin.serverPort" => o.admin_port = s.number(1..=65535, PORT),
         "admin.portUnification" => s.bool(&mut o.admin_accepts_tls),

@@ -366,8 +366,7 @@ impl Draft {
         };
         for (name, value) in defines {
             let key = name.strip_prefix("zookeeper.").unwrap_or(name);
-            let property = !keys::is_file_key(key);
-            if property {
+            if !keys::is_file_key(key) {
                 draft.set(None, key, value.trim());
             } else {
                 let problem =
@@ -443,9 +442,7 @@ impl Draft {
     }
 
     fn problem(&self, key: &str, reason: impl Into<String>, fix: impl Into<String>) -> Problem {
-        let mut problem = Problem::in_file(&self.config.file, reason).key(key).fix(fix);
-        problem.line = self.line_of(key);
-        problem
+        Problem { line: self.line_of(key), ..Problem::in_file(&self.config.file, reason).key(key).fix(fix) }
     }
 
     fn error(&mut self, key: &str, reason: impl Into<String>, fix: impl Into<String>) {
@@ -523,13 +520,9 @@ impl Draft {
         }
         source.file = dynamic.file.into();
         source.properties = Properties::parse(dynamic.file, dynamic.text).unwrap_or_default();
-        if let Some(entry) = source.properties.get("version") {
-            self.errors.push(
-                Problem::in_file(dynamic.file, "a dynamic file must not say its version")
-                    .at(entry.line)
-                    .key("version")
-                    .fix("remove the line; the version is the file name's suffix"),
-            );
+        if source.properties.get("version").is_some() {
+            let problem = source.place("version", "a dynamic file must not say its version".into());
+            self.errors.push(problem.fix("remove the line; the version is the file name's suffix"));
         }
         self.config.members.version = members::version_of_file_name(dynamic.file);
         source
@@ -577,7 +570,7 @@ impl Draft {
             MyId::Missing if self.needs_my_id() => {
                 self.errors.push(Problem::in_file(&file, "is missing").fix(format!(
                     "write this server's id there, one of {choice}: echo {} > {file}",
-                    first(&ids)
+                    ids.first().map_or("1", String::as_str)
                 )))
             }
             MyId::Missing => {}
@@ -626,16 +619,13 @@ impl Draft {
     fn take_client_address(&mut self, me: &Member) {
         let Some(listed) = &me.client else { return };
         let any = |host: &str| host == "0.0.0.0" || host == "::";
-        if let Some(own) = &self.config.client {
-            let same = match &own.address {
-                Some(address) => *address == listed.host && own.port == listed.port,
-                None => own.port == listed.port,
-            };
-            if !same {
-                let own = format!("{}:{}", own.address.as_deref().unwrap_or("*"), own.port);
-                let reason = format!("`{own}` here, but server.{} says `{listed}`", me.sid);
-                self.error("clientPort", reason, "make both the same, or keep one of them");
-            }
+        let differs = |own: &&ClientAddress| {
+            own.port != listed.port || own.address.as_ref().is_some_and(|address| *address != listed.host)
+        };
+        if let Some(own) = self.config.client.as_ref().filter(differs) {
+            let own = format!("{}:{}", own.address.as_deref().unwrap_or("*"), own.port);
+            let reason = format!("`{own}` here, but server.{} says `{listed}`", me.sid);
+            self.error("clientPort", reason, "make both the same, or keep one of them");
         }
         let address = (!any(&listed.host)).then(|| listed.host.clone());
         self.config.client = Some(ClientAddress { address, port: listed.port });
@@ -878,14 +868,9 @@ struct ListSource {
 
 impl ListSource {
     fn place(&self, key: &str, reason: String) -> Problem {
-        let mut problem = Problem::in_file(&self.file, reason).key(key);
-        problem.line = self.properties.get(key).map(|e| e.line);
-        problem
+        let line = self.properties.get(key).map(|e| e.line);
+        Problem { line, ..Problem::in_file(&self.file, reason).key(key) }
     }
-}
-
-fn first(ids: &[String]) -> &str {
-    ids.first().map_or("1", String::as_str)
 }
 
 /// Parses the first line of `myid`. If it is not a number, the error holds its first 40 characters.

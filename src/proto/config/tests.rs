@@ -520,16 +520,12 @@ fn files_of_one_ensemble_are_compared() {
     let report =
         lint(&[input("1.cfg", at("1"), "1"), input("2.cfg", second, "2"), input("3.cfg", third, "2")]);
     let errors: Vec<String> = report.errors.iter().map(Problem::to_string).collect();
-    assert!(
-        errors
-            .iter()
-            .any(|e| e.starts_with("2.cfg: server.2: is `192.168.10.127:2282:2183:participant` here"))
-    );
-    assert!(
-        errors
-            .iter()
-            .any(|e| e.starts_with("3.cfg: server.1: is not listed here, but in 1.cfg; add server.1="))
-    );
+    for begin in [
+        "2.cfg: server.2: is `192.168.10.127:2282:2183:participant` here",
+        "3.cfg: server.1: is not listed here, but in 1.cfg; add server.1=",
+    ] {
+        assert!(errors.iter().any(|e| e.starts_with(begin)), "{begin} in {errors:#?}");
+    }
     assert!(errors.iter().any(|e| e.contains("id 2 is also the id of 2.cfg")), "{errors:#?}");
     assert!(report.warnings.iter().any(|w| w.to_string().starts_with("2.cfg: syncLimit: is 2 here, but 5")));
 }

@@ -1,6 +1,6 @@
 //! Settings that protect a server from too many new sessions, requests or large requests.
 
-use super::keys::Setting;
+use super::keys::{FROM_0, FROM_1, Setting};
 
 /// A token bucket that limits the rate of new sessions.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,8 +59,6 @@ impl Default for Throttles {
     }
 }
 
-const ANY: std::ops::RangeInclusive<i64> = 0..=i32::MAX as i64;
-
 /// Applies properties of the throttles. Returns whether this is one of them.
 pub(super) fn apply(t: &mut Throttles, s: &mut Setting<'_>) -> bool {
     if let Some(name) = s.key.strip_prefix("connection_throttle_") {
@@ -68,12 +66,12 @@ pub(super) fn apply(t: &mut Throttles, s: &mut Setting<'_>) -> bool {
     }
     match s.key {
         "request_throttle_max_requests" => {
-            s.int(&mut t.max_requests, ANY, "a number of requests, 0 for no limit")
+            s.int(&mut t.max_requests, FROM_0, "a number of requests, 0 for no limit")
         }
-        "throttled_op_wait_time" => s.int(&mut t.write_wait_ms, ANY, "milliseconds, 0 for no limit"),
+        "throttled_op_wait_time" => s.int(&mut t.write_wait_ms, FROM_0, "milliseconds, 0 for no limit"),
         "largeRequestThreshold" if s.value == "-1" => t.large_from = None,
-        "largeRequestThreshold" => t.large_from = s.number(1..=*ANY.end(), "bytes, -1 for no limit"),
-        "largeRequestMaxBytes" => s.int(&mut t.large_bytes_max, 1..=*ANY.end(), "bytes"),
+        "largeRequestThreshold" => t.large_from = s.number(FROM_1, "bytes, -1 for no limit"),
+        "largeRequestMaxBytes" => s.int(&mut t.large_bytes_max, FROM_1, "bytes"),
         _ => return false,
     }
     true
@@ -82,18 +80,18 @@ pub(super) fn apply(t: &mut Throttles, s: &mut Setting<'_>) -> bool {
 fn apply_to_sessions(t: &mut SessionThrottle, name: &str, s: &mut Setting<'_>) -> bool {
     const TOKENS: &str = "a number of tokens";
     match name {
-        "tokens" => s.int(&mut t.tokens, ANY, "a number of tokens, 0 for no limit"),
-        "fill_time" => s.int(&mut t.fill.0, 1..=*ANY.end(), "milliseconds"),
-        "fill_count" => s.int(&mut t.fill.1, ANY, TOKENS),
+        "tokens" => s.int(&mut t.tokens, FROM_0, "a number of tokens, 0 for no limit"),
+        "fill_time" => s.int(&mut t.fill.0, FROM_1, "milliseconds"),
+        "fill_count" => s.int(&mut t.fill.1, FROM_0, TOKENS),
         "freeze_time" if s.value == "-1" => t.freeze_ms = None,
-        "freeze_time" => t.freeze_ms = s.number(ANY, "milliseconds, -1 for never"),
+        "freeze_time" => t.freeze_ms = s.number(FROM_0, "milliseconds, -1 for never"),
         "drop_increase" => s.part(&mut t.drop_increase),
         "drop_decrease" => s.part(&mut t.drop_decrease),
         "decrease_ratio" => s.part(&mut t.decrease_ratio),
         "weight_enabled" => s.bool(&mut t.is_weighted),
-        "global_session_weight" => s.int(&mut t.weights[0], ANY, TOKENS),
-        "renew_session_weight" => s.int(&mut t.weights[1], ANY, TOKENS),
-        "local_session_weight" => s.int(&mut t.weights[2], ANY, TOKENS),
+        "global_session_weight" => s.int(&mut t.weights[0], FROM_0, TOKENS),
+        "renew_session_weight" => s.int(&mut t.weights[1], FROM_0, TOKENS),
+        "local_session_weight" => s.int(&mut t.weights[2], FROM_0, TOKENS),
         _ => return false,
     }
     true

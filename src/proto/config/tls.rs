@@ -2,7 +2,7 @@
 //!
 //! Deliberately absent: reading the files that they name (`runtime::tls`).
 
-use super::keys::Setting;
+use super::keys::{FROM_1, Setting};
 
 /// A file with keys and certificates, or with certificates to trust.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -206,12 +206,10 @@ impl TlsSettings {
             "hostnameVerification" => s.bool(&mut self.checks_names),
             "clientHostnameVerification" => s.bool(self.checks_client_names.insert(false)),
             "handshakeDetectionTimeoutMillis" => {
-                s.int(&mut self.hello_ms, 1..=i32::MAX.into(), "milliseconds, commonly 5000");
+                s.int(&mut self.hello_ms, FROM_1, "milliseconds, commonly 5000")
             }
             "crl" | "ocsp" => {
-                let mut on = false;
-                s.bool(&mut on);
-                if on {
+                if s.bool_or(false) {
                     let fix = "remove the line, and let certificates live for a short time";
                     s.error("zkctl does not ask whether a certificate was revoked", Some(fix.into()));
                 }

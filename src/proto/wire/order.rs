@@ -68,10 +68,9 @@ impl Order {
                 let known = words::ALL.iter().copied().find(|known| known.text() == word);
                 known.map(Order::List).ok_or_else(|| format!("`{word}` is not a four-letter word"))
             }
-            ("history", after) => match after.parse() {
-                Ok(after) => Ok(Order::History(after)),
-                Err(_) => Err(format!("`{after}` is no time")),
-            },
+            ("history", after) => {
+                after.parse().map(Order::History).map_err(|_| format!("`{after}` is no time"))
+            }
             ("log-level", level) if !level.is_empty() => Ok(Order::LogLevel(level.to_owned())),
             _ => Err(format!(
                 "this server does not know the admin command `{name}`; it may be an earlier release"

@@ -113,10 +113,7 @@ fn decode_whole(bytes: &[u8], body_max: usize) -> Result<(QuorumPacket<'_>, usiz
 pub fn encode(out: &mut Vec<u8>, packet: &QuorumPacket<'_>) {
     jute::put_i32(out, packet.kind);
     jute::put_i64(out, packet.zxid);
-    match packet.data {
-        Some(data) => jute::put_buffer(out, data),
-        None => jute::put_null(out),
-    }
+    jute::put_buffer_or_null(out, packet.data);
     if packet.auth.is_empty() {
         jute::put_null(out);
     } else {
@@ -147,11 +144,7 @@ pub fn decode_auth(bytes: &[u8]) -> Result<Vec<AuthInfo>, Error> {
     let mut text = || -> Result<String, Error> {
         Ok(String::from_utf8_lossy(reader.buffer()?.unwrap_or_default()).into_owned())
     };
-    let mut out = Vec::new();
-    for _ in 0..count {
-        out.push(AuthInfo { scheme: text()?, id: text()? });
-    }
-    Ok(out)
+    (0..count).map(|_| Ok(AuthInfo { scheme: text()?, id: text()? })).collect()
 }
 
 /// The body of FOLLOWERINFO and OBSERVERINFO.
