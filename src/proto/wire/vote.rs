@@ -2,6 +2,7 @@
 //!
 //! Deliberately absent: comparing and counting votes (`zab::election`).
 
+use super::frame;
 use crate::ids::Sid;
 use crate::jute::{self, Error, Reader};
 use crate::limits;
@@ -124,8 +125,7 @@ impl Notification {
 
     /// Appends length prefix and payload to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let from = out.len();
-        jute::put_i32(out, 0);
+        let open = frame::begin(out);
         jute::put_i32(out, self.state as i32);
         jute::put_i64(out, self.leader.0);
         jute::put_i64(out, self.zxid);
@@ -137,21 +137,17 @@ impl Notification {
             out.extend_from_slice(super::quorum::ZKCTL_MARK);
             jute::put_bool(out, self.is_new);
         }
-        let len = (out.len() - from - 4) as i32;
-        out[from..from + 4].copy_from_slice(&len.to_be_bytes());
+        open.end(out);
     }
 }
 
 /// Reads the first message of `bytes`, which come after the hello. Returns the payload, and the length of the message
 /// with its prefix.
 pub fn next_message(bytes: &[u8]) -> Result<(&[u8], usize), Error> {
-    let mut reader = Reader::new(bytes);
-    let len = reader.i32()?;
-    if len <= 0 || len as usize > limits::ELECTION_MESSAGE_MAX {
-        return Err(Error::Length(len));
+    match frame::next(bytes, limits::ELECTION_MESSAGE_MAX)? {
+        ([], _) => Err(Error::Length(0)),
+        message => Ok(message),
     }
-    let payload = reader.take(len as usize)?;
-    Ok((payload, reader.position()))
 }
 
 #[cfg(test)]
