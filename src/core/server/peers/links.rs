@@ -502,6 +502,12 @@ mod tests {
         (out, from)
     }
 
+    /// A peer opens a link and sends these bytes.
+    fn greet(links: &mut Links, link: u64, bytes: &[u8]) -> (Vec<Action>, Vec<Input>) {
+        accept(links, 0, link);
+        receive(links, link, bytes)
+    }
+
     fn hello(sid: i64, address: &str) -> Vec<u8> {
         Hello { sid: Sid(sid), addresses: vec![address.to_owned()] }.encode()
     }
@@ -553,8 +559,7 @@ mod tests {
     #[test]
     fn a_link_that_said_hello_stays() {
         let mut links = links();
-        accept(&mut links, 0, 10);
-        let (_, from) = receive(&mut links, 10, &hello(3, "zk3:2183"));
+        let (_, from) = greet(&mut links, 10, &hello(3, "zk3:2183"));
         assert!(matches!(from[..], [Input::ElectionUp(Sid(3))]));
         let mut out = Vec::new();
         links.on_tick(Millis(limits::ELECTION_HELLO_MS), &mut out);
@@ -573,8 +578,7 @@ mod tests {
     #[test]
     fn an_unlisted_larger_server_keeps_its_link() {
         let mut links = links();
-        accept(&mut links, 0, 10);
-        let (out, from) = receive(&mut links, 10, &hello(4, "zk4:2183"));
+        let (out, from) = greet(&mut links, 10, &hello(4, "zk4:2183"));
         assert!(closed(&out).is_empty());
         assert!(matches!(from[..], [Input::ElectionUp(Sid(4))]));
     }
@@ -583,8 +587,7 @@ mod tests {
     fn an_unlisted_smaller_server_is_called_back_where_it_says() {
         for (address, host) in [("zk0:2183", "zk0"), ("[::1]:2183", "::1")] {
             let mut links = links();
-            accept(&mut links, 0, 10);
-            let (out, from) = receive(&mut links, 10, &hello(0, address));
+            let (out, from) = greet(&mut links, 10, &hello(0, address));
             assert_eq!(closed(&out), [10]);
             assert_eq!(dialled(&out), [(host.to_owned(), 2183)]);
             assert!(from.is_empty());
@@ -594,8 +597,7 @@ mod tests {
     #[test]
     fn a_listed_smaller_server_is_called_back_where_the_list_says() {
         let mut links = links();
-        accept(&mut links, 0, 10);
-        let (out, _) = receive(&mut links, 10, &hello(1, "elsewhere:1"));
+        let (out, _) = greet(&mut links, 10, &hello(1, "elsewhere:1"));
         assert_eq!(dialled(&out), [("zk1".to_owned(), 2183)]);
     }
 
@@ -603,11 +605,9 @@ mod tests {
     fn unlisted_servers_cannot_take_all_links() {
         let mut links = links();
         for n in 0..limits::ELECTION_UNLISTED_MAX as u64 {
-            accept(&mut links, 0, 10 + 2 * n);
-            assert!(closed(&receive(&mut links, 10 + 2 * n, &hello(100 + n as i64, "a:1")).0).is_empty());
+            assert!(closed(&greet(&mut links, 10 + 2 * n, &hello(100 + n as i64, "a:1")).0).is_empty());
         }
-        accept(&mut links, 0, 1000);
-        assert_eq!(closed(&receive(&mut links, 1000, &hello(99, "a:1")).0), [10]);
+        assert_eq!(closed(&greet(&mut links, 1000, &hello(99, "a:1")).0), [10]);
     }
 
     /// Links that this server dials have ids of their own, which say nothing about the age of accepted ones.
@@ -615,14 +615,11 @@ mod tests {
     fn the_oldest_unlisted_link_makes_room_whoever_dialled() {
         let mut links = links();
         for n in 1..limits::ELECTION_UNLISTED_MAX as u64 {
-            accept(&mut links, 0, 10 + 2 * n);
-            receive(&mut links, 10 + 2 * n, &hello(100 + n as i64, "a:1"));
+            greet(&mut links, 10 + 2 * n, &hello(100 + n as i64, "a:1"));
         }
-        accept(&mut links, 0, 1000);
-        receive(&mut links, 1000, &hello(0, "zk0:2183"));
+        greet(&mut links, 1000, &hello(0, "zk0:2183"));
         let dialled = links.election[&Sid(0)];
-        accept(&mut links, 0, 1002);
-        assert_eq!(closed(&receive(&mut links, 1002, &hello(99, "a:1")).0), [12]);
+        assert_eq!(closed(&greet(&mut links, 1002, &hello(99, "a:1")).0), [12]);
         assert_eq!(links.election[&Sid(0)], dialled);
     }
 
@@ -631,8 +628,7 @@ mod tests {
         let mut links = links();
         let mut warnings = Vec::new();
         for n in 0..1000 {
-            let mut out = accept(&mut links, 0, 10 + 2 * n);
-            out.extend(receive(&mut links, 10 + 2 * n, &hello(-1, "a:1")).0);
+            let mut out = out.extend(greet(&mut links, 10 + 2 * n, &hello(-1, "a:1")).0);
             warnings.extend(out.into_iter().filter(|a| matches!(a, Action::Log(..))));
         }
         assert_eq!(warnings.len(), 1, "{warnings:?}");
@@ -648,8 +644,7 @@ mod tests {
     fn a_hello_with_our_own_or_a_negative_sid_is_refused() {
         for sid in [2, -1] {
             let mut links = links();
-            accept(&mut links, 0, 10);
-            assert_eq!(closed(&receive(&mut links, 10, &hello(sid, "zk2:2183")).0), [10]);
+            assert_eq!(closed(&greet(&mut links, 10, &hello(sid, "zk2:2183")).0), [10]);
         }
     }
 }
