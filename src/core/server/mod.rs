@@ -144,7 +144,6 @@ impl Server {
         self
     }
 
-    /// Says whether lines of level `Debug` are logged.
     pub fn log_details(&mut self, are_logged: bool) {
         self.metrics.set_logs_debug(are_logged);
     }

@@ -24,7 +24,6 @@ pub struct Load {
     pub answered: u64,
     /// Sum of their latencies in microseconds.
     pub latency_sum: u64,
-    /// Client connections.
     pub clients: usize,
     /// Requests that are not answered yet.
     pub outstanding: u64,

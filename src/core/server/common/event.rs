@@ -34,7 +34,6 @@ pub enum PeerPort {
 /// Measurements of the process and the machine, which four-letter words show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProcessFacts {
-    /// Open file descriptors.
     pub open_files: u64,
     /// The limit of open file descriptors.
     pub max_files: u64,
@@ -62,11 +61,8 @@ pub struct ProcessFacts {
 pub enum Event<'a> {
     /// A client connected.
     ClientOpened {
-        /// The id of the new connection.
         conn: ConnId,
-        /// The client's address.
         ip: IpAddr,
-        /// The client's port.
         port: u16,
         /// Whether it uses TLS.
         is_secure: bool,
@@ -85,13 +81,7 @@ pub enum Event<'a> {
     /// A client connection ended, other than by `Action::ClientClose`.
     ClientClosed(ConnId),
     /// A peer connected to one of this server's ports.
-    PeerAccepted {
-        /// The id of the new link.
-        link: LinkId,
-        port: PeerPort,
-        /// The peer's address.
-        from: IpAddr,
-    },
+    PeerAccepted { link: LinkId, port: PeerPort, from: IpAddr },
     /// The connection that `Action::PeerDial` asked for is established.
     PeerDialled(LinkId),
     /// The connection that `Action::PeerDial` asked for could not be established.
@@ -136,7 +126,6 @@ pub enum Intake {
     Paused,
 }
 
-/// The level of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// For debugging.
@@ -166,7 +155,6 @@ pub enum Action {
     ClientClose(ConnId),
     /// Connect to a peer.
     PeerDial {
-        /// The id of the new link.
         link: LinkId,
         /// The host names or addresses from the member list; one of them is enough.
         places: Vec<HostPort>,

@@ -19,7 +19,6 @@ pub struct ExpirySettings {
     pub never_used_ms: i64,
 }
 
-/// How servers authenticate to each other.
 #[derive(Clone, Debug)]
 pub struct PeerLogins {
     pub accounts: Accounts,
@@ -85,9 +84,7 @@ pub struct Settings {
     pub upgrade_local_sessions: bool,
     /// Whether reads are served while there is no quorum (`readonlymode.enabled`).
     pub read_only_mode: bool,
-    /// When containers and TTL znodes are removed.
     pub expiry: ExpirySettings,
-    /// How ACLs are checked.
     pub rules: AuthRules,
     /// The users that clients can authenticate as by SASL; `None`: SASL is off.
     pub accounts: Option<Accounts>,

@@ -108,7 +108,6 @@ impl Audit {
         }
     }
 
-    /// Records an ephemeral that is deleted at the end of its session.
     pub(super) fn ephemeral_deleted(&mut self, session: SessionId, path: &str) {
         let Some(user) = &self.server_user else { return };
         let operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire";

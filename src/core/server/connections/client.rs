@@ -27,7 +27,6 @@ use zkctl_proto::zxid::Zxid;
 /// When more reads than this wait for a write to be committed, further writes of the connection are held back.
 const WAITING_READS_MAX: usize = 64;
 
-/// How far a connection has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientStage {
     /// A four-letter word or a ConnectRequest is expected.
@@ -70,7 +69,6 @@ pub(super) struct PendingRequest {
 pub(crate) struct Client {
     pub(super) ip: IpAddr,
     pub(super) port: u16,
-    /// Whether it uses TLS.
     pub(super) is_secure: bool,
     /// `None` while the core reads the connection itself.
     pub(super) at_front: Option<AtFront>,
@@ -105,7 +103,6 @@ pub(crate) struct Client {
     /// The response's field `readOnly`; `None` if the ConnectRequest does not have it.
     pub(super) read_only: Option<bool>,
     pub(super) identities: Vec<AuthInfo>,
-    /// Progress of SASL authentication.
     pub(super) login: Login,
     /// The identities as they are sent in a REQUEST to the leader.
     pub(super) identities_wire: Bytes,
@@ -117,7 +114,6 @@ pub(crate) struct Client {
     pub(super) traffic: Traffic,
 }
 
-/// For the log.
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "client {}", self.address())?;
@@ -230,7 +226,6 @@ impl Client {
         ctx.metrics.on_answered(Operation { op, zxid, client, session, arrived, applied });
     }
 
-    /// So many bytes have arrived.
     pub(super) fn on_bytes(&mut self, now: Now, len: usize) {
         self.last_active = now.mono;
         if let Some(at_front) = &mut self.at_front {

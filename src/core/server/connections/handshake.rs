@@ -181,7 +181,6 @@ impl Client {
     }
 }
 
-/// Whether a write creates an ephemeral znode.
 fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
     let is_ephemeral = |create: &CreateRequest<'_>| matches!(create.flags, 1 | 3);
     match op {

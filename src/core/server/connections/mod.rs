@@ -62,7 +62,6 @@ pub(crate) struct Connections {
     refusal_warning: RareWarning,
 }
 
-/// Sizes of the tables of `Connections`.
 pub(crate) struct Counts {
     pub(crate) connections: usize,
     pub(crate) at_fronts: usize,
@@ -97,7 +96,6 @@ impl Connections {
         self.clients.get(&conn)
     }
 
-    /// The connections with these ids, in their order.
     pub(crate) fn range(&self, conns: impl RangeBounds<ConnId>) -> impl Iterator<Item = (&ConnId, &Client)> {
         self.clients.range(conns)
     }
@@ -121,7 +119,6 @@ impl Connections {
         (!self.clients.is_empty()).then_some(self.next_idle_check)
     }
 
-    /// Adds a debug line about a client.
     fn debug(&self, ctx: &mut Ctx<'_>, conn: ConnId, what: impl FnOnce(&Client) -> String) {
         if let Some(client) = self.clients.get(&conn) {
             ctx.metrics.debug(|| format!("{client}: {}", what(client)));

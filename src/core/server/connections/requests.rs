@@ -254,7 +254,6 @@ impl Connections {
         after
     }
 
-    /// Submits a client's sync.
     pub(super) fn sync(
         &self,
         ctx: &mut Ctx<'_>,

@@ -31,7 +31,6 @@ impl TurnBudget {
         TurnBudget { done: 0, most, postponed: VecDeque::new() }
     }
 
-    /// The next turn begins.
     pub(super) fn reset(&mut self) {
         self.done = 0;
     }
@@ -52,12 +51,10 @@ impl TurnBudget {
 }
 
 impl Connections {
-    /// Whether requests are left over for the next turn.
     pub(crate) fn has_postponed(&self) -> bool {
         !self.budget.postponed.is_empty()
     }
 
-    /// Leaves a client's requests for the next turn.
     pub(super) fn postpone(&mut self, conn: ConnId) {
         if let Some(client) = self.clients.get_mut(&conn)
             && !std::mem::replace(&mut client.postponed, true)

@@ -25,7 +25,6 @@ use zkctl_proto::zxid::Zxid;
 const MISMATCH_REPORT_MS: u64 = 15 * 60 * 1000;
 /// `hash` shows the tree's digest after every 128th zxid, as in Apache ZooKeeper.
 const DIGEST_EVERY: u64 = 128;
-/// The number of digests kept for `hash`.
 const DIGESTS_MAX: usize = 1024;
 
 pub(crate) struct Database {

@@ -17,7 +17,6 @@ pub(crate) const SAVED_BYTES_MAX: usize = 64 << 20;
 /// Estimated bytes of a znode in a snapshot, beside path and data.
 const ZNODE_BYTES: u64 = 96;
 
-/// A SNAP stream that is being received.
 pub(crate) struct IncomingSnapshot {
     zxid: Zxid,
     /// `None` when all znodes have arrived.

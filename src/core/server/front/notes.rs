@@ -14,7 +14,6 @@ use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::Zxid;
 
-/// The notes of one front.
 #[derive(Default)]
 pub(crate) struct Notes {
     watches: NewWatches,

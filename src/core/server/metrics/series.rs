@@ -99,7 +99,6 @@ impl Default for Series {
 }
 
 impl Stats {
-    /// The current values of these metrics.
     pub(crate) fn measures(&self, now: u64) -> impl Iterator<Item = Measure> {
         let counters = Counter::NAMES.iter().zip(self.series.counters);
         let counters = counters.map(|(name, count)| Measure::new(name, Value::Counter(count)));

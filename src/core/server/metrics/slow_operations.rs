@@ -66,7 +66,6 @@ impl Part {
         }
     }
 
-    /// What the operation waited for.
     fn text(self) -> &'static str {
         match self {
             Part::Leader => "the leader",

@@ -195,7 +195,6 @@ pub struct Stats {
     pub looking: u64,
     /// Snapshots of its own that this server has written.
     pub snapshots: u64,
-    /// Snapshots sent to learners.
     pub snapshots_sent: u64,
     pub expired: u64,
     /// Containers and TTL znodes removed by this server as leader.
@@ -208,15 +207,12 @@ pub struct Stats {
     pub connections_rejected: u64,
     /// Client connections without TLS: from other hosts, and from this one.
     pub plain: [u64; 2],
-    /// Clients whose TLS handshake has failed.
     pub failed_handshakes: u64,
     /// Client connections closed because they did not begin a session in time.
     pub sessionless_expired: u64,
     /// Failed `addauth` requests.
     pub auth_failed: u64,
-    /// Bytes received from clients.
     pub bytes_received: u64,
-    /// Bytes sent to clients.
     pub bytes_sent: u64,
 }
 

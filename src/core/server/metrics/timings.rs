@@ -59,7 +59,6 @@ impl Metrics {
         now.mono - self.timings.started
     }
 
-    /// A message from the leader has arrived.
     pub(crate) fn on_leader_message(&mut self, now: Now, zab: &Zab, message: &Message) {
         match message {
             Message::Propose(proposal) => {
@@ -136,7 +135,6 @@ impl Metrics {
         self.timings.committed = committed;
     }
 
-    /// A batch for the log is handed to the disk.
     pub(crate) fn on_log_write_begun(&mut self, now: Now) {
         self.timings.log_write = now.micros;
         if let txns @ 1.. = std::mem::take(&mut self.timings.appended) {

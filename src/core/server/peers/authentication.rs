@@ -13,7 +13,6 @@ use zkctl_proto::time::Millis;
 use zkctl_proto::wire::peer_login::{PeerLoginPacket, Progress};
 use zkctl_proto::wire::vote::Hello;
 
-/// Progress of authentication on one link.
 #[derive(Debug)]
 pub(super) enum PeerLogin {
     /// The peer has opened the link, and can authenticate.

@@ -20,7 +20,6 @@ use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::vote::{self, Hello, Notification};
 
-/// Purpose and state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LinkKind {
     /// To this peer's election port; not connected yet.

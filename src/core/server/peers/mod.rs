@@ -85,7 +85,6 @@ impl Peers {
         self.links.connect(ctx.replica.zab().members(), peer, ctx.out);
     }
 
-    /// Dials a leader or an observer master.
     pub(crate) fn dial(&mut self, ctx: &mut PeerCtx<'_>, source: Sid, port: LearnerPort) {
         if !self.links.dial_source(ctx.replica.zab().members(), source, port, ctx.out) {
             ctx.input(Input::DialFailed(source));

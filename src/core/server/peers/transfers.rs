@@ -95,7 +95,6 @@ impl Peers {
         }
     }
 
-    /// Begins to send these txns.
     pub(crate) fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         let Some(entry) = self.links.get_mut(link) else { return };
         let source = Source::Log { next: Some(LogPosition::after(after)), upto };
@@ -208,7 +207,6 @@ impl Peers {
         too_slow
     }
 
-    /// Gives up sending the tree or the log to a learner.
     pub(crate) fn abort_transfer(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, why: &str) {
         let text = format!("the synchronization of a learner is aborted, and it has to join again: {why}");
         ctx.out.push(Action::Log(Level::Warn, text));

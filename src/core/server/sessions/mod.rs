@@ -143,7 +143,6 @@ impl Sessions {
         mutant!(alive && global.set_owner(session, owner).is_ok(), ExpiredSessionTakenUp => true)
     }
 
-    /// There is another leader, or none.
     pub(crate) fn on_leader_changed(&mut self) {
         (self.global, self.touches) = (None, Touches::default());
         self.pending_closes.values_mut().for_each(|close| close.is_submitted = false);

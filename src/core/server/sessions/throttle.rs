@@ -49,7 +49,6 @@ impl Throttle {
         true
     }
 
-    /// The share of sessions that are refused at random, from 0 to 1.
     pub(super) fn share_dropped(&self) -> f64 {
         self.drop
     }

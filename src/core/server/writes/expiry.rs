@@ -14,7 +14,6 @@ use zkctl_proto::time::Millis;
 /// Containers and TTL znodes searched in one slice: well below a millisecond's work.
 const SEARCHED_PER_TURN: usize = 1000;
 
-/// Progress of the search through containers and TTL znodes.
 #[derive(Debug)]
 pub(super) struct Expiry {
     /// When the next slice of this search, or the next search, begins.

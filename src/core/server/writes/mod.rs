@@ -285,7 +285,6 @@ impl WritePath {
         }
     }
 
-    /// Proposes a closeSession for each expired session.
     pub(crate) fn expire_sessions(&mut self, ctx: &mut Ctx<'_>) {
         for session in ctx.sessions.expire_global(ctx.now, ctx.replica, ctx.metrics) {
             self.submit(ctx, (session, 0, OpCode::CloseSession), Bytes::new(), Bytes::new());
