@@ -261,8 +261,7 @@ mod tests {
 
     /// Files of an Apache server, for a test of this name.
     fn golden(name: &str, files: &[&str]) -> PathBuf {
-        let dir = std::env::temp_dir().join(format!("zkctl-database-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
+        let dir = crate::fixtures::empty_dir(name);
         fs::create_dir_all(dir.join("version-2")).unwrap();
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden");
         for file in files {

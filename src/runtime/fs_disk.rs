@@ -294,9 +294,7 @@ mod tests {
     /// A file that one lane has read may be deleted by the other. Kept open, it would go on to use disk space.
     #[test]
     fn a_file_that_was_read_does_not_stay_open() {
-        let base = std::env::temp_dir().join(format!("zkctl-fs-disk-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&base);
-        fs::create_dir_all(&base).unwrap();
+        let base = crate::fixtures::empty_dir("read");
         let dirs = Directories { data: base.clone(), log: base.clone(), base: base.clone() };
         fs::write(base.join("snapshot.1"), b"tree").unwrap();
         let mut buffer = [0; 9];

@@ -10,6 +10,8 @@ mod database;
 mod direct_log;
 mod facts;
 mod failure;
+#[cfg(test)]
+mod fixtures;
 mod fronts;
 mod fs_disk;
 mod history;

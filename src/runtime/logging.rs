@@ -180,6 +180,7 @@ impl Write for Current {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::empty_dir;
 
     #[test]
     fn a_filter_may_name_the_librarys_module() {
@@ -192,9 +193,7 @@ mod tests {
 
     #[test]
     fn files_rotate_by_size_and_old_ones_go() {
-        let dir = std::env::temp_dir().join(format!("zkctl-logging-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = empty_dir("rotation");
         for n in 0..20 {
             fs::write(dir.join(format!("{NAME}.{n:03}")), b"old").unwrap();
         }
@@ -211,12 +210,8 @@ mod tests {
 
     #[test]
     fn no_line_is_lost_while_a_new_file_cannot_be_opened() {
-        let dir = std::env::temp_dir().join(format!("zkctl-logging-stuck-{}", std::process::id()));
-        let away = dir.with_extension("away");
-        for dir in [&dir, &away] {
-            let _ = fs::remove_dir_all(dir);
-        }
-        fs::create_dir_all(&dir).unwrap();
+        // An empty directory is replaced by a rename.
+        let (dir, away) = (empty_dir("stuck"), empty_dir("away"));
         let mut current = Current::open(&dir, NAME).unwrap();
         current.write_all(b"first\n").unwrap();
         // The old file has its new name, and the new one was not opened.

@@ -513,6 +513,7 @@ pub(super) fn server_parts(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::empty_dir;
     use zkctl_proto::config::ClientAddress;
 
     fn config(lines: &str, my_id: &str) -> ServerConfig {
@@ -540,16 +541,9 @@ mod tests {
         assert!(can_be_repaired(&config(&heavy, "2")));
     }
 
-    fn place(name: &str) -> PathBuf {
-        let place = std::env::temp_dir().join(format!("zkctl-startup-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&place);
-        fs::create_dir_all(&place).unwrap();
-        place
-    }
-
     #[test]
     fn servers_may_share_neither_directory() {
-        let place = place("lock");
+        let place = empty_dir("lock");
         let dirs = |data: &str, log: &str| {
             let at = |name: &str| place.join(name).join("version-2");
             let dirs = Directories { base: place.join(data), data: at(data), log: at(log) };
@@ -572,7 +566,7 @@ mod tests {
 
     #[test]
     fn a_myid_that_cannot_be_read_is_not_reported_as_missing() {
-        let place = place("myid");
+        let place = empty_dir("myid");
         let file = place.join("zoo.cfg");
         let text = format!("dataDir={}\nclientPort=2181\ninitLimit=10\nsyncLimit=5\n", place.display());
         fs::write(&file, text + "server.1=a:2182:2183\nserver.2=b:2182:2183\nserver.3=c:2182:2183\n")

@@ -361,20 +361,15 @@ impl<W: Copy> Streams<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use mio::net::TcpStream;
     use std::io::{ErrorKind, Read};
-    use std::net::TcpListener;
 
     fn streams(count: usize) -> (Streams<usize>, Vec<usize>, Vec<std::net::TcpStream>) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut streams = Streams::new(Poll::new().unwrap());
         let (mut tokens, mut others) = (Vec::new(), Vec::new());
         for who in 0..count {
-            let other = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-            let own = listener.accept().unwrap().0;
-            own.set_nonblocking(true).unwrap();
+            let (own, other) = crate::fixtures::connection();
             other.set_nonblocking(true).unwrap();
-            tokens.push(streams.add(who, Stream::new(TcpStream::from_std(own), None)).unwrap());
+            tokens.push(streams.add(who, Stream::new(own, None)).unwrap());
             others.push(other);
         }
         (streams, tokens, others)

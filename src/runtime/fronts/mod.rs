@@ -328,18 +328,14 @@ fn wait_until(mut is_done: impl FnMut() -> bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::{TcpListener, TcpStream};
 
     #[test]
     fn a_connection_that_moves_while_the_server_stops_gets_its_last_answers() {
         let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
         let mut fronts = Fronts::start(vec![Front::without_core()], Instant::now(), &waker).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let own = listener.accept().unwrap().0;
-        own.set_nonblocking(true).unwrap();
+        let (own, client) = crate::fixtures::connection();
         let conn = ConnId(1);
-        let front = fronts.take(conn, Stream::new(mio::net::TcpStream::from_std(own), None));
+        let front = fronts.take(conn, Stream::new(own, None));
         fronts.begin_move(front, conn, None);
         fronts.order(front, conn, Order::Send { bytes: b"answer".to_vec(), events: 0, tell: false });
         fronts.close(front, conn);

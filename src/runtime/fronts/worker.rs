@@ -289,13 +289,11 @@ mod tests {
         let waker = Poll::new().and_then(|poll| Waker::new(poll.registry(), WAKER)).unwrap();
         let reports = Arc::new(Mailbox::new(Arc::new(waker)));
         let mut front = Worker::new(0, Front::without_core(), Instant::now(), &reports).unwrap();
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let mut others = Vec::new();
         for conn in [ConnId(1), ConnId(2)] {
-            others.push(std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap());
-            let own = listener.accept().unwrap().0;
-            own.set_nonblocking(true).unwrap();
-            let stream = Stream::new(mio::net::TcpStream::from_std(own), None);
+            let (own, other) = crate::fixtures::connection();
+            others.push(other);
+            let stream = Stream::new(own, None);
             front.carry_out(conn, Order::Take(Box::new(Moved { stream, state: FrontClient::default() })));
             front.read_all();
             front.carry_out(conn, Order::Send { bytes: vec![0; 1 << 20], events: 0, tell: false });

@@ -353,7 +353,6 @@ fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, St
 mod tests {
     use super::*;
     use std::io::Write;
-    use std::net::TcpListener;
     use zkctl_proto::config::TlsSettings;
 
     /// Handshakes that are begun by `begin`, the thread for them, and who has connected.
@@ -361,7 +360,6 @@ mod tests {
         handshakes: Handshakes<usize>,
         thread: Thread<usize>,
         keys: Arc<Keys>,
-        listener: TcpListener,
         clients: Vec<std::net::TcpStream>,
     }
 
@@ -373,17 +371,15 @@ mod tests {
                 Handshakes { threads: Vec::new(), next: 0, done, has_failed: Arc::default() };
             let thread = handshakes.thread(ended, &Arc::new(waker)).unwrap();
             let keys = Keys::load("", "", &TlsSettings::default(), "tests").unwrap();
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            Storm { handshakes, thread, keys, listener, clients: Vec::new() }
+            Storm { handshakes, thread, keys, clients: Vec::new() }
         }
 
         fn connect(&mut self) {
-            self.clients.push(std::net::TcpStream::connect(self.listener.local_addr().unwrap()).unwrap());
-            let (own, from) = self.listener.accept().unwrap();
-            own.set_nonblocking(true).unwrap();
-            let ask = Ask::Accept { from: from.ip(), or_plain: true, hosts: None };
+            let (own, client) = crate::fixtures::connection();
+            self.clients.push(client);
+            let ask = Ask::Accept { from: own.peer_addr().unwrap().ip(), or_plain: true, hosts: None };
             let whose = self.clients.len();
-            self.handshakes.begin(whose, TcpStream::from_std(own), Arc::clone(&self.keys), ask);
+            self.handshakes.begin(whose, own, Arc::clone(&self.keys), ask);
         }
     }
 
