@@ -36,19 +36,17 @@ pub fn last<F: Read + Seek>(
     count: usize,
     open: impl Fn(&str) -> io::Result<F>,
 ) -> io::Result<Vec<Change>> {
-    let mut all = VecDeque::new();
+    let mut all = Vec::new();
     for first in files::all(names, "log").into_iter().rev().take(FILES_MAX) {
         let name = files::log_name(first);
         let read = open(&name).and_then(|mut file| tail(&mut file));
         let (bytes, is_whole) = read.map_err(|e| io::Error::new(e.kind(), format!("{name}: {e}")))?;
-        for change in last_of(&bytes, count - all.len()).into_iter().rev() {
-            all.push_front(change);
-        }
+        all = [last_of(&bytes, count - all.len()), all].concat();
         if all.len() >= count || !is_whole {
             break;
         }
     }
-    Ok(all.into())
+    Ok(all)
 }
 
 /// The records at the end of a log file, and whether they are all it has. Servers reserve space, which is zero.

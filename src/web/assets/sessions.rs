@@ -174,16 +174,13 @@ impl Sessions {
     pub fn answer(&self, wanted: &SessionsWanted, known: Option<&BTreeSet<String>>) -> Value {
         let found: Vec<&Connection> = self.connections.iter().filter(|c| c.has(&wanted.find)).collect();
         let row = |connection: &&Connection| {
-            if connection.is_called(&wanted.open) {
-                let mut connection = Connection::clone(connection);
-                if let Some(known) = known {
-                    connection.keep_paths(known);
-                }
-                return json!(connection);
+            let mut shown = Connection::clone(connection);
+            if !shown.is_called(&wanted.open) {
+                shown.keep_paths(&BTreeSet::new());
+            } else if let Some(known) = known {
+                shown.keep_paths(known);
             }
-            let counts = |paths: &Paths| Paths { count: paths.count, first: Vec::new() };
-            let (watches, ephemerals) = (counts(&connection.watches), counts(&connection.ephemerals));
-            json!(Connection { watches, ephemerals, ..Connection::clone(connection) })
+            json!(shown)
         };
         let rows: Vec<Value> = found.iter().take(wanted.count).map(row).collect();
         json!({
