@@ -1,5 +1,7 @@
 //! Key stores as keytool and OpenSSL write them, and what a certificate says.
 
+#![allow(clippy::disallowed_types, reason = "the stores are made by keytool and OpenSSL")]
+
 use super::*;
 use rustls::pki_types::pem::PemObject;
 use std::process::Command;

@@ -627,7 +627,8 @@ mod tests {
         let mut links = links();
         let mut warnings = Vec::new();
         for n in 0..1000 {
-            let mut out = out.extend(greet(&mut links, 10 + 2 * n, &hello(-1, "a:1")).0);
+            let mut out = accept(&mut links, 0, 10 + 2 * n);
+            out.extend(receive(&mut links, 10 + 2 * n, &hello(-1, "a:1")).0);
             warnings.extend(out.into_iter().filter(|a| matches!(a, Action::Log(..))));
         }
         assert_eq!(warnings.len(), 1, "{warnings:?}");
