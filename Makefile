@@ -77,8 +77,8 @@ soak-releases: deps
 
 # Every fault at every call of the operator's commands, and a hundred thousand membership changes.
 # One million acknowledged writes while fifty servers are killed; then three hundred power cuts, a thousand flipped bytes
-# and failing disks; then half an hour of histories; then five million operations beside Apache; then a hundred thousand
-# inputs for each fuzz target; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
+# and failing disks; then half an hour of histories; then five million operations beside Apache; then 200,000
+# inputs for each fuzz target, and as many interleavings; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
 # run is written down.
 soak: soak-clients soak-packages soak-releases
@@ -91,7 +91,7 @@ soak: soak-clients soak-packages soak-releases
 		cargo test --locked --test system -- --ignored --nocapture histories_of_all_sizes
 	DIFFERENTIAL_OPS=$${DIFFERENTIAL_OPS:-5000000} DIFFERENTIAL_SEED=$${DIFFERENTIAL_SEED:-$$(date +%s)} \
 		cargo test --locked --test system differential -- --nocapture
-	FUZZ_RUNS=$${FUZZ_RUNS:-100000} FUZZ_SEED=$${FUZZ_SEED:-$$(date +%s)} \
-		cargo test --locked --profile dist --test fuzz -- --nocapture
+	FUZZ_RUNS=$${FUZZ_RUNS:-200000} FUZZ_SEED=$${FUZZ_SEED:-$$(date +%s)} \
+		INTERLEAVINGS=$${INTERLEAVINGS:-200000} cargo test --locked --profile dist --test interleavings --test fuzz -- --nocapture
 	SIM_SEEDS=$${SIM_SEEDS:-0..100000} \
 		cargo test --locked --profile dist --test sim a_range -- --ignored --nocapture

@@ -49,7 +49,9 @@ use shared::{Generation, Shared};
 use sync::{Arc, Waker};
 
 /// How many are tried, at random. A wake-up that is missing shows within some hundreds.
-const ORDERS: usize = 20_000;
+fn orders() -> usize {
+    harness::wait::setting("INTERLEAVINGS", 5_000) as usize
+}
 
 #[test]
 fn no_message_is_slept_through() {
@@ -70,7 +72,7 @@ fn no_message_is_slept_through() {
             assert_eq!(got, [1, 2]);
             thread.join().unwrap();
         },
-        ORDERS,
+        orders(),
     );
 }
 
@@ -112,7 +114,7 @@ fn a_thread_that_has_to_wait_goes_on() {
             }
             front.join().unwrap();
         },
-        ORDERS,
+        orders(),
     );
 }
 
@@ -161,7 +163,7 @@ fn reads_beside_changes(revokes_first: bool) {
 
 #[test]
 fn no_front_shows_a_change_before_its_event_or_loses_a_watch() {
-    shuttle::check_random(|| reads_beside_changes(true), ORDERS);
+    shuttle::check_random(|| reads_beside_changes(true), orders());
 }
 
 #[test]
@@ -169,6 +171,6 @@ fn no_front_shows_a_change_before_its_event_or_loses_a_watch() {
 fn a_tree_that_is_lent_too_early_is_noticed() {
     let mut config = shuttle::Config::new();
     config.failure_persistence = shuttle::FailurePersistence::None;
-    let orders = shuttle::scheduler::RandomScheduler::new_from_seed(1, ORDERS);
-    shuttle::Runner::new(orders, config).run(|| reads_beside_changes(false));
+    let scheduler = shuttle::scheduler::RandomScheduler::new_from_seed(1, orders());
+    shuttle::Runner::new(scheduler, config).run(|| reads_beside_changes(false));
 }

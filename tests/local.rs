@@ -1,6 +1,6 @@
 //! The binary as users run it, in processes on loopback. These tests need no root and no installed package.
 //!
-//! `system.rs` declares the files of the same directories that need more.
+//! `system.rs` declares the tests that need more, or that are too slow for the two minutes of `cargo test`.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
@@ -13,10 +13,6 @@ mod cli {
 }
 
 mod docs;
-
-mod operate {
-    mod lifecycle;
-}
 
 mod processes {
     mod bench;

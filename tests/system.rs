@@ -2,7 +2,7 @@
 //! sshd or systemd, loop devices, a browser.
 //!
 //! Plain `cargo test` does not run them; `make test` and `cargo test --test system` do. A test fails if what it needs is
-//! missing. `local.rs` declares the other files of `operate`, `processes` and `shell`.
+//! missing. `local.rs` declares the other files of `processes` and `shell`.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
@@ -11,6 +11,7 @@
 mod differential;
 mod hosts;
 mod mixed;
+mod operate;
 mod packaging;
 mod systemd;
 mod torture;
@@ -18,19 +19,6 @@ mod ui;
 
 mod cli {
     mod default_ports;
-}
-
-mod operate {
-    mod apache_adoption;
-    mod apache_install;
-    mod apache_reconfig;
-    mod backup;
-    mod membership;
-    mod migrations;
-    mod service_user;
-    mod systemctl;
-    mod tls;
-    mod writer;
 }
 
 mod processes {

@@ -11,10 +11,10 @@ use std::sync::Mutex;
 const PORTS: Range<u16> = 12_000..32_000;
 /// For tests whose expected output shows port numbers. Never given out.
 pub const FIXED: Range<u16> = 24_000..24_400;
-/// Ports that a process reserves at a time.
-pub const BLOCK: u16 = 100;
+/// Ports that a process reserves at a time. zkctl gives a node that is added the highest port plus about 100.
+pub const BLOCK: u16 = 200;
 /// Blocks that a process holds. Beyond that it releases its oldest, so that long runs do not use up all ports.
-const HELD_MAX: usize = 120;
+const HELD_MAX: usize = 45;
 
 /// Reserves a block of free ports and returns its first. A reservation is an abstract Unix socket, which the kernel
 /// releases when the process exits.

@@ -7,6 +7,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 
 /// The inventory of a project with servers.
 pub const INVENTORY: &str = "inventories/local.yaml";
@@ -74,7 +75,10 @@ impl Project {
     }
 
     fn zkctl(&self) -> Command {
+        // zkctl looks for Java in a login shell, and the profile of the user may take seconds.
+        static HOME: LazyLock<PathBuf> = LazyLock::new(|| fresh_dir("home"));
         let mut command = Command::new(paths::zkctl());
+        command.env("HOME", &*HOME);
         command.current_dir(&self.path).env_remove("ZKCTL_INVENTORY").stdin(Stdio::null());
         command
     }

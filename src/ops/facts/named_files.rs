@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::inventory::parse;
 
-    /// Needs root, to check access as another user.
+    /// Root checks access as the user of the service, and any other user as itself.
     #[test]
     fn files_that_are_missing_or_not_readable_are_told() {
         let place = crate::scratch::dir("named");
@@ -125,7 +125,7 @@ mod tests {
             let said = crate::transport::run_here(&Command::script(SCRIPT, values));
             problems(&nodes, &said.stdout).into_iter().map(|(_, what, _)| what).collect::<Vec<_>>()
         };
-        set_mode(0o600);
+        set_mode(if rustix::process::geteuid().is_root() { 0o600 } else { 0o200 });
         let missing = format!("{dir}/jaas on h, which `java.security.auth.login.config` names, is not there");
         let secret = format!(
             "{dir}/secret on h, which `ssl.keyStore.passwordPath` names, may not be read by its server"

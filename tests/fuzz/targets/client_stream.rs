@@ -18,7 +18,7 @@ use zkctl::wire::words;
 /// The constant is that of a server with its buffers of a megabyte; a few bytes may ask for the same data
 /// again and again.
 pub(crate) const TARGET: Target =
-    Target { name: "client_stream", run, sample, memory: (8192, 96 << 20), runs: 600 };
+    Target { name: "client_stream", run, sample, memory: (8192, 96 << 20), runs: 150 };
 
 const WITNESS: u64 = 1;
 const STRANGER: u64 = 2;

@@ -6,7 +6,7 @@ use zkctl::config::{MemberList, text_of, version_of_file_name};
 use zkctl::prng::Prng;
 
 pub(crate) const TARGET: Target =
-    Target { name: "dynamic_config", run, sample, memory: (4096, 1 << 16), runs: 60_000 };
+    Target { name: "dynamic_config", run, sample, memory: (4096, 1 << 16), runs: 15_000 };
 
 pub(crate) fn run(data: &[u8]) {
     let text = text_of(data.to_vec());

@@ -7,7 +7,7 @@ use zkctl::prng::Prng;
 use zkctl::server::PeerPort;
 
 pub(crate) const TARGET: Target =
-    Target { name: "election_stream", run, sample, memory: (8192, 96 << 20), runs: 300 };
+    Target { name: "election_stream", run, sample, memory: (8192, 96 << 20), runs: 75 };
 
 pub(crate) fn run(data: &[u8]) {
     let Some((how, bytes)) = data.split_first() else { return };

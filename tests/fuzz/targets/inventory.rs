@@ -10,7 +10,7 @@ use zkctl::prng::Prng;
 
 /// YAML's values are trees of strings; aliases may repeat them, within the parser's own bound.
 pub(crate) const TARGET: Target =
-    Target { name: "inventory", run, sample, memory: (1 << 15, 1 << 20), runs: 3000 };
+    Target { name: "inventory", run, sample, memory: (1 << 15, 1 << 20), runs: 750 };
 
 pub(crate) fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };

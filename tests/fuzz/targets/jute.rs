@@ -4,7 +4,7 @@ use super::Target;
 use zkctl::jute::{self, Error, Reader};
 use zkctl::prng::Prng;
 
-pub(crate) const TARGET: Target = Target { name: "jute", run, sample, memory: (64, 4096), runs: 200_000 };
+pub(crate) const TARGET: Target = Target { name: "jute", run, sample, memory: (64, 4096), runs: 50_000 };
 
 /// The first byte says how many of the next say what is read from the rest.
 pub(crate) fn run(data: &[u8]) {

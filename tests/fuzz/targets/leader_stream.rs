@@ -13,7 +13,7 @@ use zkctl::zab::{Message, Service};
 use zkctl::zxid::{Epoch, Zxid};
 
 pub(crate) const TARGET: Target =
-    Target { name: "leader_stream", run, sample, memory: (8192, 96 << 20), runs: 300 };
+    Target { name: "leader_stream", run, sample, memory: (8192, 96 << 20), runs: 75 };
 
 pub(crate) fn run(data: &[u8]) {
     let Some((how, bytes)) = data.split_first() else { return };

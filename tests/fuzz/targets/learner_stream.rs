@@ -12,7 +12,7 @@ use zkctl::zab::Message;
 use zkctl::zxid::{Epoch, Zxid};
 
 pub(crate) const TARGET: Target =
-    Target { name: "learner_stream", run, sample, memory: (8192, 96 << 20), runs: 400 };
+    Target { name: "learner_stream", run, sample, memory: (8192, 96 << 20), runs: 100 };
 
 const LEADER: i64 = 3;
 

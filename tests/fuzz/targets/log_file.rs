@@ -9,8 +9,7 @@ use zkctl::wire::txn::TxnRecord;
 use zkctl::zxid::Zxid;
 
 /// The reader on a disk has a buffer of a megabyte.
-pub(crate) const TARGET: Target =
-    Target { name: "log_file", run, sample, memory: (64, 4 << 20), runs: 20_000 };
+pub(crate) const TARGET: Target = Target { name: "log_file", run, sample, memory: (64, 4 << 20), runs: 5000 };
 
 pub(crate) fn run(data: &[u8]) {
     let mut found = Vec::new();

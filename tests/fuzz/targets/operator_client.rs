@@ -14,7 +14,7 @@ use zkctl::wire::frame;
 use zkctl::wire::reply::{ReplyHeader, Stat, put_multi_end, put_multi_header};
 
 pub(crate) const TARGET: Target =
-    Target { name: "operator_client", run, sample, memory: (64, 1 << 20), runs: 300 };
+    Target { name: "operator_client", run, sample, memory: (64, 1 << 20), runs: 75 };
 
 /// Nothing of it is waited for unless the client hangs.
 const HANGS: Duration = Duration::from_secs(15);

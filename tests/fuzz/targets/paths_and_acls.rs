@@ -10,7 +10,7 @@ use zkctl::tree::path;
 use zkctl::wire::acl::{AclList, perms};
 
 pub(crate) const TARGET: Target =
-    Target { name: "paths_and_acls", run, sample, memory: (256, 1 << 16), runs: 60_000 };
+    Target { name: "paths_and_acls", run, sample, memory: (256, 1 << 16), runs: 15_000 };
 
 /// A path, an ACL list, a scheme and what it asks for.
 pub(crate) fn run(data: &[u8]) {

@@ -12,7 +12,7 @@ use zkctl::zab::{Message, Proposal};
 use zkctl::zxid::{Epoch, Zxid};
 
 pub(crate) const TARGET: Target =
-    Target { name: "peer_messages", run, sample, memory: (64, 4096), runs: 200_000 };
+    Target { name: "peer_messages", run, sample, memory: (64, 4096), runs: 50_000 };
 
 const BODY_MAX: usize = 1 << 16;
 

@@ -12,7 +12,7 @@ use zkctl::storage::{self, Recovered};
 use zkctl::zab::DatabaseState;
 
 pub(crate) const TARGET: Target =
-    Target { name: "recovery", run, sample, memory: (1 << 16, 32 << 20), runs: 1500 };
+    Target { name: "recovery", run, sample, memory: (1 << 16, 32 << 20), runs: 375 };
 
 /// Bytes of an edit: file, kind, offset (2), length, value.
 const EDIT: usize = 6;

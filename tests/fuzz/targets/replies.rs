@@ -6,7 +6,7 @@ use zkctl::prng::Prng;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::reply::{self, EventKind, ReplyFrame, ReplyHeader, Stat, WatcherEvent};
 
-pub(crate) const TARGET: Target = Target { name: "replies", run, sample, memory: (64, 4096), runs: 200_000 };
+pub(crate) const TARGET: Target = Target { name: "replies", run, sample, memory: (64, 4096), runs: 50_000 };
 
 pub(crate) fn run(data: &[u8]) {
     let mut reader = Reader::new(data);

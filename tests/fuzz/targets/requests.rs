@@ -12,8 +12,7 @@ use zkctl::wire::request::{
     SetDataRequest, SetWatches, WatchedRequest,
 };
 
-pub(crate) const TARGET: Target =
-    Target { name: "requests", run, sample, memory: (200, 4096), runs: 200_000 };
+pub(crate) const TARGET: Target = Target { name: "requests", run, sample, memory: (200, 4096), runs: 50_000 };
 
 /// A payload behind an operation's number, as frames hold them; and the same bytes as a stream of frames.
 pub(crate) fn run(data: &[u8]) {

@@ -10,7 +10,7 @@ use zkctl::tree::{ExtendedTypes, Loader, Tree, TreeOptions};
 use zkctl::zxid::Zxid;
 
 pub(crate) const TARGET: Target =
-    Target { name: "snapshot_file", run, sample, memory: (2048, 1 << 20), runs: 20_000 };
+    Target { name: "snapshot_file", run, sample, memory: (2048, 1 << 20), runs: 5000 };
 
 const OPTIONS: TreeOptions = TreeOptions { seed: 7, extended_types: ExtendedTypes::On };
 

@@ -10,7 +10,7 @@ use zkctl::wire::opcode::OpCode;
 use zkctl::wire::txn::{CreateKind, CreateTxn, Txn, TxnDigest, TxnHeader, TxnRecord};
 use zkctl::zxid::Zxid;
 
-pub(crate) const TARGET: Target = Target { name: "txns", run, sample, memory: (64, 4096), runs: 200_000 };
+pub(crate) const TARGET: Target = Target { name: "txns", run, sample, memory: (64, 4096), runs: 50_000 };
 
 pub(crate) fn run(data: &[u8]) {
     let Ok(record) = TxnRecord::decode(data) else { return };

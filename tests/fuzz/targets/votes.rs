@@ -6,7 +6,7 @@ use zkctl::ids::Sid;
 use zkctl::prng::Prng;
 use zkctl::wire::vote::{self, Hello, Notification, PeerState};
 
-pub(crate) const TARGET: Target = Target { name: "votes", run, sample, memory: (128, 4096), runs: 200_000 };
+pub(crate) const TARGET: Target = Target { name: "votes", run, sample, memory: (128, 4096), runs: 50_000 };
 
 pub(crate) fn run(data: &[u8]) {
     let mut bytes = data;

@@ -5,7 +5,7 @@ use harness::generate;
 use zkctl::prng::Prng;
 use zkctl::wire::words::{self, Latency, Mode, ServerReport};
 
-pub(crate) const TARGET: Target = Target { name: "words", run, sample, memory: (64, 8192), runs: 100_000 };
+pub(crate) const TARGET: Target = Target { name: "words", run, sample, memory: (64, 8192), runs: 25_000 };
 
 pub(crate) fn run(data: &[u8]) {
     if let Some((word, used)) = words::recognise(data) {

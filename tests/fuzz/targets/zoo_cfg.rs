@@ -5,8 +5,7 @@ use harness::generate;
 use zkctl::config::{Draft, DynamicFile, MyId, my_id_from_text, text_of};
 use zkctl::prng::Prng;
 
-pub(crate) const TARGET: Target =
-    Target { name: "zoo_cfg", run, sample, memory: (4096, 1 << 16), runs: 1500 };
+pub(crate) const TARGET: Target = Target { name: "zoo_cfg", run, sample, memory: (4096, 1 << 16), runs: 375 };
 
 pub(crate) fn run(data: &[u8]) {
     let text = text_of(data.to_vec());

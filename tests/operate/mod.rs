@@ -1,0 +1,13 @@
+//! Ensembles on this machine, operated without SSH.
+
+mod apache_adoption;
+mod apache_install;
+mod apache_reconfig;
+mod backup;
+mod lifecycle;
+mod membership;
+mod migrations;
+mod service_user;
+mod systemctl;
+mod tls;
+mod writer;
