@@ -51,7 +51,7 @@ pub(crate) fn is_inventory(argument: &str) -> bool {
             .and_then(|file| load(&file).ok())
             .is_some_and(|it| it.ensemble.node(argument).is_some())
     };
-    argument.contains('/') || (load(Path::new(argument)).is_ok() && !is_node())
+    argument.contains('/') || (Path::new(argument).is_file() && !is_node())
 }
 
 /// The server that `bench` loads if there is neither an argument nor an inventory, provided that it listens.

@@ -74,8 +74,8 @@ pub(super) fn set_level(level: &str) -> Result<String, String> {
 fn filter_of(directives: &str) -> Targets {
     let directives = directives.replace("zkctl::runtime", env!("CARGO_CRATE_NAME"));
     let list = directives.split(',').map(str::trim).filter(|d| !d.is_empty()).collect::<Vec<_>>().join(",");
-    let filter = list.parse().ok().filter(|_| !list.is_empty());
-    filter.unwrap_or_else(|| Targets::new().with_default(tracing::Level::INFO))
+    let filter = if list.is_empty() { Ok(Targets::new()) } else { list.parse() };
+    filter.unwrap_or_else(|_| Targets::new().with_default(tracing::Level::INFO))
 }
 
 /// Begins to log to a file in `dir`, or to stderr. Logging ends when the guards are dropped.
@@ -185,10 +185,7 @@ mod tests {
     #[test]
     fn a_filter_may_name_the_librarys_module() {
         assert_eq!(filter_of("zkctl::runtime::http=debug").to_string(), "zkctl_runtime::http=debug");
-        assert_eq!(
-            ["http=loud", "", "WARN,"].map(|text| filter_of(text).to_string()),
-            ["info", "info", "warn"]
-        );
+        assert_eq!(["http=loud", "", "WARN,"].map(|text| filter_of(text).to_string()), ["info", "", "warn"]);
     }
 
     #[test]

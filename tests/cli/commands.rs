@@ -151,6 +151,11 @@ fn init_local_writes_what_the_shipped_inventory_says() {
     assert!(rendered(&project).contains("server.3=127.0.0.1:2382:2383"));
     assert_eq!(lines(rendered(&project)), lines(rendered(&checkout)));
     assert!(project.expect("init --local", 1).contains("it exists"));
+    assert!(project.expect("init --local -i -", 2).contains("-i FILE"));
+    assert!(
+        project.expect("init --local -i /dev/null/x", 1).contains("cannot create the directory /dev/null")
+    );
+    assert!(project.expect("init --local -i a$b.yaml", 0).contains("next: zkctl deploy 'a$b.yaml',"));
     // The data stays in the project wherever the file is.
     project.expect("init try --local -i try.yaml", 0);
     let data = format!("dataDir={}/.zkctl/try/zk1/data", project.path.display());

@@ -74,6 +74,8 @@ fn an_inventory_argument_may_have_any_file_name() {
         assert_eq!(project.json(&format!("status {argument}"))["cluster"], cluster, "{argument}");
     }
     assert!(project.expect("stop staging --dry-run", 0).contains("inventory: staging"));
+    project.write("broken", "nodes: [");
+    assert!(project.expect("status broken", 3).contains("broken"));
 }
 
 #[test]

@@ -66,6 +66,9 @@ impl Run for Init {
         };
         let default = || format!("inventories/{}.yaml", draft.cluster).into();
         let file = cli.globals.inventory.unwrap_or_else(default);
+        if file == Path::new("-") {
+            return refuse(exit::USAGE, "init writes a file, not standard output; name one with -i FILE");
+        }
         // The default, `../.zkctl`, lies outside the project if the file is not in `inventories`.
         if draft.hosts.is_empty() && !file.parent().is_some_and(|dir| dir.ends_with("inventories")) {
             draft.base.get_or_insert_with(|| format!(".zkctl/{}", draft.cluster));
@@ -86,14 +89,15 @@ impl Run for Init {
             };
             return refuse(exit::FAILED, &format!("{} was not written: {why}", file.display()));
         }
-        let shown = file.display();
+        let shown = file.to_string_lossy();
+        let word = shell_words::quote(&shown);
         if cli.screen.json {
-            let written = json!({ "schema": 1, "file": shown.to_string(), "cluster": draft.cluster });
+            let written = json!({ "schema": 1, "file": shown, "cluster": draft.cluster });
             out(&format!("{written}\n"));
         } else if draft.hosts.is_empty() {
-            out(&format!("wrote {shown}\nnext: zkctl deploy {shown}, then zkctl status\n"));
+            out(&format!("wrote {shown}\nnext: zkctl deploy {word}, then zkctl status\n"));
         } else {
-            out(&format!("wrote {shown}\nnext: zkctl check {shown}, then zkctl deploy {shown}\n"));
+            out(&format!("wrote {shown}\nnext: zkctl check {word}, then zkctl deploy {word}\n"));
         }
         0
     }
@@ -172,7 +176,9 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 /// Writes a file that must not exist yet. If it is `secret`, only its owner can read it.
 pub(super) fn write_new(file: &Path, text: &str, secret: bool) -> io::Result<()> {
     if let Some(parent) = file.parent() {
-        std::fs::create_dir_all(parent)?;
+        let blocked =
+            |error| io::Error::other(format!("cannot create the directory {}: {error}", parent.display()));
+        std::fs::create_dir_all(parent).map_err(blocked)?;
     }
     let mode = if secret { 0o600 } else { 0o666 };
     OpenOptions::new().write(true).create_new(true).mode(mode).open(file)?.write_all(text.as_bytes())

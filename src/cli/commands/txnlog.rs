@@ -55,7 +55,7 @@ impl Run for TxnLog {
                         format!("its last txn is {zxid}")
                     });
                     out(&format!(
-                        "cut {}: {last}\nthe original is {}\nTxns may be missing, so {} keeps the server from serving. It takes a \
+                        "cut {}: {last}\nthe uncut file is {}\nTxns may be missing, so {} keeps the server from serving. It takes a \
                      leader's database if there is one. To accept the loss, remove that file.\n",
                         file.display(),
                         original.display(),
