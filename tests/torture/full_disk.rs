@@ -157,9 +157,9 @@ fn followers_without_room_leave_one_by_one_and_the_last_stays() {
 }
 
 /// Short sessions, so that some would expire while nothing can be written.
-const ALONE: &str = "tickTime=100\nmaxSessionTimeout=1000\nzkctl.disk.softMb=30\nzkctl.disk.hardMb=20\n";
+const ALONE: &str = "tickTime=100\nmaxSessionTimeout=3000\nzkctl.disk.softMb=30\nzkctl.disk.hardMb=20\n";
 /// Longer than a session there may be silent.
-const SILENCE_MS: u64 = 3000;
+const SILENCE_MS: u64 = 9000;
 
 fn number(server: &Server, key: &str) -> u64 {
     until(key, || server.metric(key)?.parse().ok())
@@ -189,10 +189,16 @@ fn a_server_alone_without_room_keeps_its_sessions() {
     let server = &ensemble.servers[0];
     let mut client = Client::of(server.address());
     client.create("/load", b"x");
-    let silent = Client::of(server.address());
+    let mut silent = Client::of(server.address());
     let mut ending = Client::of(server.address());
     leave(server, NONE);
-    until("it refuses writes", || metric_is(server, "zk_writes_refused", "1"));
+    until("it refuses writes", || {
+        // Sessions still expire until the server has measured its disk.
+        for session in [&mut client, &mut silent, &mut ending] {
+            session.get("/load");
+        }
+        metric_is(server, "zk_writes_refused", "1")
+    });
     assert_refuses(server, &mut client);
     let end = ending.call(OpCode::CloseSession, Vec::new()).unwrap();
     assert_eq!(end.err, ErrorCode::OPERATIONTIMEOUT, "its session is not over yet");
