@@ -1,6 +1,6 @@
 //! The binary as users run it, in processes on loopback. These tests need no root and no installed package.
 //!
-//! `system.rs` declares the tests that need more, or that are too slow for the two minutes of `cargo test`.
+//! `system.rs` declares the tests that need more, or that are too slow for `cargo test`.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
