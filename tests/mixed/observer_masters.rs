@@ -53,6 +53,20 @@ fn master(ensemble: &Ensemble) -> usize {
     until("the observer names its master", || metric().filter(|id| *id > 0)) - 1
 }
 
+/// Starts a server again while `client` keeps its session alive: it sends no pings, and a JVM may take longer than `SESSION` to start.
+fn restart(ensemble: &mut Ensemble, server: usize, client: &mut Client) {
+    std::thread::scope(|scope| {
+        let started = scope.spawn(|| {
+            ensemble.servers[server].start();
+            ensemble.wait_serving();
+        });
+        until("the server is back", || {
+            client.get("/through");
+            started.is_finished()
+        });
+    });
+}
+
 /// Clients of the observer write, sync and keep their sessions, also when its master dies and when the leader does.
 fn observes_through_followers(name: &str, engines: [Engine; 4]) {
     let mut ensemble = observed(name, engines, "");
@@ -61,11 +75,11 @@ fn observes_through_followers(name: &str, engines: [Engine; 4]) {
     assert_ne!(first, 2, "the leader serves no observers");
     assert_eq!(ensemble.servers[first].metric("zk_synced_observers").as_deref(), Some("1"));
     assert_eq!(ensemble.servers[2].metric("zk_synced_observers").as_deref(), Some("0"));
+    let mut other = Client::of(addresses[2]);
     let mut client = Client::with_session(&addresses[OBSERVER..], SESSION);
     client.create("/through", b"1");
     assert!(client.call(OpCode::Create, ephemeral_body("/ephemeral")).unwrap().err.is_ok());
     let owner = client.get("/ephemeral").1.ephemeral_owner;
-    let mut other = Client::of(addresses[2]);
     for n in 0..100 {
         let data = format!("{n}");
         other.set("/through", data.as_bytes());
@@ -85,12 +99,10 @@ fn observes_through_followers(name: &str, engines: [Engine; 4]) {
     client.set("/through", b"by the other one");
     let second = master(&ensemble);
     assert!(second != first && second != 2, "{first}, then {second}");
-    ensemble.servers[first].start();
-    ensemble.wait_serving();
+    restart(&mut ensemble, first, &mut client);
     ensemble.servers[2].kill();
     client.set("/through", b"after the leader's death");
-    ensemble.servers[2].start();
-    ensemble.wait_serving();
+    restart(&mut ensemble, 2, &mut client);
     assert_eq!(client.get("/ephemeral").1.ephemeral_owner, owner);
     assert_eq!(client.expired, 0);
     assert_equal(&ensemble);
