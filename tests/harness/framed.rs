@@ -1,5 +1,6 @@
 //! A client's connection as whole frames, blocking, as every test client of real servers reads and writes it.
 
+use crate::wait::uninterrupted;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl Framed {
                 Err(jute::Error::Short(_)) => {}
                 Err(e) => return Err(io::Error::other(e)),
             }
-            match self.stream.read(&mut buffer)? {
+            match uninterrupted(|| self.stream.read(&mut buffer))? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 n => self.inbound.extend_from_slice(&buffer[..n]),
             }

@@ -1,5 +1,6 @@
 //! Waiting for a state, and settings from the environment.
 
+use std::io;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -50,6 +51,17 @@ pub fn within<T>(time: Duration, mut look: impl FnMut() -> Option<T>) -> Option<
             return None;
         }
         std::thread::sleep((begun.elapsed() / 10).clamp(*REST.start(), *REST.end()));
+    }
+}
+
+/// Repeats a call that a signal has interrupted. The kernel restarts no call on a socket that has a timeout, and the SIGCHLD
+/// of any test's child can reach any thread.
+pub fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match call() {
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
     }
 }
 

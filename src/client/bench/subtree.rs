@@ -63,13 +63,15 @@ impl SetupSession {
                     self.inbound.drain(..used);
                     return Ok(payload);
                 }
-                Err(jute::Error::Short(_)) => match self.stream.read(&mut buffer)? {
-                    0 => {
+                Err(jute::Error::Short(_)) => match self.stream.read(&mut buffer) {
+                    Ok(0) => {
                         let reason =
                             "the server closed the connection (it is not serving, or it has too many)";
                         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason));
                     }
-                    n => self.inbound.extend_from_slice(&buffer[..n]),
+                    Ok(n) => self.inbound.extend_from_slice(&buffer[..n]),
+                    Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+                    Err(e) => return Err(e),
                 },
                 Err(e) => return Err(io::Error::other(e)),
             }

@@ -37,14 +37,26 @@ pub(super) struct Socket {
     until: Instant,
 }
 
+impl Socket {
+    /// Reads or peeks in the time that is left. The kernel does not restart such a call after a signal.
+    fn receive(&self, mut call: impl FnMut(&TcpStream) -> io::Result<usize>) -> io::Result<usize> {
+        loop {
+            let left = self.until.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            self.tcp.set_read_timeout(Some(left))?;
+            match call(&self.tcp) {
+                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+                result => return result,
+            }
+        }
+    }
+}
+
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let left = self.until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        self.tcp.set_read_timeout(Some(left))?;
-        self.tcp.read(buffer)
+        self.receive(|mut tcp| tcp.read(buffer))
     }
 }
 
@@ -67,13 +79,14 @@ impl Connection {
     /// Waits for the first byte, which shows whether the client speaks TLS.
     pub(super) fn open(tcp: TcpStream, https: Option<&Https>) -> io::Result<Connection> {
         tcp.set_write_timeout(Some(WRITE_WAIT))?;
-        tcp.set_read_timeout(Some(HEAD_WAIT))?;
+        let socket = Socket { tcp, until: Instant::now() + HEAD_WAIT };
         let mut first = [0];
         let keys = match https {
-            Some(https) if tcp.peek(&mut first)? == 1 && first == [HANDSHAKE] => Some(&https.keys),
+            Some(https) if socket.receive(|tcp| tcp.peek(&mut first))? == 1 && first == [HANDSHAKE] => {
+                Some(&https.keys)
+            }
             _ => None,
         };
-        let socket = Socket { tcp, until: Instant::now() + HEAD_WAIT };
         let Some(keys) = keys else { return Ok(Connection::Plain(socket)) };
         let tls = keys.accept().map_err(io::Error::other)?;
         Ok(Connection::Encrypted(Box::new(StreamOwned::new(tls, socket))))

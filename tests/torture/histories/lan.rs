@@ -128,7 +128,7 @@ mod tests {
     /// A datagram from place 1 to place 2, or none within a moment.
     fn arrives(from: &UdpSocket, to: &UdpSocket) -> bool {
         from.send_to(b"x", to.local_addr().unwrap()).unwrap();
-        to.recv(&mut [0; 1]).is_ok()
+        harness::wait::uninterrupted(|| to.recv(&mut [0; 1])).is_ok()
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! which holds bytes back, delays them, or is cut after so many of them. Held bytes come later, in order, as
 //! TCP repeats what was lost; connections delayed differently overtake each other.
 
+use harness::wait::uninterrupted;
 use rustix::net::sockopt::set_socket_linger;
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -209,7 +210,7 @@ fn join(door: &Proxy, near: TcpStream, shared: &Arc<Shared>) -> std::io::Result<
 fn pump(mut from: TcpStream, mut to: TcpStream, pipe: &Pipe, over: &AtomicBool) {
     let mut buffer = vec![0; 16 << 10];
     while !over.load(Ordering::SeqCst) {
-        let count = match from.read(&mut buffer) {
+        let count = match uninterrupted(|| from.read(&mut buffer)) {
             Ok(0) => return,
             Ok(n) => n,
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => continue,
@@ -277,7 +278,7 @@ mod tests {
         near.read_exact(&mut word).unwrap();
         assert_eq!(&word, b"back");
         far.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
-        assert_eq!(far.read(&mut word).unwrap_err().kind(), ErrorKind::WouldBlock);
+        assert_eq!(far.read_exact(&mut word).unwrap_err().kind(), ErrorKind::WouldBlock);
         network.heal();
         far.set_read_timeout(None).unwrap();
         far.read_exact(&mut word).unwrap();
