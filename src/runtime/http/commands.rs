@@ -5,7 +5,8 @@
 use super::answer::Answer;
 use super::connection::Https;
 use super::json::{Field, Json, fields};
-use super::server::{Request, Site, start};
+use super::request::Request;
+use super::server::{Site, start};
 use super::web_ui::WebUi;
 use crate::facts;
 use crate::fs_disk::Directories;

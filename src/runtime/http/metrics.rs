@@ -1,7 +1,8 @@
 //! The endpoint `/metrics` for Prometheus.
 
 use super::answer::Answer;
-use super::server::{Request, Site, start};
+use super::request::Request;
+use super::server::{Site, start};
 use crate::facts;
 use crate::fs_disk::Directories;
 use crate::inspector::Inspector;

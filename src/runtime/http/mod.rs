@@ -6,6 +6,7 @@ mod connection;
 mod json;
 mod members;
 mod metrics;
+mod request;
 mod server;
 mod web_ui;
 

@@ -5,10 +5,11 @@
 
 use super::answer::Answer;
 use super::connection::{Connection, Https};
+use super::request::Request;
 use crate::listeners::ListenAddress;
 use crate::logging;
 use std::collections::VecDeque;
-use std::io::{self, Read as _};
+use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -22,45 +23,10 @@ const CROWDED_WAIT: Duration = Duration::from_millis(100);
 /// The shortest time between two connections. Each has one request, so a flood cannot starve the server of CPU.
 const ACCEPT_EVERY: Duration = Duration::from_millis(10);
 const BACKLOG: i32 = 16;
-/// The longest request line with all header fields, in bytes.
-const HEAD_MAX: usize = 8 << 10;
 /// How long to wait before a port that cannot be opened is tried again.
 const LISTEN_RETRY: Duration = Duration::from_secs(5);
 /// The stack of a connection's thread, in bytes. TLS needs most of it.
 const STACK: usize = 512 << 10;
-
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Request {
-    method: String,
-    pub(super) path: String,
-    pub(super) query: String,
-    /// The field `Host`: the name by which the client reached this server.
-    pub(super) host: Option<String>,
-    /// HTTP/1.0 clients read until the connection ends.
-    is_old: bool,
-}
-
-impl Request {
-    /// Parses a request line, and skips all header fields but `Host`.
-    fn parse(head: &str) -> Option<Request> {
-        let mut lines = head.lines();
-        let mut parts = lines.next()?.split(' ');
-        let (method, target, version) = (parts.next()?, parts.next()?, parts.next()?);
-        if !version.starts_with("HTTP/1.") || parts.next().is_some() {
-            return None;
-        }
-        let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let fields = lines.filter_map(|line| line.split_once(':'));
-        let mut hosts = fields.filter(|(name, _)| name.eq_ignore_ascii_case("host"));
-        Some(Request {
-            method: method.to_owned(),
-            path: path.to_owned(),
-            query: query.to_owned(),
-            host: hosts.next().map(|(_, host)| host.trim().to_owned()),
-            is_old: version == "HTTP/1.0",
-        })
-    }
-}
 
 /// Answers GET requests. Fails if the client has gone, or if the hot loop does not answer.
 pub(super) trait Site: Send + Sync + 'static {
@@ -139,25 +105,9 @@ fn accept(listener: &TcpListener, served: &Arc<(impl Site, Option<Https>)>) {
     }
 }
 
-/// Reads the request line and the header fields.
-fn read_request(stream: &mut Connection) -> io::Result<Option<Request>> {
-    let mut head = Vec::new();
-    let mut buffer = [0; 1024];
-    while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-        if head.len() > HEAD_MAX {
-            return Ok(None);
-        }
-        match stream.read(&mut buffer)? {
-            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            n => head.extend_from_slice(&buffer[..n]),
-        }
-    }
-    Ok(Request::parse(&String::from_utf8_lossy(&head)))
-}
-
 fn serve(tcp: TcpStream, site: &impl Site, https: Option<&Https>) -> io::Result<()> {
     let mut stream = Connection::open(tcp, https)?;
-    let request = read_request(&mut stream)?;
+    let request = Request::read(&mut stream)?;
     let lacks_tls = https.is_some_and(|https| https.is_demanded) && matches!(stream, Connection::Plain(_));
     let mut answer = Answer::new(&mut stream, request.as_ref().is_some_and(|r| r.is_old));
     match request {
@@ -178,24 +128,4 @@ fn serve(tcp: TcpStream, site: &impl Site, https: Option<&Https>) -> io::Result<
         },
     }
     answer.finish()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_lines() {
-        let request = |method: &str, path: &str, query: &str, host: Option<&str>| {
-            let host = host.map(str::to_owned);
-            Request { method: method.into(), path: path.into(), query: query.into(), host, is_old: false }
-        };
-        let named = Request::parse("GET /metrics?x=1 HTTP/1.1\r\nAccept: */*\r\nhost: zk1:7000\r\n\r\n");
-        assert_eq!(named, Some(request("GET", "/metrics", "x=1", Some("zk1:7000"))));
-        let old = Request { is_old: true, ..request("HEAD", "/", "", None) };
-        assert_eq!(Request::parse("HEAD / HTTP/1.0"), Some(old));
-        for wrong in ["", "GET", "GET /", "GET / HTTP/2", "GET / a HTTP/1.1", "ruok"] {
-            assert_eq!(Request::parse(wrong), None, "{wrong}");
-        }
-    }
 }
