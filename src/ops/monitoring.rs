@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn alerts_and_dashboard_use_metrics_that_exist() {
         let tables = include_str!("../../docs/reference/metrics.md");
-        let (_, rows) = tables.split_once("\n## Metrics\n").unwrap();
+        let (_, rows) = tables.split_once("\n## Comparison with Apache ZooKeeper\n").unwrap();
         let rows = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
         let has = |name: &str| {
             let plain = ["_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);

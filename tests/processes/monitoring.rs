@@ -126,7 +126,7 @@ fn families(page: &str) -> BTreeMap<String, (String, BTreeSet<String>)> {
 
 /// What the page of tables says of each metric.
 fn documented(page: &str) -> BTreeMap<&str, &str> {
-    let (_, part) = page.split_once("\n## Metrics\n").unwrap();
+    let (_, part) = page.split_once("\n## Comparison with Apache ZooKeeper\n").unwrap();
     let part = part.split("\n## ").next().unwrap();
     let rows = part.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |"));
     let names = rows.flat_map(|row| {
@@ -140,8 +140,11 @@ fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {
     let tables = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/metrics.md");
     let tables = fs::read_to_string(tables).unwrap();
     let documented = documented(&tables);
-    let [ours, theirs] = [ours, theirs].map(|server| families(&metrics(server)));
-    let mut wrong = Vec::new();
+    let pages = [ours, theirs].map(metrics);
+    let helps = pages[0].lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
+    let bare = helps.filter(|(_, help)| !help.ends_with('.'));
+    let mut wrong: Vec<_> = bare.map(|(name, _)| format!("{name}: no help text")).collect();
+    let [ours, theirs] = pages.map(|page| families(&page));
     for (name, (kind, samples)) in theirs.iter().filter(|(name, _)| !name.starts_with("jvm_")) {
         let answer = documented.get(name.as_str()).copied().unwrap_or("not documented");
         match ours.get(name) {
@@ -322,6 +325,8 @@ fn an_admin_server_changes_nothing() {
     assert!(received > Some(130), "{received:?}");
     assert_eq!(ask(server, "gtmk")["tracemask"], 306);
     assert_eq!(get(port, "/none").unwrap().0, 404);
+    assert_eq!(get(port, "http://localhost/commands/ruok").unwrap().0, 200, "as a proxy asks");
+    assert_eq!(request(port, "GET /commands/ruok HTTP/1.0\nHost: localhost").unwrap().0, 200, "bare LF");
     let listed = get(port, "/commands").unwrap().1;
     assert!(listed.contains("<a href=\"/commands/zabstate\">zabstate</a>"), "{listed}");
 }

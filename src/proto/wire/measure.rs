@@ -84,6 +84,12 @@ pub fn mntr(measures: &[Measure]) -> String {
 /// The `Content-Type` of what `prometheus` returns.
 pub const PROMETHEUS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// What a metric means; its name if `metric_help.txt` has no line for it.
+fn help(name: &str) -> &str {
+    let mut lines = include_str!("metric_help.txt").lines();
+    lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap_or(name)
+}
+
 /// The metrics in Prometheus's text format.
 pub fn prometheus(measures: &[Measure]) -> String {
     let mut out = String::new();
@@ -94,7 +100,7 @@ pub fn prometheus(measures: &[Measure]) -> String {
             Value::Counter(_) | Value::Seconds(_) => "counter",
             Value::Summary(_) => "summary",
         };
-        put(&mut out, format_args!("# HELP {name} {name}\n# TYPE {name} {kind}\n"));
+        put(&mut out, format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", help(name)));
         for (sample, value) in samples(name, value) {
             put(&mut out, format_args!("{sample} {value:?}\n"));
         }
@@ -170,12 +176,13 @@ mod tests {
     fn the_page_for_prometheus() {
         let page = prometheus(&all());
         assert!(!page.contains("version"), "{page}");
-        let expected = "# HELP commit_count commit_count\n# TYPE commit_count counter\ncommit_count 7.0\n\
+        let expected = "# HELP commit_count Transactions committed while this server led.\n# TYPE commit_count counter\ncommit_count 7.0\n\
              # HELP quota quota\n# TYPE quota gauge\nquota{key=\"a\\\"b\"} 3.0\n\
-             # HELP readlatency readlatency\n# TYPE readlatency summary\nreadlatency{quantile=\"0.5\"} 1.5\n\
+             # HELP readlatency Milliseconds taken to answer a read.\n# TYPE readlatency summary\nreadlatency{quantile=\"0.5\"} 1.5\n\
              readlatency{quantile=\"0.9\"} 5.0\nreadlatency{quantile=\"0.99\"} NaN\nreadlatency_count 4.0\n\
              readlatency_sum 10.5\n\
-             # HELP fsynctime fsynctime\n# TYPE fsynctime summary\nfsynctime{quantile=\"0.5\"} 1.5\n\
+             # HELP fsynctime Milliseconds taken to write a batch of transactions to the log durably.\n\
+             # TYPE fsynctime summary\nfsynctime{quantile=\"0.5\"} 1.5\n\
              fsynctime_count 4.0\nfsynctime_sum 10.5\n";
         assert!(page.ends_with(expected), "{page}");
     }
