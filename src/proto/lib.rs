@@ -11,6 +11,7 @@ pub mod keyed_map;
 pub mod limits;
 pub mod mutants;
 pub mod prng;
+pub mod text;
 pub mod time;
 pub mod wire;
 pub mod zxid;

@@ -1,0 +1,146 @@
+//! Reads the text files that users write, whatever editor saved them, and writes edits back in the same form.
+//!
+//! A [`Text`] has no byte order mark and ends its lines with `\n`. Bytes of an unknown encoding (a comment in GBK or
+//! Latin-1) become private-use placeholders, which no parser takes for syntax and [`Text::rewrite`] turns back.
+//! Error messages are predicates without the file's name (`is larger than ...`) and never quote its content.
+
+mod encoding;
+mod kind;
+mod suspects;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+
+pub use encoding::{Encoding, latin1, raw_byte};
+pub use kind::Kind;
+pub use suspects::{Suspect, as_meant, suspects};
+
+/// A decoded file, with what is needed to write it back. It has no `Debug`, because it may hold secrets.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Text {
+    text: String,
+    encoding: Encoding,
+    has_bom: bool,
+    /// The original spelling of each `\n` in `text`.
+    line_ends: Vec<LineEnd>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LineEnd {
+    Lf,
+    CrLf,
+    Cr,
+}
+
+impl LineEnd {
+    fn as_str(self) -> &'static str {
+        match self {
+            LineEnd::Lf => "\n",
+            LineEnd::CrLf => "\r\n",
+            LineEnd::Cr => "\r",
+        }
+    }
+}
+
+impl Text {
+    /// Decodes a whole file. Fails only for UTF-32, and for corrupt UTF-16 after a byte order mark.
+    pub fn decode(bytes: &[u8]) -> io::Result<Text> {
+        let (encoding, has_bom) = Encoding::detect(bytes);
+        let body = &bytes[if has_bom { encoding.bom().len() } else { 0 }..];
+        let (encoding, decoded) = match encoding.decode(body) {
+            _ if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") => {
+                return Err(invalid("is encoded in UTF-32; save it as UTF-8"));
+            }
+            Some(decoded) => (encoding, decoded),
+            None if has_bom => {
+                return Err(invalid("starts as UTF-16, but is not UTF-16 throughout; save it as UTF-8"));
+            }
+            None => (Encoding::Utf8, encoding::decode_utf8(bytes)),
+        };
+        let (mut text, mut line_ends) = (String::with_capacity(decoded.len()), Vec::new());
+        let mut rest = decoded.as_str();
+        while let Some(at) = rest.find(['\r', '\n']) {
+            let end = match rest.as_bytes()[at..] {
+                [b'\r', b'\n', ..] => LineEnd::CrLf,
+                [b'\r', ..] => LineEnd::Cr,
+                _ => LineEnd::Lf,
+            };
+            text.push_str(&rest[..at]);
+            text.push('\n');
+            line_ends.push(end);
+            rest = &rest[at + end.as_str().len()..];
+        }
+        text.push_str(rest);
+        Ok(Text { text, encoding, has_bom, line_ends })
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    pub fn into_string(self) -> String {
+        self.text
+    }
+
+    pub fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
+    pub fn has_bom(&self) -> bool {
+        self.has_bom
+    }
+
+    /// The file's bytes after [`Text::as_str`] was changed to `edited`.
+    ///
+    /// Unchanged lines keep their bytes. New and changed lines get the file's encoding and its most frequent line end.
+    pub fn rewrite(&self, edited: &str) -> Vec<u8> {
+        let old: Vec<&str> = self.text.split_inclusive('\n').collect();
+        let new: Vec<&str> = edited.split_inclusive('\n').collect();
+        let head = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
+        let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(|(a, b)| a == b).count();
+        let mut between: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
+        for (at, line) in old.iter().enumerate().take(old.len() - tail).skip(head) {
+            between.entry(*line).or_default().push_back(at);
+        }
+        let count = |end: &LineEnd| self.line_ends.iter().filter(|e| *e == end).count();
+        let usual =
+            [LineEnd::Cr, LineEnd::CrLf, LineEnd::Lf].into_iter().max_by_key(count).unwrap_or(LineEnd::Lf);
+        let mut out = String::with_capacity(edited.len());
+        for (at, line) in new.iter().enumerate() {
+            let origin = match new.len() - at {
+                _ if at < head => Some(at),
+                left if left <= tail => Some(old.len() - left),
+                _ => between.get_mut(line).and_then(VecDeque::pop_front),
+            };
+            let end = origin.and_then(|at| self.line_ends.get(at)).unwrap_or(&usual);
+            match line.strip_suffix('\n') {
+                Some(content) => out.extend([content, end.as_str()]),
+                None => out.push_str(line),
+            }
+        }
+        let bom = if self.has_bom { self.encoding.bom() } else { &[] };
+        [bom, &self.encoding.encode(&out)].concat()
+    }
+
+    /// The line of a secret or password file, with its spaces. Blank lines around it are dropped.
+    /// A file of blank lines gives an empty string.
+    pub fn one_line(&self) -> io::Result<&str> {
+        let mut lines = self.text.split('\n').zip(1..).filter(|(line, _)| !as_meant(line).trim().is_empty());
+        match (lines.next(), lines.next()) {
+            (None, _) => Ok(""),
+            (Some(_), Some((_, number))) => {
+                Err(invalid(&format!("must be one line, but line {number} has text too")))
+            }
+            (Some((line, _)), None) if line.chars().any(|c| raw_byte(c).is_some()) => {
+                Err(invalid("is neither UTF-8 nor UTF-16; save it as UTF-8"))
+            }
+            (Some((line, _)), None) => Ok(line),
+        }
+    }
+}
+
+fn invalid(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message)
+}
