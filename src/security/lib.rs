@@ -20,7 +20,7 @@ use rustls::{CertificateError, ClientConfig, ServerConfig, SupportedProtocolVers
 use std::ops::Range;
 use std::sync::Arc;
 use trust::Trust;
-use zkctl_proto::config::{ClientAuth, Store, StoreKind, TlsSettings, TlsVersion};
+use zkctl_proto::config::{ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};
 
 pub type ReadFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
@@ -104,6 +104,19 @@ pub fn certificates(settings: &TlsSettings, read: ReadFile<'_>) -> Result<(Strin
     let trusted = open(&settings.trust_store, read)?.map(|content| content.trusted);
     let own = own.map(|(chain, _)| chain).unwrap_or_default();
     Ok((to_pem(&own), to_pem(&trusted.unwrap_or_default())))
+}
+
+/// Why the other servers will refuse a server that shows the first certificate in `pem`, and what to do. `hosts` are those of
+/// its `server.N` line. `None` if the certificate names one of them, if host names are not checked, or if there is no certificate.
+pub fn member_name_problem(tls: &Tls, pem: &str, hosts: &[String]) -> Option<String> {
+    if !tls.accepts_servers() || !tls.servers.checks_names || hosts.is_empty() {
+        return None;
+    }
+    let why = check_names(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?, hosts).err()?;
+    Some(format!(
+        "{why}. zkctl checks host names between servers, which several releases of Apache ZooKeeper 3.9 do not: issue a \
+         certificate for this host, or set ssl.quorum.hostnameVerification=false on every server"
+    ))
 }
 
 fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
