@@ -25,7 +25,7 @@ dist:
 
 bench:
 	cargo build --profile dist --locked
-	./benches/versus.py --binary target/dist/zkctl $(BENCH)
+	./benches/versus.py $(BENCH)
 
 # `deploy`, `restart` and `status` beside Ansible and a loop over ssh, on 3 and on 50 hosts of this machine; and migrations beside
 # rolling restarts.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Three zkctl servers and three Apache ZooKeeper servers under the same loads, interleaved, in one run.
 
-    benches/versus.py [--binary target/release/zkctl] [--rounds 5] [--only loads,failover]
+    benches/versus.py [--binary target/dist/zkctl] [--rounds 5] [--only loads,failover]
 
 Apache's jars come from ZK_CLASSPATH (a Java class path, such as '/opt/zookeeper/lib/*'), java from
 JAVA or the PATH; without ZK_CLASSPATH zkctl is measured alone. With `--other PROGRAM` another build of zkctl
@@ -538,7 +538,7 @@ class Versus:
 
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", default=ROOT / "target/release/zkctl")
+    parser.add_argument("--binary", default=ROOT / "target/dist/zkctl")
     parser.add_argument("--other", metavar="PROGRAM", help="another build of zkctl, instead of Apache ZooKeeper")
     parser.add_argument("--loads", default="set,get,create,mixed", help="what to ask for in the loads")
     parser.add_argument("--shapes", default=SHAPES, help="connections x requests in flight of the loads")
