@@ -6,7 +6,7 @@
 //! few a second or too few faults is void, and fails as such.
 //!
 //! `HISTORY_SECONDS` runs rounds over all sizes for so long, `HISTORY_OPS` is the answers of one round,
-//! `HISTORY_SEED` the first seed.
+//! `HISTORY_SEED` the first seed. `HISTORY_VOTERS` keeps the sizes with so many voters.
 
 pub(crate) mod lan;
 mod nemesis;
@@ -360,22 +360,23 @@ fn histories_of_all_sizes_hold_for_long() {
     let time = Duration::from_secs(setting("HISTORY_SECONDS", 600));
     let began = Instant::now();
     let mut prng = Prng::new(setting("HISTORY_SEED", 1));
-    let mut round = 0;
-    while began.elapsed() < time {
-        let (voters, observers, hosts) = [
-            (3, 0, false),
-            (3, 0, true),
-            (5, 0, false),
-            (5, 0, true),
-            (3, 2, false),
-            (3, 2, true),
-            (1, 0, false),
-        ][round % 7];
+    let only = setting("HISTORY_VOTERS", 0) as usize;
+    let sizes = [
+        (3, 0, false),
+        (3, 0, true),
+        (5, 0, false),
+        (5, 0, true),
+        (3, 2, false),
+        (3, 2, true),
+        (1, 0, false),
+    ];
+    let sizes: Vec<_> = sizes.into_iter().filter(|(voters, ..)| only == 0 || *voters == only).collect();
+    assert!(!sizes.is_empty(), "HISTORY_VOTERS must be 1, 3 or 5");
+    for &(voters, observers, hosts) in sizes.iter().cycle().take_while(|_| began.elapsed() < time) {
         let answers = setting("HISTORY_OPS", 100_000);
         let batch = [8, 64, 1, 64][prng.below(4) as usize];
         let answers = if batch == 1 { answers / 10 } else { answers };
         let (seed, clients, faults) = (prng.next_u64() >> 16, prng.between(4, 8), 12);
         run(Plan { voters, observers, seed, answers, faults, clients, batch, hosts });
-        round += 1;
     }
 }
