@@ -8,8 +8,10 @@ mod audit_log;
 mod control_socket;
 mod database;
 mod direct_log;
+mod directories;
 mod facts;
 mod failure;
+mod file_system;
 #[cfg(test)]
 mod fixtures;
 mod fronts;

@@ -12,7 +12,7 @@ use crate::inspector::Inspector;
 use crate::member_files::{MemberFiles, Record};
 use crate::relocation::Relocation;
 use crate::startup::{self, ServeOptions, raise_file_limit};
-use crate::{hot_loop, http, logging, oracle, signals, threads};
+use crate::{directories, hot_loop, http, logging, oracle, signals, threads};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -45,8 +45,8 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailu
     // Wrong certificates are reported before a large database is read.
     let encryption = Encryption::start(&config, &waker)?;
     let https = Https::load(&config)?;
-    let dirs = startup::directories(&config)?;
-    let _locks = startup::lock(&dirs)?;
+    let dirs = directories::create(&config)?;
+    let _locks = directories::lock(&dirs)?;
     record.begin().map_err(|message| ServeFailure::new(exit_code::ERROR, message))?;
     let loading = Instant::now();
     let (recovered, seed) = startup::recover(&config, &dirs)?;

@@ -1,20 +1,17 @@
-//! Prepares a server: reads the configuration, creates and locks the directories, recovers the database, and opens the
-//! ports. Each failure is one message with an exit code.
+//! Prepares a server: reads the configuration and recovers the database.
+//! Each failure is one message with an exit code.
 
 use super::accounts;
 use super::failure::{ServeFailure, exit_code};
 use super::fs_disk::{Directories, FsDisk};
 use super::listeners::{ListenAddress, ListenAddresses, Listeners};
 use super::logging;
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::net::TcpListener;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use zkctl_core::auth::AuthRules;
@@ -26,6 +23,7 @@ use zkctl_core::zab;
 use zkctl_proto::config::{Draft, DynamicFile, KeyedSessions, MyId, SESSION_KEY_MIN, ServerConfig, text_of};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
+use zkctl_proto::text::Kind;
 use zkctl_proto::time::build_date;
 use zkctl_proto::zxid::Zxid;
 
@@ -59,10 +57,14 @@ pub(super) fn find_config(options: &ServeOptions) -> Result<PathBuf> {
     Err(ServeFailure::new(exit_code::CONFIG, message))
 }
 
-pub(super) fn read_text(path: &Path, what: &str) -> Result<String> {
-    fs::read(path).map(text_of).map_err(|e| {
+fn read_bytes(path: &Path, kind: Kind, what: &str) -> Result<Vec<u8>> {
+    File::open(path).and_then(|file| kind.read_bytes(file)).map_err(|e| {
         ServeFailure::new(exit_code::CONFIG, format!("cannot read {what} {}: {e}", path.display()))
     })
+}
+
+pub(super) fn read_text(path: &Path, what: &str) -> Result<String> {
+    read_bytes(path, Kind::ZooCfg, what).map(text_of)
 }
 
 /// Whether a file does not exist. A file that exists and cannot be looked at is not missing.
@@ -70,13 +72,15 @@ fn is_missing(path: &Path) -> bool {
     fs::metadata(path).is_err_and(|e| matches!(e.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory))
 }
 
-/// Reads zoo.cfg, the dynamic file and myid.
+/// Reads zoo.cfg, the dynamic file and myid. Changes nothing.
 pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> {
     tracing::info!("configuration: {}", path.display());
-    let draft =
-        Draft::read(&path.display().to_string(), &read_text(path, "the configuration")?, &options.defines);
+    let bytes = read_bytes(path, Kind::ZooCfg, "the configuration")?;
+    let mut draft = Draft::read(&path.display().to_string(), &text_of(bytes.clone()), &options.defines);
+    let found = draft.find_paths(&bytes, fs::read_dir);
+    found.map_err(|problem| ServeFailure::new(exit_code::DATA_DIR, problem.to_string()))?;
     let my_id = match draft.data_dir().map(|dir| Path::new(dir).join("myid")) {
-        Some(path) if !is_missing(&path) => Some(read_text(&path, "myid")?),
+        Some(path) if !is_missing(&path) => Some(text_of(read_bytes(&path, Kind::MyId, "myid")?)),
         _ => None,
     };
     let dynamic = match draft.dynamic_config_file() {
@@ -107,80 +111,7 @@ pub fn raise_file_limit() {
     }
 }
 
-/// Creates both directories. Fails if `dataDir` holds logs or `dataLogDir` holds snapshots, unless they are the same.
-pub(super) fn directories(config: &ServerConfig) -> Result<Directories> {
-    let base = PathBuf::from(&config.data_dir);
-    let dirs = Directories {
-        data: base.join("version-2"),
-        log: Path::new(&config.data_log_dir).join("version-2"),
-        base,
-    };
-    let refuse = |message: String| Err(ServeFailure::new(exit_code::DATA_DIR, message));
-    for dir in [&dirs.data, &dirs.log] {
-        // All directories in which a new one is created. They must be synced too, so that the new names are durable.
-        let parents: Vec<_> = dir.ancestors().take_while(|d| !d.is_dir()).filter_map(Path::parent).collect();
-        let is_new = !parents.is_empty();
-        if is_new && !config.datadir_autocreate {
-            return refuse(format!("{} is missing, and datadir.autocreate is false", dir.display()));
-        }
-        let made = fs::DirBuilder::new().recursive(true).mode(0o750).create(dir);
-        let sync = |dir: &Path| File::open(dir)?.sync_all();
-        let synced = made
-            .and_then(|()| sync(dir))
-            .and_then(|()| parents.iter().filter(|d| !d.as_os_str().is_empty()).try_for_each(|d| sync(d)));
-        if let Err(e) = synced {
-            return refuse(format!("cannot make {}: {e}; check the path and its owner", dir.display()));
-        }
-    }
-    if dirs.data != dirs.log {
-        for (dir, prefix, other) in [(&dirs.data, "log.", "dataLogDir"), (&dirs.log, "snapshot.", "dataDir")]
-        {
-            if let Some(name) = first_with_prefix(dir, prefix) {
-                return refuse(format!(
-                    "{} holds {name}, which belongs into {other}; dataDir is {} and dataLogDir is {}: move the \
-                     file, or set both back to what they were",
-                    dir.display(),
-                    config.data_dir,
-                    config.data_log_dir
-                ));
-            }
-        }
-    }
-    Ok(dirs)
-}
-
-fn first_with_prefix(dir: &Path, prefix: &str) -> Option<String> {
-    let names = fs::read_dir(dir).ok()?.filter_map(|e| e.ok()?.file_name().into_string().ok());
-    names.filter(|name| name.starts_with(prefix)).min()
-}
-
-/// Locks both directories, so that no second server uses one of them. The locks end when the returned files are closed.
-pub(super) fn lock(dirs: &Directories) -> Result<Vec<File>> {
-    // Both may be the same directory under two names.
-    let real = |dir: &Path| fs::canonicalize(dir).unwrap_or_else(|_| dir.to_owned());
-    BTreeSet::from([real(&dirs.data), real(&dirs.log)]).iter().map(|dir| lock_directory(dir)).collect()
-}
-
-fn lock_directory(dir: &Path) -> Result<File> {
-    let path = dir.join("zkctl.lock");
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(|e| {
-        let message = format!("cannot write {}: {e}; check the owner of the directory", path.display());
-        ServeFailure::new(exit_code::DATA_DIR, message)
-    })?;
-    flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|e| match e {
-        Errno::WOULDBLOCK => {
-            let message = format!("another zkctl server uses {}; stop it first", dir.display());
-            ServeFailure::new(exit_code::IN_USE, message)
-        }
-        _ => ServeFailure::new(exit_code::DATA_DIR, format!("cannot lock {}: {e}", path.display())),
-    })?;
-    Ok(file)
-}
-
 fn recovery_options(config: &ServerConfig, seed: u64) -> RecoveryOptions {
-    if config.db_autocreate == Some(true) {
-        logging::warn("db.autocreate=true: an empty data directory is trusted, even one that was wiped");
-    }
     RecoveryOptions {
         seed,
         extended_types: ExtendedTypes::new(config.extended_types, config.emulate_353_ttl),
@@ -346,7 +277,7 @@ pub(super) fn disk_space_marks(config: &ServerConfig) -> DiskSpaceMarks {
 }
 
 /// How session passwords are made. A file that holds the key must be the server's own.
-fn passwords(config: &ServerConfig) -> Result<Passwords> {
+pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
     let zkctl = &config.zkctl;
     let from_file = |file: &String| {
         let refuse =
@@ -357,11 +288,13 @@ fn passwords(config: &ServerConfig) -> Result<Passwords> {
                 "other users can read or write it; chmod 600 it, and make a new key if they did",
             ));
         }
-        let text = fs::read_to_string(file).map_err(|e| refuse(&e.to_string()))?;
-        if text.trim().len() < SESSION_KEY_MIN {
+        let text =
+            File::open(file).and_then(|file| Kind::Secret.read(file)).map_err(|e| refuse(&e.to_string()))?;
+        let key = text.as_str().trim();
+        if key.len() < SESSION_KEY_MIN {
             return Err(refuse("the key is too short; let `openssl rand -hex 32` make one"));
         }
-        Ok(text.trim().to_owned())
+        Ok(key.to_owned())
     };
     let key = match &zkctl.session_key_file {
         Some(file) => Some(from_file(file)?),
@@ -539,29 +472,6 @@ mod tests {
         let heavy = list(3, 0) + "group.1=1:2:3\nweight.1=3\n";
         assert!(!can_be_repaired(&config(&heavy, "1")), "the others have less weight");
         assert!(can_be_repaired(&config(&heavy, "2")));
-    }
-
-    #[test]
-    fn servers_may_share_neither_directory() {
-        let place = empty_dir("lock");
-        let dirs = |data: &str, log: &str| {
-            let at = |name: &str| place.join(name).join("version-2");
-            let dirs = Directories { base: place.join(data), data: at(data), log: at(log) };
-            [&dirs.data, &dirs.log].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
-            dirs
-        };
-        let first = lock(&dirs("a", "log")).unwrap();
-        for (data, log) in [("a", "a"), ("b", "log"), ("log", "c")] {
-            let refused = lock(&dirs(data, log)).unwrap_err();
-            assert_eq!(refused.code, exit_code::IN_USE, "{}", refused.message);
-        }
-        drop(first);
-        lock(&dirs("b", "log")).unwrap();
-        // Two names of one directory.
-        fs::remove_dir_all(place.join("c")).unwrap();
-        std::os::unix::fs::symlink(place.join("b"), place.join("c")).unwrap();
-        lock(&dirs("b", "c")).unwrap();
-        fs::remove_dir_all(&place).unwrap();
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod observation;
 mod properties;
 mod server;
 mod server_line;
+mod spelling;
 mod throttles;
 mod tls;
 
@@ -37,5 +38,6 @@ pub use server::{
     SyncsMax, Whitelist, ZkctlSettings, my_id_from_text,
 };
 pub use server_line::{HostPort, Member, PeerAddress, Role, is_loopback};
+pub use spelling::escaped;
 pub use throttles::{SessionThrottle, Throttles};
 pub use tls::{CIPHERS, ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};

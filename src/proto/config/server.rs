@@ -348,10 +348,10 @@ pub struct DynamicFile<'a> {
 /// A zoo.cfg that has been parsed, but not yet checked together with `myid` and the dynamic file.
 #[derive(Clone, Debug)]
 pub struct Draft {
-    config: ServerConfig,
+    pub(super) config: ServerConfig,
     properties: Properties,
     errors: Vec<Problem>,
-    warnings: Vec<Problem>,
+    pub(super) warnings: Vec<Problem>,
 }
 
 impl Draft {
