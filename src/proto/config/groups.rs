@@ -35,20 +35,21 @@ pub struct Groups {
 impl Groups {
     /// Parses one `group.G` or `weight.N` entry.
     pub(super) fn read(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let id = |text: &str| text.trim().parse().map_err(|_| format!("`{text}` is no number"));
+        let id = |text: &str| text.trim_ascii().parse().map_err(|_| format!("`{text}` is no number"));
         let (kind, number) = key.split_once('.').ok_or("there is no number after it: group.1, weight.1")?;
         let number = id(number)?;
         match kind {
-            "group" => {
-                for sid in value.split(':') {
+            // Apache ZooKeeper also takes `groups.1` and `weights.1`.
+            _ if kind.starts_with("group") => {
+                for sid in value.trim_end_matches(':').split(':') {
                     if self.group_of.insert(Sid(id(sid)?), number).is_some() {
                         return Err(format!("server {sid} is in several groups"));
                     }
                 }
             }
-            "weight" => {
+            _ if kind.starts_with("weight") => {
                 let weight =
-                    value.trim().parse().map_err(|_| format!("`{value}` is no weight: 0, 1, 2 ..."))?;
+                    value.trim_ascii().parse().map_err(|_| format!("`{value}` is no weight: 0, 1, 2 ..."))?;
                 self.weights.insert(Sid(number), weight);
             }
             _ => return Err("unknown key; write group.N or weight.N".into()),

@@ -7,10 +7,23 @@
 //! };
 //! ```
 //!
+//! A file with which Apache ZooKeeper starts gets Java's values; any other is read as it looks.
+//!
 //! Deliberately absent: which section is for what (`auth`), and reading the file.
 
 use super::error::Problem;
+use super::jaas_tokens::{Token, Tokens};
+use super::java_properties::{Lookup, expand, jaas_path};
+use crate::text::{Encoding, Text, latin1, suspects};
 use std::collections::BTreeMap;
+
+/// Largest number of sections, login modules and options in a file, together. A file with more is refused.
+const ITEMS_MAX: usize = 100_000;
+
+/// Login modules that only carry their options. The last two are Kafka's.
+const PASSWORD_MODULES: [&str; 3] = [".DigestLoginModule", ".PlainLoginModule", ".ScramLoginModule"];
+
+const PROPERTY_FIX: &str = "set it: zkctl serve -D NAME=VALUE";
 
 /// One section of the file: the options of all its login modules.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -21,6 +34,7 @@ pub struct JaasSection {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Jaas {
     sections: BTreeMap<String, Result<JaasSection, Problem>>,
+    warnings: Vec<Problem>,
 }
 
 impl std::fmt::Debug for JaasSection {
@@ -44,152 +58,205 @@ impl JaasSection {
 }
 
 impl Jaas {
-    /// Parses the text of a file. The error names the first line that cannot be understood.
+    /// Parses the text of a file, with no Java properties set. The error names the first line that cannot be understood.
     pub fn parse(file: &str, text: &str) -> Result<Jaas, Problem> {
-        let mut tokens = Tokens { file, rest: text, line: 1 };
-        let mut sections = BTreeMap::new();
-        while let Some(token) = tokens.next()? {
-            let name = tokens.word(Some(token), "the name of a section")?;
-            tokens.symbol('{')?;
-            let section = section(&mut tokens, &name)?;
-            tokens.symbol(';')?;
-            if sections.insert(name.clone(), section).is_some() {
-                return Err(tokens.problem(format!("there are two sections `{name}`")));
-            }
+        Jaas::read(file, text.as_bytes(), &[], &|_| None)
+    }
+
+    /// Parses a file in any encoding. `used` are the sections that the server reads, each with whether it needs that one to
+    /// start; none stands for all. `property` gives the value for a `${name}`.
+    pub fn read(
+        file: &str,
+        bytes: &[u8],
+        used: &[(&str, bool)],
+        property: Lookup<'_>,
+    ) -> Result<Jaas, Problem> {
+        let text = Text::decode(bytes).map_err(|e| Problem::in_file(file, e.to_string()))?;
+        let parse = |text: &str, as_it_looks| {
+            Parser { tokens: Tokens::new(file, text, as_it_looks), used, property, items: 0 }.file()
+        };
+        let utf8 = (text.encoding() == Encoding::Utf8).then(|| String::from_utf8_lossy(bytes));
+        let as_java =
+            utf8.as_ref().map_or(Err(Problem::in_file(file, "it is UTF-16")), |text| parse(text, false));
+        let is_enough = |jaas: &Jaas| {
+            used.iter().all(|(name, is_needed)| !is_needed || jaas.sections.contains_key(*name))
+        };
+        if as_java.as_ref().is_ok_and(is_enough) {
+            return as_java;
         }
-        Ok(Jaas { sections })
+        let mut jaas = parse(&latin1(text.as_str()), true)?;
+        if is_enough(&jaas) {
+            let (line, cause) = match (utf8.as_deref().and_then(|text| suspects(text).next()), as_java) {
+                (Some(suspect), java)
+                    if java.as_ref().err().is_none_or(|error| Some(suspect.line) <= error.line) =>
+                {
+                    (Some(suspect.line), format!("column {} has {suspect}", suspect.column))
+                }
+                (_, Err(error)) => (error.line, error.reason),
+                (_, Ok(_)) => (None, "Java does not find a section".into()),
+            };
+            let reason =
+                format!("zkctl reads the file as it looks, but Apache ZooKeeper cannot use it: {cause}");
+            jaas.warnings.push(Problem { line, ..Problem::in_file(file, reason) });
+        }
+        Ok(jaas)
+    }
+
+    /// The path that [`Logins::jaas_file`](super::Logins::jaas_file) stands for, with each `${name}` replaced.
+    pub fn path(zoo_cfg: &str, jaas_file: &str, property: Lookup<'_>) -> Result<String, Problem> {
+        let problem = |reason: &str| Problem::in_file(zoo_cfg, reason).key("java.security.auth.login.config");
+        let path = expand(jaas_file, property).map_err(|why| problem(why).fix(PROPERTY_FIX))?;
+        if ["http://", "https://", "jar:"].iter().any(|scheme| path.starts_with(scheme)) {
+            return Err(
+                problem("zkctl reads only local files").fix("copy the file to this host, and write its path")
+            );
+        }
+        Ok(jaas_path(&path))
     }
 
     /// The section with this name, if there is one. Fails if it does not use DIGEST-MD5.
     pub fn section(&self, name: &str) -> Result<Option<&JaasSection>, Problem> {
         self.sections.get(name).map(Result::as_ref).transpose().map_err(Clone::clone)
     }
+
+    /// Where the names of sections, and the sections that are used, differ from how they look.
+    pub fn warnings(&self) -> &[Problem] {
+        &self.warnings
+    }
 }
 
-/// Parses a section up to its closing brace. The inner error is about its login modules, and matters only if the section is
-/// used.
-fn section(tokens: &mut Tokens<'_>, name: &str) -> Result<Result<JaasSection, Problem>, Problem> {
-    let mut found = Ok(JaasSection::default());
-    loop {
-        let token = tokens.next()?;
-        if token == Some(Token::Symbol('}')) {
-            return Ok(found);
-        }
-        let module = tokens.word(token, "a login module or `}`")?;
-        if !module.ends_with(".DigestLoginModule") {
-            let reason = match module.contains("Krb5") {
-                true => format!("section {name} uses Kerberos, which zkctl does not support"),
-                false => format!("section {name} names the Java class {module}, which zkctl cannot run"),
-            };
-            let fix = "give each user a password: org.apache.zookeeper.server.auth.DigestLoginModule required user_NAME=\"PASSWORD\";";
-            found = Err(tokens.problem(reason).fix(fix));
-        }
-        let flag = tokens.next()?;
-        tokens.word(flag, "`required`")?;
-        loop {
-            let token = tokens.next()?;
-            if token == Some(Token::Symbol(';')) {
-                break;
+struct Parser<'a> {
+    tokens: Tokens<'a>,
+    used: &'a [(&'a str, bool)],
+    property: Lookup<'a>,
+    items: usize,
+}
+
+impl Parser<'_> {
+    fn file(mut self) -> Result<Jaas, Problem> {
+        self.sections().map_err(|error| self.tokens.open_quote.take().unwrap_or(error))
+    }
+
+    fn is_used(&self, section: &str) -> bool {
+        self.used.is_empty() || self.used.iter().any(|(name, _)| *name == section)
+    }
+
+    fn sections(&mut self) -> Result<Jaas, Problem> {
+        let mut jaas = Jaas::default();
+        while let Some(token) = self.tokens.next()? {
+            let name = self.item(Some(token), "the name of a section")?;
+            jaas.warnings.append(&mut self.tokens.warnings);
+            self.symbol('{')?;
+            let section = self.section(&name)?;
+            self.symbol(';')?;
+            let is_used = self.is_used(&name);
+            jaas.warnings.extend(self.tokens.warnings.drain(..).filter(|_| is_used));
+            if jaas.sections.insert(name.clone(), section).is_some() {
+                return Err(self.tokens.problem(format!("there are two sections `{name}`")));
             }
-            let key = tokens.word(token, "an option or `;`")?;
-            tokens.symbol('=')?;
-            let value = tokens.next()?;
-            let value = tokens.word(value, "a value")?;
-            if let Ok(section) = &mut found {
-                section.options.insert(key, value);
-            }
         }
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Token {
-    /// With or without quotes.
-    Word(String),
-    Symbol(char),
-}
-
-struct Tokens<'a> {
-    file: &'a str,
-    rest: &'a str,
-    line: usize,
-}
-
-impl Tokens<'_> {
-    fn problem(&self, reason: impl Into<String>) -> Problem {
-        Problem::in_file(self.file, reason).at(self.line)
+        Ok(jaas)
     }
 
-    fn skip(&mut self, bytes: usize) {
-        self.line += self.rest[..bytes].matches('\n').count();
-        self.rest = &self.rest[bytes..];
-    }
-
-    fn next(&mut self) -> Result<Option<Token>, Problem> {
+    /// Parses a section up to its closing brace. The inner error matters only if the section is used.
+    fn section(&mut self, name: &str) -> Result<Result<JaasSection, Problem>, Problem> {
+        let (mut options, mut unusable) = (BTreeMap::new(), None);
         loop {
-            self.skip(self.rest.len() - self.rest.trim_start().len());
-            // One slash begins a comment, too.
-            let comment = match self.rest.strip_prefix("/*") {
-                Some(comment) => comment.find("*/").map_or(self.rest.len(), |end| end + 4),
-                None if self.rest.starts_with('/') => self.rest.find('\n').unwrap_or(self.rest.len()),
-                None => break,
-            };
-            self.skip(comment);
-        }
-        let Some(first) = self.rest.chars().next() else { return Ok(None) };
-        if first == '"' || first == '\'' {
-            return self.quoted(first).map(Some);
-        }
-        let is_word = |c: char| c.is_alphanumeric() || "$_-*.".contains(c) || c > '\u{a0}';
-        let length = self.rest.find(|c| !is_word(c)).unwrap_or(self.rest.len());
-        let token = match length {
-            0 => Token::Symbol(first),
-            length => Token::Word(self.rest[..length].into()),
-        };
-        self.skip(length.max(first.len_utf8()));
-        Ok(Some(token))
-    }
-
-    fn quoted(&mut self, quote: char) -> Result<Token, Problem> {
-        let mut word = String::new();
-        let mut chars = self.rest.char_indices().skip(1);
-        while let Some((at, c)) = chars.next() {
-            match c {
-                '\n' => break,
-                '\\' => match chars.next() {
-                    Some((_, 'n')) => word.push('\n'),
-                    Some((_, 't')) => word.push('\t'),
-                    Some((_, other)) => word.push(other),
-                    None => break,
-                },
-                c if c == quote => {
-                    self.skip(at + 1);
-                    if word.contains("${") {
-                        return Err(
-                            self.problem("zkctl has no Java properties to put in the place of ${...}")
-                        );
-                    }
-                    return Ok(Token::Word(word));
+            let token = self.tokens.next()?;
+            if token == Some(Token::Symbol('}')) {
+                return Ok(unusable.map_or(Ok(JaasSection { options }), Err));
+            }
+            let module = self.item(token, "a login module or `}`")?;
+            if !self.tokens.as_it_looks && self.is_used(name) && suspects(&module).next().is_some() {
+                return Err(self.tokens.problem("Java finds no such login module"));
+            }
+            unusable = unusable.or_else(|| self.refusal_of(name, &module));
+            self.flag()?;
+            for (key, value) in self.options(&mut unusable)? {
+                // Apache ZooKeeper authenticates with the credentials of the first module.
+                if key.starts_with("user_") || !options.contains_key(&key) {
+                    options.insert(key, value);
                 }
-                c => word.push(c),
             }
         }
-        Err(self.problem("a quotation mark is not closed on its line"))
+    }
+
+    fn refusal_of(&self, section: &str, module: &str) -> Option<Problem> {
+        let reason = match module.contains("Krb5") {
+            _ if PASSWORD_MODULES.iter().any(|known| module.ends_with(known)) => return None,
+            true => format!("section {section} uses Kerberos, which zkctl does not support"),
+            false => format!("section {section} names the Java class {module}, which zkctl cannot run"),
+        };
+        let fix = "give each user a password: org.apache.zookeeper.server.auth.DigestLoginModule required user_NAME=\"PASSWORD\";";
+        Some(self.tokens.problem(reason).fix(fix))
+    }
+
+    fn flag(&mut self) -> Result<(), Problem> {
+        let token = self.tokens.next()?;
+        let flag = self.word(token, "`required`")?.to_ascii_lowercase();
+        if self.tokens.as_it_looks
+            || ["required", "requisite", "sufficient", "optional"].contains(&flag.as_str())
+        {
+            return Ok(());
+        }
+        Err(self.tokens.problem("`required` is expected after the login module"))
+    }
+
+    /// Parses the options of a module up to their semicolon. A credential that cannot be expanded makes the section `unusable`.
+    fn options(&mut self, unusable: &mut Option<Problem>) -> Result<BTreeMap<String, String>, Problem> {
+        let mut options = BTreeMap::new();
+        loop {
+            let token = self.tokens.next()?;
+            if token == Some(Token::Symbol(';')) {
+                return Ok(options);
+            }
+            let key = self.item(token, "an option or `;`")?;
+            self.symbol('=')?;
+            let token = self.tokens.next()?;
+            let value = self.word(token, "a value")?;
+            if !key.starts_with("user_") && key != "username" && key != "password" {
+                continue;
+            }
+            match expand(&value, self.property) {
+                Ok(value) => {
+                    options.insert(key, value);
+                }
+                Err(why) => {
+                    unusable.get_or_insert_with(|| self.tokens.problem(why).key(&key).fix(PROPERTY_FIX));
+                }
+            }
+        }
+    }
+
+    /// A word that starts a section, a module or an option.
+    fn item(&mut self, token: Option<Token>, expected: &str) -> Result<String, Problem> {
+        self.items += 1;
+        if self.items > ITEMS_MAX {
+            let reason = format!("the file has more than {ITEMS_MAX} sections, modules and options");
+            return Err(self.tokens.problem(reason).fix("check that it is the right file"));
+        }
+        self.word(token, expected)
     }
 
     /// The text of a token that must be a word.
     fn word(&self, token: Option<Token>, expected: &str) -> Result<String, Problem> {
+        let problem = |reason: String| self.tokens.problem(reason);
         match token {
             Some(Token::Word(word)) => Ok(word),
-            Some(Token::Symbol(found)) => Err(self.problem(format!("{expected} is expected, not `{found}`"))),
-            None => Err(self.problem(format!("the file ends where {expected} is expected"))),
+            Some(Token::Symbol(found @ ('{' | '}' | ';' | '='))) => {
+                Err(problem(format!("{expected} is expected, not `{found}`")))
+            }
+            // It may be part of a password.
+            Some(Token::Symbol(_)) => Err(problem(format!("{expected} is expected, not punctuation"))
+                .fix("put values in double quotes, separate options by spaces, and start comments with //")),
+            None => Err(problem(format!("the file ends where {expected} is expected"))),
         }
     }
 
     fn symbol(&mut self, symbol: char) -> Result<(), Problem> {
-        match self.next()? {
+        match self.tokens.next()? {
             Some(Token::Symbol(found)) if found == symbol => Ok(()),
-            _ => Err(self.problem(format!("`{symbol}` is missing"))),
+            _ => Err(self.tokens.problem(format!("`{symbol}` is missing"))),
         }
     }
 }
@@ -240,8 +307,8 @@ mod tests {
             ("Server {\n M required a=b; }", 2, "`;` is missing"),
             ("Server {", 1, "the file ends"),
             ("A {};\nA {};", 2, "two sections"),
-            ("A {\nM required a=\"${x}\";};", 2, "Java properties"),
-            ("# comment", 1, "not `#`"),
+            ("A {\nM required a=p@ss;};", 2, "not punctuation"),
+            ("A {\nM required a=p#ss\n;};", 2, "needs double quotes"),
         ] {
             let refused = Jaas::parse("jaas.conf", text).unwrap_err();
             assert_eq!(refused.line, Some(line), "{text}: {refused}");

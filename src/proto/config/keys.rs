@@ -4,6 +4,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::appearance;
 use super::defaults::{ABSENT, DEFAULTS, FOUR_LETTER_WORDS, KNOWN, WITHOUT_EFFECT, listed};
 use super::error::Problem;
 use super::logins;
@@ -90,6 +91,8 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     if members::is_membership_key(s.key) {
         return;
     }
+    // `client.portUnification` and `client.certReload`.
+    s.is_property = s.key.starts_with("client.");
     if zkctl_key(&mut c.zkctl, s) || file_key(c, s) || c.tls.apply(s) {
         return;
     }
@@ -155,18 +158,20 @@ fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "secureClientPort" => s.int(&mut c.secure_client.get_or_insert_default().port, 0..=65535, PORT),
         "secureClientPortAddress" => c.secure_client.get_or_insert_default().address = s.bind_address(),
         "clientPortListenBacklog" => {
-            c.listen_backlog = s.number(-1..=65535, "a queue length").filter(|n| *n > 0)
+            c.listen_backlog = s.number(ANY_INT, "a queue length").filter(|n| *n > 0)
         }
         "tickTime" => s.int(&mut c.tick_ms, 1..=3_600_000, "milliseconds, commonly 2000"),
-        "initLimit" => s.int(&mut c.init_limit, 1..=1_000_000, "ticks, commonly 10"),
-        "syncLimit" => s.int(&mut c.sync_limit, 1..=1_000_000, "ticks, commonly 5"),
-        "connectToLearnerMasterLimit" => s.int(&mut c.connect_limit, 0..=1_000_000, "ticks"),
-        "minSessionTimeout" if s.value == "0" => c.min_session_ms = 1,
+        "initLimit" => s.int(&mut c.init_limit, 0..=1_000_000, "ticks, commonly 10"),
+        "syncLimit" => s.int(&mut c.sync_limit, 0..=1_000_000, "ticks, commonly 5"),
+        "connectToLearnerMasterLimit" => c.connect_limit = s.positive(1_000_000, "ticks").unwrap_or(0),
+        "minSessionTimeout" if s.value.parse().is_ok_and(|ms: i32| ms == 0 || ms < -1) => {
+            c.min_session_ms = 1
+        }
         "minSessionTimeout" => s.session(&mut c.min_session_ms),
         "maxSessionTimeout" => s.session(&mut c.max_session_ms),
         "maxClientCnxns" => c.max_client_cnxns = s.limit().unwrap_or(c.max_client_cnxns),
         "autopurge.snapRetainCount" => {
-            if let Some(n) = s.number::<i32>(i32::MIN.into()..=i32::MAX.into(), "a number, at least 3") {
+            if let Some(n) = s.number::<i32>(ANY_INT, "a number, at least 3") {
                 let least = DEFAULTS.snap_retain_count;
                 c.autopurge.retain = u32::try_from(n).unwrap_or(0).max(least);
                 if c.autopurge.retain != n as u32 {
@@ -175,7 +180,7 @@ fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
             }
         }
         "autopurge.purgeInterval" => s.purge_interval(&mut c.autopurge.interval_ms),
-        "electionAlg" if s.value == "3" => {}
+        "electionAlg" if s.value.parse() == Ok(3) => {}
         "electionAlg" => s.error("only election algorithm 3 exists", Some("remove the line".into())),
         "peerType" => match Role::parse(s.value) {
             Some(role) => c.peer_type = Some(role),
@@ -183,7 +188,7 @@ fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
                 s.error(&format!("`{}` is no role", s.value), Some("write participant or observer".into()))
             }
         },
-        "observerMasterPort" => c.observer_master_port = s.number(0..=65535, PORT).filter(|port| *port > 0),
+        "observerMasterPort" => c.observer_master_port = s.positive(65535, PORT),
         "standaloneEnabled" => s.bool(&mut c.standalone_enabled),
         "reconfigEnabled" => s.bool(&mut c.reconfig_enabled),
         "localSessionsEnabled" => s.bool(&mut c.local_sessions),
@@ -212,7 +217,7 @@ fn peer_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
 fn auth_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
         "skipACL" => {
-            c.skip_acl = s.value == "yes";
+            c.skip_acl = s.is_exactly("yes", ["no", "false"]);
             if c.skip_acl {
                 s.warn("no ACL is checked: every client may do everything", None);
             }
@@ -244,7 +249,7 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
             }
         }
         "forceSync" => {
-            c.force_sync = s.value != "no";
+            c.force_sync = !s.is_exactly("no", ["yes", "true"]);
             if !c.force_sync {
                 s.warn(
                     "an acknowledged write can be lost at a power cut",
@@ -293,7 +298,7 @@ fn property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "electionPortBindRetry" => {
             c.election_bind_retry = s.number(FROM_0, "a number of attempts, 0 for no limit")
         }
-        "leaderServes" => c.leader_serves = s.value != "no",
+        "leaderServes" => c.leader_serves = !s.is_exactly("no", ["yes", "true"]),
         "leader.maxConcurrentDiffSyncs" => s.int(&mut c.syncs_max.diff, FROM_1, "learners"),
         "leader.maxConcurrentSnapSyncs" => s.int(&mut c.syncs_max.snap, FROM_1, "learners"),
         "tcpKeepAlive" | "clientTcpKeepAlive" => s.always_on("the system always probes idle connections"),
@@ -336,6 +341,9 @@ pub const SESSION_KEY_MIN: usize = 16;
 /// The values of a Java `int` from 0 on, and from 1 on.
 pub(super) const FROM_0: RangeInclusive<i64> = 0..=i32::MAX as i64;
 pub(super) const FROM_1: RangeInclusive<i64> = 1..=i32::MAX as i64;
+const ANY_INT: RangeInclusive<i64> = i32::MIN as i64..=i32::MAX as i64;
+/// Properties that Apache ZooKeeper reads as decimal numbers, also after a leading zero.
+const DECIMAL: [&str; 2] = ["preAllocSize", "cnxTimeout"];
 const PORT: &str = "a port between 1 and 65535";
 const FREE_MB: &str = "free MB, 0 for never";
 const SILENCE_MS: &str = "a number of milliseconds above 0, or remove the line to turn it off";
@@ -356,20 +364,10 @@ impl Setting<'_> {
         self.warnings.push(problem);
     }
 
-    /// The part of the value before `#` or `!`, if there is one: a properties file cannot have a comment after a value.
-    fn before_comment(&self) -> Option<&str> {
-        self.value.split_once(['#', '!']).map(|(before, _)| before.trim())
-    }
-
     /// Reports a value that cannot be used: an error, or a warning if Apache ZooKeeper ignores such values too.
     pub(super) fn refuse(&mut self, expected: &str) {
-        let (mut reason, fix) = match self.before_comment() {
-            Some(before) => (
-                format!("`{}` is no value: a comment cannot follow one on its line", self.value),
-                format!("put the comment on a line of its own and write {}={before}", self.key),
-            ),
-            None => (format!("`{}` is not valid", self.value), format!("write {expected}")),
-        };
+        let (mut reason, fix) = appearance::trailing_comment(self.key, self.value)
+            .unwrap_or_else(|| (format!("`{}` is not valid", self.value), format!("write {expected}")));
         if self.is_property {
             reason += ", so the line has no effect";
             self.warn(&reason, Some(fix));
@@ -383,7 +381,16 @@ impl Setting<'_> {
         range: RangeInclusive<i64>,
         expected: &str,
     ) -> Option<T> {
-        let parsed = if self.is_property { decode(self.value) } else { self.value.parse().ok() };
+        let decimal = self.value.parse::<i64>().ok();
+        let parsed = match self.is_property {
+            true => decimal.filter(|_| DECIMAL.contains(&self.key)).or_else(|| decode(self.value)),
+            false => decimal,
+        };
+        if let Some(octal) = parsed.filter(|n| decimal.is_some_and(|decimal| decimal != *n)) {
+            let reason =
+                format!("`{}` is {octal}, since Java reads a number after a leading 0 as octal", self.value);
+            self.warn(&reason, Some("remove the leading zeros".into()));
+        }
         let value = parsed.filter(|n| range.contains(n)).and_then(|n| T::try_from(n).ok());
         if value.is_none() {
             self.refuse(expected);
@@ -397,6 +404,21 @@ impl Setting<'_> {
         }
     }
 
+    /// Parses a number up to `max`. 0 and negative numbers mean that the key is not set.
+    fn positive<T: TryFrom<i64>>(&mut self, max: i64, expected: &str) -> Option<T> {
+        self.number::<i64>(*ANY_INT.start()..=max, expected).filter(|n| *n > 0)?.try_into().ok()
+    }
+
+    /// Parses a switch that only one `word` flips. Warns of other values, unless they are a spelling of the `default`.
+    fn is_exactly(&mut self, word: &str, default: [&str; 2]) -> bool {
+        if self.value != word && !default.iter().any(|same| same.eq_ignore_ascii_case(self.value)) {
+            let reason =
+                format!("`{}` has no effect: only `{word}` counts, as in Apache ZooKeeper", self.value);
+            self.warn(&reason, Some(format!("write `{word}` if you mean that, or remove the setting")));
+        }
+        self.value == word
+    }
+
     /// Parses a session timeout in milliseconds. -1 keeps the default, which is a number of ticks.
     fn session(&mut self, into: &mut u32) {
         match self.number::<i32>(-1..=i32::MAX.into(), "milliseconds, or -1 for the default") {
@@ -408,8 +430,7 @@ impl Setting<'_> {
 
     /// Parses a largest number of connections. 0 and negative numbers mean no limit, and give 0.
     fn limit(&mut self) -> Option<u32> {
-        let n =
-            self.number::<i32>(i32::MIN.into()..=i32::MAX.into(), "a number of connections, 0 for no limit")?;
+        let n = self.number::<i32>(ANY_INT, "a number of connections, 0 for no limit")?;
         Some(u32::try_from(n).unwrap_or(0))
     }
 
@@ -452,10 +473,14 @@ impl Setting<'_> {
         *into = self.bool_or(*into);
     }
 
-    /// Parses a switch. One that is not valid is reported, and counts as `default`.
+    /// Parses a switch. One that is not valid is reported. As a property it is false, as in Java; else it counts as `default`.
     pub(super) fn bool_or(&mut self, default: bool) -> bool {
         let parsed: Option<bool> = self.value.to_ascii_lowercase().parse().ok();
-        if parsed.is_none() {
+        if parsed.is_none() && self.is_property && default {
+            let reason = format!("`{}` counts as false, as in Apache ZooKeeper", self.value);
+            self.warn(&reason, Some("write true or false".into()));
+            return false;
+        } else if parsed.is_none() {
             self.refuse("true or false");
         }
         parsed.unwrap_or(default)
@@ -464,20 +489,27 @@ impl Setting<'_> {
     pub(super) fn path(&mut self) -> String {
         if self.value.is_empty() {
             self.refuse("a path");
-        } else if self.value.contains(" #") {
-            let fix = "put the comment on a line of its own, if it is one";
-            self.warn(&format!("`{}` is taken as a path, `#` and all", self.value), Some(fix.into()));
         }
         self.value.into()
     }
 
     fn bind_address(&mut self) -> Option<String> {
+        if self.value.is_empty() {
+            let fix = "write an address, or remove the line to listen on all addresses";
+            self.warn("is empty, which means 127.0.0.1, as in Apache ZooKeeper", Some(fix.into()));
+            return Some("127.0.0.1".into());
+        }
+        if self.value.contains(|c: char| !c.is_ascii_alphanumeric() && !".-_:%[]".contains(c))
+            || self.value.matches(':').count() == 1
+        {
+            self.refuse("one host name or IP address, without a port");
+        }
         let bare = self.value.strip_prefix('[').and_then(|v| v.strip_suffix(']')).unwrap_or(self.value);
         (bare != "0.0.0.0" && bare != "::" && !bare.is_empty()).then(|| bare.to_owned())
     }
 
     fn whitelist(&mut self) -> Whitelist {
-        let words = self.value.split(',').map(str::trim).filter(|w| !w.is_empty());
+        let words = self.value.split(',').map(str::trim_ascii).filter(|w| !w.is_empty());
         let (all, words): (Vec<&str>, Vec<&str>) = words.partition(|w| *w == "*");
         for word in &words {
             if !FOUR_LETTER_WORDS.contains(word) {
@@ -503,7 +535,7 @@ impl Setting<'_> {
             "d" => Some(24 * HOUR),
             _ => None,
         };
-        match (digits.trim().parse::<i32>(), unit) {
+        match (digits.trim_ascii().parse::<i32>(), unit) {
             (Ok(n), Some(unit)) => *into = u64::try_from(n).unwrap_or(0) * unit,
             _ => self.refuse("a number of hours, 0 for never"),
         }

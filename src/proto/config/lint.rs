@@ -29,13 +29,22 @@ pub struct LintReport {
 }
 
 pub fn lint(inputs: &[LintInput]) -> LintReport {
+    lint_with(inputs, &[])
+}
+
+/// Like [`lint`], for servers that get these properties on the command line.
+pub fn lint_with(inputs: &[LintInput], defines: &[(String, String)]) -> LintReport {
     let mut report = LintReport::default();
     let mut good: Vec<ServerConfig> = Vec::new();
     for input in inputs {
         let my_id = input.my_id.as_deref().map_or(MyId::Unchecked, MyId::Text);
         let dynamic = input.dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
-        match Draft::read(&input.file, &input.text, &[]).finish(my_id, dynamic) {
+        match Draft::read(&input.file, &input.text, defines).finish(my_id, dynamic) {
             Ok((config, warnings)) => {
+                if !config.names_client_port() {
+                    let problem = Problem::in_file(&config.file, "is not set, so no client can connect");
+                    report.errors.push(problem.key("clientPort").fix("add a line clientPort=2181"));
+                }
                 report.warnings.extend(warnings);
                 good.push(config);
             }

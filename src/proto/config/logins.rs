@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::java_properties;
 use super::keys::Setting;
 
 /// How the id of a `digest` ACL is made from a password. These are the algorithms of Java.
@@ -70,7 +71,7 @@ pub struct Logins {
     pub schemes: Vec<String>,
     /// `DigestAuthenticationProvider.digestAlg`.
     pub digest_algorithm: DigestAlgorithm,
-    /// `java.security.auth.login.config`.
+    /// `java.security.auth.login.config`, as a path. It may hold `${property}`.
     pub jaas_file: Option<String>,
     /// `sasl.serverconfig`: the section of that file with the users. `None`: `Server`, if there is one.
     pub jaas_section: Option<String>,
@@ -99,7 +100,7 @@ const PROVIDERS: &str = "org.apache.zookeeper.server.auth.";
 pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
     let text = || Some(s.value.to_owned());
     match s.key {
-        "java.security.auth.login.config" => l.jaas_file = text(),
+        "java.security.auth.login.config" => l.jaas_file = Some(java_properties::jaas_path(s.value)),
         "sasl.serverconfig" => l.jaas_section = text(),
         "letAnySaslUserDoX" => l.any_user = text(),
         "SASLAuthenticationProvider.superPassword" => l.super_password = text(),

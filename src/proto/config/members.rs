@@ -1,8 +1,9 @@
 //! The member list of an ensemble, and the text form in which servers store and exchange it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::appearance::{self, Reading};
 use super::error::Problem;
 use super::groups::{Groups, is_quorum, weights_of};
 use super::properties::Properties;
@@ -30,9 +31,12 @@ impl MemberList {
     /// Parses the text of a dynamic file, or one received from a peer: lines `server.N=...`, and optionally `group.G=...`,
     /// `weight.N=...` and `version=<hexadecimal>`.
     pub fn from_dynamic_text(file: &str, text: &str) -> Result<MemberList, Vec<Problem>> {
-        let properties = Properties::parse(file, text).map_err(|e| vec![e])?;
+        MemberList::from_dynamic(file, &read_dynamic(file, text).map_err(|e| vec![e])?.properties)
+    }
+
+    pub(super) fn from_dynamic(file: &str, properties: &Properties) -> Result<MemberList, Vec<Problem>> {
         let mut errors = Vec::new();
-        let mut list = MemberList::from_properties(file, &properties, &mut errors);
+        let mut list = MemberList::from_properties(file, properties, &mut errors);
         for entry in &properties.entries {
             let problem = |reason: &str| Problem::in_file(file, reason).at(entry.line).key(&entry.key);
             if entry.key == "version" {
@@ -54,16 +58,21 @@ impl MemberList {
         properties: &Properties,
         errors: &mut Vec<Problem>,
     ) -> MemberList {
-        let mut list = MemberList::default();
-        for entry in &properties.entries {
+        let (mut list, mut ids) = (MemberList::default(), BTreeSet::new());
+        let errors_before = errors.len();
+        for entry in properties.entries.iter().filter(|entry| is_membership_key(&entry.key)) {
             let problem = |reason: String| Problem::in_file(file, reason).at(entry.line).key(&entry.key);
+            if let Some((reason, fix)) = appearance::trailing_comment(&entry.key, &entry.value) {
+                errors.push(problem(reason).fix(fix));
+                continue;
+            }
             if entry.key.starts_with("group") || entry.key.starts_with("weight") {
                 let read = list.groups.get_or_insert_default().read(&entry.key, &entry.value);
                 errors.extend(read.err().map(problem));
                 continue;
             }
             let Some(id) = entry.key.strip_prefix("server.") else { continue };
-            let Ok(id) = id.trim().parse::<i64>() else {
+            let Ok(id) = id.trim_ascii().parse::<i64>() else {
                 errors.push(problem(format!("`{id}` is no server id")).fix(format!(
                     "replace `{id}` by the server's id, the number in its myid file: server.3={}",
                     entry.value
@@ -71,7 +80,7 @@ impl MemberList {
                 continue;
             };
             match Member::parse(Sid(id), &entry.value) {
-                Ok(member) if list.get(member.sid).is_some() => {
+                Ok(member) if !ids.insert(member.sid) => {
                     errors.push(problem(format!("server {id} is listed twice under different spellings")));
                 }
                 Ok(member) => list.members.push(member),
@@ -80,7 +89,8 @@ impl MemberList {
         }
         list.members.sort_by_key(|m| m.sid);
         let voters: Vec<Sid> = list.voters().map(|m| m.sid).collect();
-        if let Some(Err(reason)) = list.groups.as_mut().map(|groups| groups.complete(voters.into_iter())) {
+        let groups = list.groups.as_mut().filter(|_| errors.len() == errors_before);
+        if let Some(Err(reason)) = groups.map(|groups| groups.complete(voters.into_iter())) {
             errors.push(Problem::in_file(file, reason));
         }
         list
@@ -151,6 +161,11 @@ impl MemberList {
         let _ = write!(out, "version={:x}", self.version);
         out
     }
+}
+
+/// Reads the entries of a dynamic file.
+pub(super) fn read_dynamic(file: &str, text: &str) -> Result<Reading, Problem> {
+    appearance::read(file, text, |reading| MemberList::from_dynamic(file, &reading.properties).is_ok())
 }
 
 /// The fewest failures that cost a group the majority of its weight: those of its heaviest servers.

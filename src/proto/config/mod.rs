@@ -3,10 +3,13 @@
 //! Deliberately absent: reading files (callers pass their texts), resolving host names, and writing zoo.cfg
 //! (`ops::render`).
 
+mod appearance;
 mod defaults;
 mod error;
 mod groups;
 mod jaas;
+mod jaas_tokens;
+mod java_properties;
 mod keys;
 pub mod lint;
 mod logins;
@@ -21,6 +24,8 @@ mod throttles;
 mod tls;
 
 #[cfg(test)]
+mod as_saved_tests;
+#[cfg(test)]
 mod tests;
 
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
@@ -32,7 +37,7 @@ pub use logins::{DigestAlgorithm, Logins, PeerLoginSettings};
 pub use members::{MemberList, names_members, version_of_file_name};
 pub use nearest::nearest;
 pub use observation::Observation;
-pub use properties::{Entry, Properties, text_of, without};
+pub use properties::{Entry, Properties, bytes_like, text_of, without};
 pub use server::{
     Autopurge, ClientAddress, ContainerSettings, Draft, DynamicFile, KeyedSessions, MyId, ServerConfig,
     SyncsMax, Whitelist, ZkctlSettings, my_id_from_text,

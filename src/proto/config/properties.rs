@@ -3,7 +3,15 @@
 //! If a key occurs more than once, the last entry holds; the earlier ones are kept so that callers can report them.
 //! Deliberately absent: what a key means.
 
+use std::collections::BTreeMap;
+
 use super::error::Problem;
+use crate::text::{Encoding, as_meant};
+
+/// Largest number of entries in a file. A file with more is refused.
+const ENTRIES_MAX: usize = 10_000;
+/// Largest size of an entry with its continuation lines. A file with a longer one is refused.
+const ENTRY_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -23,45 +31,92 @@ pub struct Properties {
     pub replaced: Vec<(Entry, usize)>,
 }
 
-/// Decodes a configuration file as UTF-8, or as Latin-1 if it is not valid UTF-8. Java reads properties as Latin-1.
+/// Decodes a configuration file: as UTF-16 if it is that, else as UTF-8, else as Latin-1, in which Java reads properties.
+///
+/// Line ends stay. So does the byte order mark of UTF-8, which Java takes for a part of the first key.
 pub fn text_of(bytes: Vec<u8>) -> String {
-    String::from_utf8(bytes).unwrap_or_else(|e| e.into_bytes().into_iter().map(char::from).collect())
+    let (encoding, bom, body) = split_bom(&bytes);
+    if encoding != Encoding::Utf8
+        && let Some(text) = encoding.decode(body)
+    {
+        return text;
+    }
+    let (mark, body) =
+        if encoding == Encoding::Utf8 && !bom.is_empty() { ("\u{feff}", body) } else { ("", &bytes[..]) };
+    match std::str::from_utf8(body) {
+        Ok(text) => [mark, text].concat(),
+        Err(_) => mark.chars().chain(body.iter().copied().map(char::from)).collect(),
+    }
+}
+
+/// The inverse of [`text_of`]: encodes `text`, an edit of the file `old`, as that file is encoded.
+pub fn bytes_like(old: &[u8], text: &str) -> Vec<u8> {
+    let (encoding, bom, body) = split_bom(old);
+    if encoding != Encoding::Utf8 && encoding.decode(body).is_some() {
+        return [bom, &encoding.encode(text)].concat();
+    }
+    if std::str::from_utf8(old).is_ok() {
+        return text.into();
+    }
+    let (mark, rest) = text.split_at(text.len() - text.trim_start_matches('\u{feff}').len());
+    let mut bytes = Vec::from(mark);
+    for unit in rest.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) => bytes.push(byte),
+            Err(_) => bytes.extend(format!("\\u{unit:04x}").bytes()),
+        }
+    }
+    bytes
+}
+
+fn split_bom(bytes: &[u8]) -> (Encoding, &[u8], &[u8]) {
+    let (encoding, has_bom) = Encoding::detect(bytes);
+    let (bom, body) = bytes.split_at(if has_bom { encoding.bom().len() } else { 0 });
+    (encoding, bom, body)
 }
 
 impl Properties {
-    /// Parses `text`. The only possible error is an incomplete `\u` escape.
+    /// Parses `text`. Fails for an incomplete `\u` escape, and for too many or too long entries.
     pub fn parse(file: &str, text: &str) -> Result<Properties, Problem> {
-        let mut out = Properties::default();
-        for (line, logical) in logical_lines(text) {
-            let (key, value) = split(&logical);
-            let entry = Entry {
-                key: unescape(key).map_err(|e| malformed(file, line, e))?.trim().to_owned(),
-                value: unescape(value).map_err(|e| malformed(file, line, e))?.trim().to_owned(),
-                line,
-            };
-            if let Some(at) = out.entries.iter().position(|e| e.key == entry.key) {
-                let lost = out.entries.remove(at);
-                out.replaced.push((lost, line));
-            }
-            out.entries.push(entry);
+        let entries =
+            logical_lines(file, text)?.iter().map(|line| line.entry(file)).collect::<Result<_, _>>()?;
+        Ok(Properties::of(entries))
+    }
+
+    pub(super) fn of(all: Vec<Entry>) -> Properties {
+        let mut latest: BTreeMap<String, Entry> = BTreeMap::new();
+        let mut replaced = Vec::new();
+        for entry in all {
+            let line = entry.line;
+            replaced.extend(latest.insert(entry.key.clone(), entry).map(|lost| (lost, line)));
         }
-        Ok(out)
+        let mut entries: Vec<Entry> = latest.into_values().collect();
+        entries.sort_by_key(|entry| entry.line);
+        Properties { entries, replaced }
     }
 
     pub fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.iter().find(|e| e.key == key)
     }
+
+    /// The line number of each key.
+    pub(super) fn lines(&self) -> BTreeMap<String, usize> {
+        self.entries.iter().map(|entry| (entry.key.clone(), entry.line)).collect()
+    }
 }
 
-/// The text of a properties file without the entries whose keys `drops` names. Everything else stays as it is.
+/// The text of a properties file without the entries whose keys `drops` names, or look like those. Everything else stays
+/// as it is.
 pub fn without(text: &str, drops: impl Fn(&str) -> bool) -> String {
     let mut out = String::new();
     let (mut is_dropped, mut goes_on) = (false, false);
-    for natural in text.split_inclusive('\n') {
-        let line = natural.trim_end_matches(['\r', '\n']).trim_start_matches(is_blank);
+    for natural in natural_lines(text) {
+        let line = content(natural);
         let is_entry = goes_on || !line.starts_with(['#', '!']);
         if !goes_on {
-            is_dropped = is_entry && unescape(split(line).0).is_ok_and(|key| drops(key.trim()));
+            let seen = as_meant(line);
+            let key = unescape(split(seen.trim_start()).0);
+            is_dropped = is_entry && key.is_ok_and(|key| drops(java_trim(&key)));
         }
         goes_on = is_entry && continues(line);
         if !is_dropped {
@@ -69,6 +124,36 @@ pub fn without(text: &str, drops: impl Fn(&str) -> bool) -> String {
         }
     }
     out
+}
+
+/// The line of an entry, with its continuation lines.
+pub(super) struct Line<'a> {
+    /// Counted from 1.
+    pub(super) number: usize,
+    /// As in the file.
+    pub(super) raw: &'a str,
+    /// Joined, without indentation and line ends.
+    pub(super) text: String,
+}
+
+impl Line<'_> {
+    pub(super) fn entry(&self, file: &str) -> Result<Entry, Problem> {
+        let (key, value) = split(&self.text);
+        self.entry_of(file, key, value)
+    }
+
+    /// An entry at this line, from a key and a value that still have their escapes.
+    pub(super) fn entry_of(&self, file: &str, key: &str, value: &str) -> Result<Entry, Problem> {
+        let key = java_trim(&unescape(key).map_err(|e| malformed(file, self.number, e))?).to_owned();
+        let shown = |escape| if super::is_secret(&key) { "\\u...".into() } else { escape };
+        let value = unescape(value).map_err(|e| malformed(file, self.number, shown(e)))?;
+        Ok(Entry { value: java_trim(&value).to_owned(), key, line: self.number })
+    }
+}
+
+/// Java's `String.trim`, which knows no Unicode spaces.
+pub(super) fn java_trim(text: &str) -> &str {
+    text.trim_matches(|c| c <= ' ')
 }
 
 fn malformed(file: &str, line: usize, escape: String) -> Problem {
@@ -86,32 +171,53 @@ fn continues(line: &str) -> bool {
     line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1
 }
 
-/// Joins continued lines, and drops comments and empty lines. Returns each line with the number of its first part.
-fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let unified = text.replace("\r\n", "\n").replace('\r', "\n");
+/// The lines of `text`, each with its end: LF, CRLF or CR.
+fn natural_lines(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let end = text.find(['\r', '\n']).map(|at| at + if text[at..].starts_with("\r\n") { 2 } else { 1 });
+        let line;
+        (line, text) = text.split_at(end.unwrap_or(text.len()));
+        Some(line).filter(|line| !line.is_empty())
+    })
+}
+
+/// A line without its indentation and its end.
+fn content(natural: &str) -> &str {
+    natural.trim_end_matches(['\r', '\n']).trim_start_matches(is_blank)
+}
+
+/// Joins continued lines, and drops comments and empty lines.
+pub(super) fn logical_lines<'a>(file: &str, text: &'a str) -> Result<Vec<Line<'a>>, Problem> {
+    let too_much =
+        |line, reason: String| Problem::in_file(file, reason).at(line).fix("check that it is the right file");
     let mut out = Vec::new();
-    let mut open: Option<(usize, String)> = None;
-    for (number, natural) in unified.split('\n').enumerate() {
-        let natural = natural.trim_start_matches(is_blank);
-        if open.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
+    let (mut joined, mut first, mut start, mut end) = (String::new(), 1, 0, 0);
+    for (natural, number) in natural_lines(text).zip(1..) {
+        if joined.is_empty() {
+            (first, start) = (number, end);
+        }
+        end += natural.len();
+        let line = content(natural);
+        if joined.is_empty() && line.starts_with(['#', '!']) {
             continue;
         }
-        let (line, mut logical) = open.take().unwrap_or((number + 1, String::new()));
-        if continues(natural) {
-            logical.push_str(&natural[..natural.len() - 1]);
-            open = Some((line, logical));
-        } else {
-            logical.push_str(natural);
-            out.push((line, logical));
+        let goes_on = continues(line);
+        joined.push_str(&line[..line.len() - usize::from(goes_on)]);
+        if joined.len() > ENTRY_BYTES_MAX {
+            return Err(too_much(first, format!("the line is longer than {} KiB", ENTRY_BYTES_MAX >> 10)));
+        }
+        if !joined.is_empty() && (!goes_on || end == text.len()) {
+            out.push(Line { number: first, raw: &text[start..end], text: std::mem::take(&mut joined) });
+        }
+        if out.len() > ENTRIES_MAX {
+            return Err(too_much(first, format!("the file has more than {ENTRIES_MAX} settings")));
         }
     }
-    out.extend(open);
-    out.retain(|(_, logical)| !logical.is_empty());
-    out
+    Ok(out)
 }
 
 /// Splits a line into key and value at the first `=`, `:` or blank that is not escaped.
-fn split(line: &str) -> (&str, &str) {
+pub(super) fn split(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let mut end = line.len();
     for (at, c) in line.char_indices() {

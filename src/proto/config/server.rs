@@ -7,7 +7,9 @@
 //! Deliberately absent: reading files, resolving host names, opening ports.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
+use super::appearance::{self, Reading};
 use super::defaults::DEFAULTS;
 use super::error::{ConfigErrors, Problem};
 use super::keys::{self, Setting};
@@ -21,6 +23,7 @@ use super::tls::Tls;
 use crate::format::compressed::Compression;
 use crate::ids::Sid;
 use crate::limits;
+use crate::text::as_meant;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientAddress {
@@ -257,6 +260,13 @@ impl ServerConfig {
         self.my_sid.and_then(|sid| self.members.get(sid))
     }
 
+    /// Whether zoo.cfg or any server line has a port for clients.
+    pub(super) fn names_client_port(&self) -> bool {
+        self.client.is_some()
+            || self.secure_client.is_some()
+            || self.members.members.iter().any(|m| m.client.is_some())
+    }
+
     pub(super) fn empty(file: &str) -> ServerConfig {
         ServerConfig {
             file: file.into(),
@@ -350,6 +360,10 @@ pub struct DynamicFile<'a> {
 pub struct Draft {
     pub(super) config: ServerConfig,
     properties: Properties,
+    /// The keys of lines that are ignored because of an invisible or look-alike character, by line number.
+    ignored: BTreeMap<usize, String>,
+    /// Whether the file is read as it looks, and not as Apache ZooKeeper would.
+    pub(super) as_it_looks: bool,
     errors: Vec<Problem>,
     pub(super) warnings: Vec<Problem>,
 }
@@ -357,10 +371,22 @@ pub struct Draft {
 impl Draft {
     /// Parses the text of a zoo.cfg. `defines` are names and values of properties from the command line (`-D`).
     /// Settings in the file take precedence.
+    ///
+    /// A file with which Apache ZooKeeper starts gets Apache's values. In any other, invisible and look-alike characters are
+    /// read as they look.
     pub fn read(file: &str, text: &str, defines: &[(String, String)]) -> Draft {
+        match appearance::read(file, text, |reading| Draft::of(file, reading.clone(), defines).can_start()) {
+            Ok(reading) => Draft::of(file, reading, defines),
+            Err(error) => Draft { errors: vec![error], ..Draft::of(file, Reading::default(), &[]) },
+        }
+    }
+
+    fn of(file: &str, reading: Reading, defines: &[(String, String)]) -> Draft {
         let mut draft = Draft {
             config: ServerConfig::empty(file),
-            properties: Properties::default(),
+            properties: reading.properties,
+            ignored: reading.ignored,
+            as_it_looks: reading.as_it_looks,
             errors: Vec::new(),
             warnings: Vec::new(),
         };
@@ -374,19 +400,31 @@ impl Draft {
                 draft.warnings.push(problem.fix(format!("write {key}={value} in {file}")));
             }
         }
-        match Properties::parse(file, text) {
-            Ok(properties) => draft.properties = properties,
-            Err(error) => draft.errors.push(error),
-        }
-        for (lost, line) in &draft.properties.replaced {
+        for (lost, line) in
+            draft.properties.replaced.iter().filter(|(_, line)| !draft.ignored.contains_key(line))
+        {
             let reason = format!("is set in line {} and again in line {line}; the last one wins", lost.line);
             let problem = Problem::in_file(file, reason).at(*line).key(&lost.key);
             draft.warnings.push(problem.fix(format!("remove line {}", lost.line)));
         }
         for entry in draft.properties.entries.clone() {
-            draft.set(Some(entry.line), &entry.key, &entry.value);
+            if !draft.ignored.contains_key(&entry.line) {
+                draft.set(Some(entry.line), &entry.key, &entry.value);
+            }
         }
+        let remarks = appearance::not_reported(reading.remarks, draft.errors.iter().chain(&draft.warnings));
+        draft.warnings.extend(reading.warnings.into_iter().chain(remarks));
         draft
+    }
+
+    /// Whether a server can start and take clients, as far as zoo.cfg alone tells. It must not depend on `myid`: all servers
+    /// have to read the same members from the same text.
+    fn can_start(self) -> bool {
+        let c = &self.config;
+        if c.dynamic_config_file.is_some() {
+            return self.errors.is_empty() && !c.data_dir.is_empty() && c.init_limit > 0 && c.sync_limit > 0;
+        }
+        self.finish(MyId::Unchecked, None).is_ok_and(|(config, _)| config.names_client_port())
     }
 
     fn set(&mut self, line: Option<usize>, key: &str, value: &str) {
@@ -419,11 +457,17 @@ impl Draft {
         my_id: MyId<'_>,
         dynamic: Option<DynamicFile<'_>>,
     ) -> Result<(ServerConfig, Vec<Problem>), ConfigErrors> {
+        if self.properties.entries.is_empty() && !self.errors.is_empty() {
+            // The file could not be parsed, so what it seems to lack says nothing.
+            return Err(ConfigErrors { errors: self.errors, warnings: self.warnings });
+        }
         self.fill_defaults();
+        let errors_before = self.errors.len();
         let list = self.read_members(dynamic);
+        let is_list_whole = self.errors.len() == errors_before;
         self.check_members(&list);
-        self.check_my_id(my_id, &list);
-        self.check_ensemble(my_id);
+        self.check_my_id(my_id, &list, is_list_whole);
+        self.check_ensemble(my_id, is_list_whole);
         self.check_ports(&list);
         self.check_session_key();
         self.check_tls();
@@ -468,6 +512,8 @@ impl Draft {
         if c.max_session_ms == 0 {
             c.max_session_ms = c.tick_ms.saturating_mul(DEFAULTS.max_session_ticks);
         }
+        // Port 0 is any free port in Apache ZooKeeper 3.9, and none in 3.8. Without a key only the latter makes sense.
+        c.secure_client.take_if(|secure| secure.port == 0 && c.tls.clients.key_store.location.is_empty());
         if c.read_only_mode {
             // A client of a read-only server asks the others with this word whether they accept writes.
             c.whitelist.words.push("isro".into());
@@ -491,20 +537,16 @@ impl Draft {
     }
 
     fn read_members(&mut self, dynamic: Option<DynamicFile<'_>>) -> ListSource {
-        let mut source = ListSource { file: self.config.file.clone(), properties: self.properties.clone() };
+        let mut source = ListSource { file: self.config.file.clone(), lines: self.properties.lines() };
         let Some(named) = self.config.dynamic_config_file.clone() else {
             self.config.members =
-                MemberList::from_properties(&source.file, &source.properties, &mut self.errors);
+                MemberList::from_properties(&source.file, &self.properties, &mut self.errors);
             return source;
         };
-        for entry in self.properties.entries.clone() {
-            if members::is_membership_key(&entry.key) {
-                self.error(
-                    &entry.key,
-                    "must be in the dynamic file, since dynamicConfigFile is set",
-                    format!("move it to {named}, or remove dynamicConfigFile"),
-                );
-            }
+        for key in source.lines.keys().filter(|key| members::is_membership_key(key)) {
+            let problem =
+                source.place(key, "must be in the dynamic file, since dynamicConfigFile is set".into());
+            self.errors.push(problem.fix(format!("move it to {named}, or remove dynamicConfigFile")));
         }
         let Some(dynamic) = dynamic else {
             self.error(
@@ -514,13 +556,17 @@ impl Draft {
             );
             return source;
         };
-        match MemberList::from_dynamic_text(dynamic.file, dynamic.text) {
+        let reading = members::read_dynamic(dynamic.file, dynamic.text).unwrap_or_else(|error| {
+            self.errors.push(error);
+            Reading::default()
+        });
+        match MemberList::from_dynamic(dynamic.file, &reading.properties) {
             Ok(list) => self.config.members = list,
             Err(errors) => self.errors.extend(errors),
         }
-        source.file = dynamic.file.into();
-        source.properties = Properties::parse(dynamic.file, dynamic.text).unwrap_or_default();
-        if source.properties.get("version").is_some() {
+        source = ListSource { file: dynamic.file.into(), lines: reading.properties.lines() };
+        self.warnings.extend(reading.warnings.into_iter().chain(reading.remarks));
+        if source.lines.contains_key("version") {
             let problem = source.place("version", "a dynamic file must not say its version".into());
             self.errors.push(problem.fix("remove the line; the version is the file name's suffix"));
         }
@@ -561,7 +607,7 @@ impl Draft {
         }
     }
 
-    fn check_my_id(&mut self, my_id: MyId<'_>, list: &ListSource) {
+    fn check_my_id(&mut self, my_id: MyId<'_>, list: &ListSource, is_list_whole: bool) {
         let file = format!("{}/myid", self.config.data_dir.trim_end_matches('/'));
         let ids: Vec<String> = self.config.members.members.iter().map(|m| m.sid.to_string()).collect();
         let choice = ids.join(", ");
@@ -576,7 +622,8 @@ impl Draft {
             MyId::Missing => {}
             MyId::Text(text) => match my_id_from_text(text) {
                 Err(found) => {
-                    let fix = format!("write one number, this server's id: one of {choice}");
+                    let among = if ids.is_empty() { String::new() } else { format!(": one of {choice}") };
+                    let fix = format!("write one number, this server's id{among}");
                     self.errors.push(Problem::in_file(&file, format!("`{found}` is no id")).fix(fix));
                 }
                 Ok(sid) => self.config.my_sid = Some(sid),
@@ -593,7 +640,13 @@ impl Draft {
             return;
         };
         let Some(me) = self.config.members.get(sid).cloned() else {
-            if !self.config.is_standalone() {
+            let key = format!("server.{sid}");
+            if let Some((line, _)) = self.ignored.iter().find(|(_, ignored)| **ignored == key) {
+                // Starting alone would split an ensemble whose other servers read the line.
+                let reason = "is this server's own line, and an invisible or look-alike character hides it";
+                let problem = Problem::in_file(&self.config.file, reason).at(*line).key(&key);
+                self.errors.push(problem.fix("retype the line on every server"));
+            } else if is_list_whole && !self.config.is_standalone() {
                 let reason = format!("id {sid} is not among the members {choice} of {}", list.file);
                 let fix = format!("correct the id, or add a line server.{sid}=...");
                 self.errors.push(Problem::in_file(&file, reason).fix(fix));
@@ -619,9 +672,13 @@ impl Draft {
     fn take_client_address(&mut self, me: &Member) {
         let Some(listed) = &me.client else { return };
         let any = |host: &str| host == "0.0.0.0" || host == "::";
-        let differs = |own: &&ClientAddress| {
-            own.port != listed.port || own.address.as_ref().is_some_and(|address| *address != listed.host)
+        // Host names are not resolved here, and two of them may stand for one address.
+        let is_other = |address: &String| match (address.parse::<IpAddr>(), listed.host.parse::<IpAddr>()) {
+            (Ok(own), Ok(listed)) => own != listed,
+            _ => any(&listed.host),
         };
+        let differs =
+            |own: &&ClientAddress| own.port != listed.port || own.address.as_ref().is_some_and(is_other);
         if let Some(own) = self.config.client.as_ref().filter(differs) {
             let own = format!("{}:{}", own.address.as_deref().unwrap_or("*"), own.port);
             let reason = format!("`{own}` here, but server.{} says `{listed}`", me.sid);
@@ -631,7 +688,7 @@ impl Draft {
         self.config.client = Some(ClientAddress { address, port: listed.port });
     }
 
-    fn check_ensemble(&mut self, my_id: MyId<'_>) {
+    fn check_ensemble(&mut self, my_id: MyId<'_>, is_list_whole: bool) {
         let voters = self.config.members.voters().count();
         let observers = self.config.members.observers().count();
         if self.config.is_standalone() {
@@ -648,7 +705,7 @@ impl Draft {
         }
         if voters == 0 && (observers > 0 || !self.config.standalone_enabled) && self.errors.is_empty() {
             self.error("server.N", "no server is a voter", "at least one server line must be a participant");
-        } else if voters == 1 && observers > 0 && self.config.standalone_enabled {
+        } else if is_list_whole && voters == 1 && observers > 0 && self.config.standalone_enabled {
             self.error(
                 "server.N",
                 "observers beside a single voter need a quorum server",
@@ -662,7 +719,7 @@ impl Draft {
             }
             _ => None,
         };
-        if let Some(reason) = reason {
+        if let Some(reason) = reason.filter(|_| is_list_whole) {
             self.warnings.push(Problem::in_file(&self.config.file, reason));
         }
         self.warn_of_oracle(voters);
@@ -831,8 +888,8 @@ impl Draft {
             // The client port may equal a peer port if both are bound on different addresses.
             let on_other_address = |c: &ClientAddress| {
                 !self.config.quorum_listen_on_all_ips
-                    && c.address.as_ref().is_some_and(|a| a != host && a.parse::<std::net::IpAddr>().is_ok())
-                    && host.parse::<std::net::IpAddr>().is_ok()
+                    && c.address.as_ref().is_some_and(|a| a != host && a.parse::<IpAddr>().is_ok())
+                    && host.parse::<IpAddr>().is_ok()
             };
             match (&member.client, &self.config.client) {
                 (_, Some(c)) if own && c.port != 0 && !on_other_address(c) => {
@@ -863,18 +920,21 @@ const SASL_FIX: &str = "set authProvider.sasl=org.apache.zookeeper.server.auth.S
 /// The file that holds the member list: zoo.cfg or the dynamic file.
 struct ListSource {
     file: String,
-    properties: Properties,
+    /// The line number of each key.
+    lines: BTreeMap<String, usize>,
 }
 
 impl ListSource {
     fn place(&self, key: &str, reason: String) -> Problem {
-        let line = self.properties.get(key).map(|e| e.line);
+        let line = self.lines.get(key).copied();
         Problem { line, ..Problem::in_file(&self.file, reason).key(key) }
     }
 }
 
-/// Parses the first line of `myid`. If it is not a number, the error holds its first 40 characters.
+/// Parses the first line of `myid` that is not blank, as it looks. If it is not a number, the error holds its first 40
+/// characters.
 pub fn my_id_from_text(text: &str) -> Result<Sid, String> {
-    let line = text.lines().next().unwrap_or("").trim();
+    let text = as_meant(text);
+    let line = text.trim_start().split(['\r', '\n']).next().unwrap_or("").trim_end();
     line.parse().map(Sid).map_err(|_| line.chars().take(40).collect())
 }

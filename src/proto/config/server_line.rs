@@ -20,7 +20,7 @@ pub enum Role {
 impl Role {
     /// Parses the role as configuration files write it, in upper or lower case.
     pub fn parse(word: &str) -> Option<Role> {
-        match word.trim().to_ascii_lowercase().as_str() {
+        match word.trim_ascii().to_ascii_lowercase().as_str() {
             "participant" => Some(Role::Participant),
             "observer" => Some(Role::Observer),
             _ => None,
@@ -92,14 +92,15 @@ fn refused<T>(reason: impl Into<String>, fix: impl Into<String>) -> Result<T, Re
 impl Member {
     /// Parses the value of a `server.N` line; `sid` is N.
     pub(super) fn parse(sid: Sid, text: &str) -> Result<Member, Refused> {
-        let parts: Vec<&str> = text.split(';').collect();
+        // Java's `String.split` drops empty parts at the end.
+        let parts: Vec<&str> = text.trim_end_matches(';').split(';').collect();
         if parts.len() > 3 {
             return refused(format!("`{text}` has more than two client parts behind `;`"), FORM);
         }
         let mut addresses: Vec<PeerAddress> = Vec::new();
         let mut role = None;
-        for part in parts[0].split('|') {
-            let (address, this) = peer_address(part.trim())?;
+        for part in parts[0].trim_end_matches('|').split('|') {
+            let (address, this) = peer_address(part.trim_ascii().trim_end_matches(':'))?;
             if let (Some(a), Some(b)) = (role, this)
                 && a != b
             {
@@ -181,14 +182,14 @@ pub fn is_loopback(host: &str) -> bool {
 /// Splits a text at its colons, except those of an IPv6 address in brackets. Removes the brackets.
 fn colon_parts(text: &str) -> Result<Vec<&str>, Refused> {
     let Some(inner) = text.strip_prefix('[') else {
-        return Ok(text.split(':').map(str::trim).collect());
+        return Ok(text.split(':').map(str::trim_ascii).collect());
     };
     let Some((host, rest)) = inner.split_once(']') else {
         return refused(format!("`{text}` opens `[` and never closes it"), "write [address]:port");
     };
     let mut out = vec![host];
     if let Some(rest) = rest.strip_prefix(':') {
-        out.extend(rest.split(':').map(str::trim));
+        out.extend(rest.split(':').map(str::trim_ascii));
     } else if !rest.is_empty() {
         return refused(format!("`{rest}` follows `]` without a colon"), "write [address]:port");
     }
@@ -239,7 +240,7 @@ fn peer_address(text: &str) -> Result<(PeerAddress, Option<Role>), Refused> {
 
 /// Parses `clientPort` or `address:clientPort`. `None` if the text is empty.
 fn listener(text: &str) -> Result<Option<HostPort>, Refused> {
-    let text = text.trim();
+    let text = text.trim_ascii().trim_end_matches(':');
     if text.is_empty() {
         return Ok(None);
     }

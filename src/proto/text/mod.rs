@@ -15,6 +15,7 @@ use std::io;
 
 pub use encoding::{Encoding, latin1, raw_byte};
 pub use kind::Kind;
+pub(crate) use suspects::visible;
 pub use suspects::{Suspect, as_meant, suspects};
 
 /// A decoded file, with what is needed to write it back. It has no `Debug`, because it may hold secrets.

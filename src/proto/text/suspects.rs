@@ -19,6 +19,13 @@ pub struct Suspect {
     name: &'static str,
 }
 
+impl Suspect {
+    /// Whether it shows as a space, or not at all.
+    pub(crate) fn is_blank(&self) -> bool {
+        matches!(self.looks_like, None | Some(' '))
+    }
+}
+
 impl fmt::Display for Suspect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match raw_byte(self.character) {
@@ -47,9 +54,12 @@ pub fn suspects(text: &str) -> impl Iterator<Item = Suspect> + '_ {
 /// `text` as it looks: without invisible characters, and with ASCII for look-alike spaces and punctuation.
 /// Letters of other scripts and bytes of an unknown encoding stay.
 pub fn as_meant(text: &str) -> String {
-    let meant =
-        |c| classify(c).filter(|_| raw_byte(c).is_none()).map_or(Some(c), |(_, looks_like)| looks_like);
-    text.chars().filter_map(meant).collect()
+    text.chars().filter_map(visible).collect()
+}
+
+/// What [`as_meant`] makes of one character; `None` if it is invisible.
+pub(crate) fn visible(c: char) -> Option<char> {
+    classify(c).filter(|_| raw_byte(c).is_none()).map_or(Some(c), |(_, looks_like)| looks_like)
 }
 
 fn classify(c: char) -> Option<(&'static str, Option<char>)> {
