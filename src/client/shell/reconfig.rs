@@ -3,8 +3,10 @@
 use super::command::Request;
 use super::options::Parsed;
 use crate::ReconfigRequest;
-use std::{fmt, fs};
-use zkctl_proto::config::MemberList;
+use std::fmt;
+use std::fs::File;
+use zkctl_proto::config::{MemberList, text_of};
+use zkctl_proto::text::Kind;
 
 /// The members that a reconfig is to make.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +100,8 @@ pub(super) fn parse(parsed: &Parsed) -> Result<Request, String> {
 
 /// The member list in a dynamic configuration file.
 fn list_in(file: &str) -> Result<String, String> {
-    let text = fs::read_to_string(file).map_err(|e| format!("cannot read {file}: {e}"))?;
+    let bytes = File::open(file).and_then(|file| Kind::ZooCfg.read_bytes(file));
+    let text = bytes.map(text_of).map_err(|e| format!("cannot read {file}: {e}"))?;
     let list = MemberList::from_dynamic_text(file, &text);
     let problems = |all: Vec<_>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
     list.map(|list| list.to_dynamic_text()).map_err(problems)

@@ -7,10 +7,11 @@ use std::path::Path;
 
 use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
-use super::{apache, owner, units};
+use super::{apache, owner, read_config, units};
 use crate::engine::ARCHIVE;
-use zkctl_proto::config::Properties;
+use zkctl_proto::config::{Properties, bytes_like};
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
+use zkctl_proto::text::Encoding;
 
 pub(super) type Done<T> = Result<T, String>;
 
@@ -76,7 +77,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     }
     for spec in &wanted.files {
         if node.zoo_cfg.is_some() && Path::new(&spec.path).exists() && !spec.path.starts_with(&node.dir) {
-            changed.extend(replace(spec)?.then(|| format!("wrote {}", spec.path)));
+            changed.extend(replace(spec, node)?.then(|| format!("wrote {}", spec.path)));
             if !node.is_foreign() && spec.mode & 0o007 == 0 {
                 hide(&spec.path, owner)?;
             }
@@ -169,11 +170,11 @@ fn has_stale_data(wanted: &ApplyRequest) -> bool {
         return false;
     };
     let since = joined(zoo_cfg, id);
-    let present = fs::read_to_string(node.zoo_cfg()).ok();
+    let present = read_config(node.zoo_cfg()).ok();
     let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
     let lacks_line =
         present.is_some() && deployed.is_some_and(|old| !old.engine.profile().reads_zkctl_settings);
-    let before = present.or_else(|| fs::read_to_string(retired(&node.zoo_cfg())).ok());
+    let before = present.or_else(|| read_config(retired(&node.zoo_cfg())).ok());
     let is_other = match since {
         // Apache ZooKeeper's zoo.cfg has no `zkctl.joined` line.
         Some(since) if lacks_line => is_older(&node.node_file(), &since),
@@ -222,9 +223,14 @@ fn give(path: &str, owner: Option<Account>) -> Done<()> {
 
 /// Writes a file atomically (temporary file, sync, rename). Returns whether it changed.
 pub(super) fn file(spec: &FileSpec, owner: Option<Account>) -> Done<bool> {
+    write(spec, spec.content.as_bytes(), owner)
+}
+
+/// Like `file`, with the content encoded as `bytes`.
+fn write(spec: &FileSpec, bytes: &[u8], owner: Option<Account>) -> Done<bool> {
     let path = Path::new(&spec.path);
     // A symlink is always replaced: its target may be removed with another installation.
-    if !path.is_symlink() && fs::read(path).is_ok_and(|old| old == spec.content.as_bytes()) {
+    if !path.is_symlink() && fs::read(path).is_ok_and(|old| old == bytes) {
         return Ok(false);
     }
     let part = format!("{}.part", spec.path);
@@ -233,7 +239,7 @@ pub(super) fn file(spec: &FileSpec, owner: Option<Account>) -> Done<bool> {
     let _ = fs::remove_file(&part);
     let written = (|| {
         let mut out = fs::OpenOptions::new().write(true).create_new(true).mode(spec.mode).open(&part)?;
-        out.write_all(spec.content.as_bytes())?;
+        out.write_all(bytes)?;
         out.set_permissions(fs::Permissions::from_mode(spec.mode))?;
         out.sync_all()
     })();
@@ -247,13 +253,17 @@ pub(super) fn file(spec: &FileSpec, owner: Option<Account>) -> Done<bool> {
     Ok(true)
 }
 
-/// Rewrites a file that zkctl did not create. Follows symlinks, and keeps the owner and the mode.
-fn replace(spec: &FileSpec) -> Done<bool> {
+/// Rewrites a file that zkctl did not create. Follows symlinks, and keeps the owner, the mode and the encoding.
+fn replace(spec: &FileSpec, node: &NodeSpec) -> Done<bool> {
     let path = at(&spec.path, "reading", fs::canonicalize(&spec.path))?;
     let meta = at(&spec.path, "reading", fs::metadata(&path))?;
+    let old = at(&spec.path, "reading", fs::read(&path))?;
+    // Apache ZooKeeper cannot read UTF-16.
+    let can_stay = node.engine.profile().reads_zkctl_settings || Encoding::detect(&old).0 == Encoding::Utf8;
+    let bytes = bytes_like(if can_stay { &old } else { &[] }, &spec.content);
     let (path, mode) = (path.display().to_string(), meta.mode() & 0o7777);
     let spec = FileSpec { path, mode, content: spec.content.clone() };
-    file(&spec, Some(Account { uid: meta.uid(), gid: meta.gid() }))
+    write(&spec, &bytes, Some(Account { uid: meta.uid(), gid: meta.gid() }))
 }
 
 /// Makes a file that zkctl did not create unreadable for others, now that it holds a secret. The server's group can read it.

@@ -1,15 +1,16 @@
 //! Connects to a node's client port from its own host. On a TLS-only port, the server's certificate is used as the
 //! client certificate.
 
-use std::fs;
+use std::fs::File;
 use std::time::{Duration, Instant};
 
-use super::apache;
 use super::probe::srvr_answer;
 use super::protocol::{Answer, NodeSpec};
 use super::state::{self, State};
+use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
 use zkctl_proto::config::TlsSettings;
+use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Address and TLS settings of a server's client port.
@@ -35,7 +36,7 @@ impl ClientPort {
             running.or_else(deployed).unwrap_or_else(|| (node.bind.clone(), node.ports[0], false));
         let tls = only_tls.then(|| {
             // The key store is named in zoo.cfg, so read that file if the caller did not.
-            let text = zoo_cfg.map(str::to_owned).or_else(|| fs::read_to_string(node.zoo_cfg()).ok());
+            let text = zoo_cfg.map(str::to_owned).or_else(|| read_config(node.zoo_cfg()).ok());
             as_server(apache::configuration(text.as_deref()).map(|config| config.tls.clients))
         });
         ClientPort { host: local(bind), port, tls }
@@ -43,7 +44,7 @@ impl ClientPort {
 
     /// Like `of`, reading the server's state and zoo.cfg from disk.
     pub(super) fn now(node: &NodeSpec) -> ClientPort {
-        let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
+        let zoo_cfg = read_config(node.zoo_cfg()).ok();
         ClientPort::of(node, state::running(node).as_ref(), zoo_cfg.as_deref())
     }
 
@@ -105,7 +106,8 @@ impl ClientPort {
 fn as_server(settings: Option<TlsSettings>) -> Result<Tls, String> {
     let settings = settings.ok_or("its zoo.cfg cannot be read")?;
     let settings = TlsSettings { checks_names: false, ..settings };
-    Tls::load(&settings, &|path| fs::read(path).map_err(|e| format!("cannot read {path}: {e}")))
+    let read = |path: &str| Kind::KeyStore.read_bytes(File::open(path)?);
+    Tls::load(&settings, &|path| read(path).map_err(|e| format!("cannot read {path}: {e}")))
 }
 
 /// Sends `srvr` to a plaintext client port and parses the response.

@@ -26,7 +26,7 @@ pub(crate) use admin_commands::time_for;
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub use changes::Change;
 pub use client_port::ask;
-pub use config_file::read_config;
+pub use config_file::{read_config, read_draft};
 pub use drop_in::{DropIn, client_address_of, drop_in};
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::protocol::NodeSpec;
-use super::{apache, process};
+use super::{apache, process, read_config, read_draft};
 use crate::inventory::Engine;
-use zkctl_proto::config::{Draft, DynamicFile, MemberList, MyId, Properties, names_members};
+use zkctl_proto::config::{DynamicFile, MemberList, MyId, Properties, names_members};
 use zkctl_proto::ids::Sid;
 
 /// What a server writes when it starts.
@@ -101,12 +101,10 @@ pub(crate) fn settings_sha256(text: &str) -> String {
 
 /// Writes the state file of the current process.
 pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result<()> {
-    let text = fs::read_to_string(config)?;
-    let name = config.display().to_string();
-    let draft = Draft::read(&name, &text, &[]);
-    let my_id = draft.data_dir().and_then(|dir| fs::read_to_string(Path::new(dir).join("myid")).ok());
+    let (text, draft) = read_draft(config, &[])?;
+    let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
     let dynamic = draft.dynamic_config_file().map(str::to_owned);
-    let dynamic_text = dynamic.as_ref().and_then(|f| fs::read_to_string(f).ok());
+    let dynamic_text = dynamic.as_ref().and_then(|f| read_config(f).ok());
     let dynamic =
         dynamic.as_deref().zip(dynamic_text.as_deref()).map(|(file, text)| DynamicFile { file, text });
     let parsed = draft.finish(my_id.as_deref().map_or(MyId::Missing, MyId::Text), dynamic).ok();
