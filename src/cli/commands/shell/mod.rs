@@ -1,12 +1,11 @@
 //! `zkctl shell`: the flags and the printing of `zkctl_client::shell`.
 
 mod editor;
+mod script;
 pub(super) mod zkcli;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
-
-use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::prelude::*;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
@@ -138,20 +137,23 @@ fn serve(list: ServerList, options: Options, style: OutputStyle, command: &[Stri
 
 /// Commands from standard input; the exit code is the last one's, as in Apache ZooKeeper.
 async fn lines(mut shell: shell::Shell) -> u8 {
-    let mut input = BufReader::new(tokio::io::stdin()).lines();
+    let mut input = script::from_stdin();
     let mut code = 0;
     loop {
         let line = tokio::select! {
-            line = input.next_line() => line,
+            line = input.recv() => line,
             () = shell.print_next_event() => continue,
         };
         match line {
-            Ok(Some(line)) => match shell.line(&line).await {
-                Next::Line(last) => code = last,
-                Next::Leave(last) => return last,
-            },
-            Ok(None) => break,
-            Err(error) => {
+            Some(Ok(line)) => {
+                line.warning.iter().for_each(|warning| err(&format!("warning: {warning}\n")));
+                match shell.line(&line.text).await {
+                    Next::Line(last) => code = last,
+                    Next::Leave(last) => return last,
+                }
+            }
+            None => break,
+            Some(Err(error)) => {
                 err(&format!("standard input cannot be read: {error}\n"));
                 code = exit::FAILED;
                 break;
