@@ -1,10 +1,13 @@
-//! `zkctl lint`: checks inventories, and zoo.cfg files with their dynamic file and myid.
+//! `zkctl lint`: checks inventories, and zoo.cfg files with all files that they name.
 
-use std::fs;
+use std::collections::BTreeSet;
 
 use super::prelude::*;
-use zkctl_proto::config::lint::{LintInput, lint};
-use zkctl_proto::config::{Draft, text_of};
+use super::serve::define;
+use zkctl_ops::agent::{read_config, read_draft};
+use zkctl_proto::config::lint::{LintInput, lint_with};
+use zkctl_proto::config::{Draft, DynamicFile, MyId};
+use zkctl_runtime::{ServeOptions, preflight};
 
 /// Check inventories and zoo.cfg files, several as one ensemble
 #[derive(Parser)]
@@ -15,17 +18,22 @@ Examples
   zkctl lint zk1/conf/zoo.cfg zk2/conf/zoo.cfg zk3/conf/zoo.cfg
   zkctl lint inventories/prod.yaml
 
+A zoo.cfg is checked as serve would check it, with the files that it names.
 Inventories are checked as deploy would check them, without asking a host.
 Exit code: 0 nothing wrong (there may be warnings), 3 errors.")]
 pub(super) struct Lint {
     /// The files
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
+    /// Set a property, as for serve
+    #[arg(short = 'D', value_name = "NAME=VALUE", value_parser = define)]
+    defines: Vec<(String, String)>,
 }
 
 impl Run for Lint {
     fn run(self, cli: Invocation) -> u8 {
         let (mut inputs, mut errors, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+        let mut drafts = Vec::new();
         for path in &self.files {
             let file = path.display().to_string();
             let read = if complete::is_yaml(path) {
@@ -34,22 +42,52 @@ impl Run for Lint {
                     warnings.extend(found.warnings);
                 })
             } else {
-                let text = fs::read(path).map(text_of);
-                let text = text.map_err(|error| Failure::new(exit::USAGE, format!("{file}: {error}")));
-                text.map(|text| inputs.push(beside(file, text)))
+                let read = read_draft(path, &self.defines);
+                let read = read.map_err(|error| Failure::new(exit::USAGE, format!("{file}: {error}")));
+                read.map(|(text, draft)| {
+                    inputs.push(beside(file, text, &draft));
+                    drafts.push(draft);
+                })
             };
             if let Err(failure) = read {
                 cli.screen.fail(&failure);
                 return exit::USAGE;
             }
         }
-        if !inputs.is_empty() {
-            let report = lint(&inputs);
-            errors.extend(report.errors.iter().map(ToString::to_string));
-            warnings.extend(report.warnings.iter().map(ToString::to_string));
+        let report = lint_with(&inputs, &self.defines);
+        errors.extend(report.errors.iter().map(ToString::to_string));
+        warnings.extend(report.warnings.iter().map(ToString::to_string));
+        for (input, draft) in inputs.iter().zip(drafts) {
+            check_named_files(input, draft, &self.defines, &mut errors, &mut warnings);
         }
         show(&self.files, &errors, &warnings, cli.screen);
         if errors.is_empty() { 0 } else { exit::INVALID }
+    }
+}
+
+/// Adds what only a server's start finds, unless the zoo.cfg has errors of its own.
+fn check_named_files(
+    input: &LintInput,
+    draft: Draft,
+    defines: &[(String, String)],
+    errors: &mut Vec<String>,
+    warnings: &mut Vec<String>,
+) {
+    let my_id = input.my_id.as_deref().map_or(MyId::Unchecked, MyId::Text);
+    let dynamic = input.dynamic.as_ref().map(|(file, text)| DynamicFile { file, text });
+    let Ok((config, _)) = draft.finish(my_id, dynamic) else {
+        return;
+    };
+    let found = preflight(&config, &ServeOptions { defines: defines.to_vec(), ..ServeOptions::default() });
+    if found.is_elsewhere {
+        err(&format!(
+            "note: {}: dataDir {} is not on this host, so myid is not checked\n",
+            input.file, config.data_dir
+        ));
+    }
+    for (all, more) in [(errors, found.errors), (warnings, found.warnings)] {
+        let mut known: BTreeSet<String> = all.iter().cloned().collect();
+        all.extend(more.into_iter().filter(|text| known.insert(text.clone())));
     }
 }
 
@@ -68,10 +106,9 @@ fn show(files: &[PathBuf], errors: &[String], warnings: &[String], screen: Scree
 }
 
 /// The dynamic file and myid, where they can be read from here.
-fn beside(file: String, text: String) -> LintInput {
-    let draft = Draft::read(&file, &text, &[]);
-    let my_id = draft.data_dir().and_then(|dir| fs::read_to_string(Path::new(dir).join("myid")).ok());
+fn beside(file: String, text: String, draft: &Draft) -> LintInput {
+    let my_id = draft.data_dir().and_then(|dir| read_config(Path::new(dir).join("myid")).ok());
     let dynamic = draft.dynamic_config_file().map(str::to_owned);
-    let dynamic = dynamic.and_then(|name| Some((name.clone(), fs::read(&name).ok().map(text_of)?)));
+    let dynamic = dynamic.and_then(|name| Some((name.clone(), read_config(&name).ok()?)));
     LintInput { file, text, my_id, dynamic }
 }
