@@ -4,9 +4,13 @@
 mod database;
 
 pub(crate) mod client_stream;
+pub(crate) mod digest_md5;
 pub(crate) mod dynamic_config;
 pub(crate) mod election_stream;
 pub(crate) mod inventory;
+pub(crate) mod inventory_edits;
+pub(crate) mod jaas;
+pub(crate) mod jks;
 pub(crate) mod jute;
 pub(crate) mod leader_stream;
 pub(crate) mod learner_stream;
@@ -14,9 +18,11 @@ pub(crate) mod log_file;
 pub(crate) mod operator_client;
 pub(crate) mod paths_and_acls;
 pub(crate) mod peer_messages;
+pub(crate) mod properties;
 pub(crate) mod recovery;
 pub(crate) mod replies;
 pub(crate) mod requests;
+pub(crate) mod server_lines;
 pub(crate) mod snapshot_file;
 pub(crate) mod txns;
 pub(crate) mod votes;
