@@ -4,7 +4,7 @@
 //! ignores that txns are missing between two zxids. A counter that an Apache leader has skipped is no missing txn:
 //! `Replay::check_order` tells the two apart.
 
-use super::disk::{self, Dir, Disk, DiskError, FileRef, TEMPORARY, read_all, replace};
+use super::disk::{self, Dir, Disk, DiskError, FileRef, TEMPORARY, read_all};
 use super::durable_mark::DurableMark;
 use super::epochs;
 use super::identity;
@@ -21,7 +21,6 @@ use crate::session::SessionTable;
 use crate::tree::{DigestCheck, ExtendedTypes, Tree, TreeOptions};
 use crate::zab::{self, DatabaseState, History, Proposal};
 use std::collections::VecDeque;
-use zkctl_proto::format::snapshot;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
@@ -303,6 +302,8 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     identity::end_permission(disk)?;
     let newest = snapshots::load_newest(disk, options, !logs.is_empty(), &mut notes)?;
     let has_damaged_snapshots = !newest.damaged.is_empty();
+    let lacks_snapshot =
+        newest.damaged.len() == snapshots.len() && (has_damaged_snapshots || !logs.is_empty());
     let mut replay = Replay::begin(newest, notes);
     let from = replay.tree.last_zxid();
     let marks = LogMarks { running, ..LogMarks::read(disk, logs.last().copied(), trust)? };
@@ -319,6 +320,13 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     }
     let last = replay.tree.last_zxid();
     let (accepted_epoch, current_epoch) = epochs::read_both(disk, last)?;
+    // The setting is needed for one start only (ZOOKEEPER-3781).
+    if lacks_snapshot && options.trust_empty && !running {
+        let name = snapshots::write(disk, &mut replay.tree, &replay.sessions)?;
+        replay.notes.push(format!(
+            "snapshot.trust.empty=true: the log was read without a snapshot, and {name} is written. Remove the setting"
+        ));
+    }
     // If the snapshot is newer than the log, the log's txns do not lead up to `last` and cannot be sent as a DIFF.
     let window: Vec<_> = replay.window.txns.into();
     let window = if window.last().is_some_and(|p| p.zxid == last) { window } else { Vec::new() };
@@ -404,16 +412,7 @@ pub fn initialise(disk: &mut dyn Disk) -> Result<(), DiskError> {
     // has an id but no `acceptedEpoch` counts as corrupt.
     let (accepted_epoch, _) = epochs::read_both(disk, Zxid::ZERO)?;
     epochs::write_missing(disk, accepted_epoch)?;
-    let mut tree = Tree::new(TreeOptions::default());
-    let digest = tree.digest();
-    let mut file = Vec::new();
-    let mut writer = snapshot::Writer::begin(&mut file);
-    let from = file.len();
-    let cursor = tree.open_cursor(std::iter::empty());
-    while !tree.read_cursor(cursor, usize::MAX >> 8, &mut file) {}
-    writer.cover(&file[from..]);
-    writer.finish(&mut file, Zxid::ZERO, digest);
-    replace(disk, &FileRef::data(SnapshotName::plain(Zxid::ZERO).to_string()), &file)?;
+    snapshots::write(disk, &mut Tree::new(TreeOptions::default()), &SessionTable::new())?;
     identity::end_permission(disk)
 }
 

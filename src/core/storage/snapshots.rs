@@ -1,6 +1,6 @@
-//! Finds and loads the snapshot from which the database is read back.
+//! Finds and loads the snapshot from which the database is read back, and writes its first one.
 
-use super::disk::{Dir, Disk, DiskError, FileRef};
+use super::disk::{Dir, Disk, DiskError, FileRef, replace};
 use super::names::{self, SnapshotName};
 use super::received;
 use super::recovery::RecoveryOptions;
@@ -8,7 +8,7 @@ use super::recovery_error::RecoveryError;
 use super::snapshot_reader::SnapshotReader;
 use crate::session::SessionTable;
 use crate::tree::{Loader, Tree, TreeOptions};
-use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier};
+use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier, Writer};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
@@ -128,4 +128,23 @@ pub(super) fn load(
         let is_exact = is_confirmed && received != Some(zxid);
         Loaded { tree, sessions: SessionTable::from_loaded(alive), is_exact }
     }))
+}
+
+/// Writes the snapshot of a database that has none, in one piece: its tree is empty, or comes from a short log.
+pub(super) fn write(
+    disk: &mut dyn Disk,
+    tree: &mut Tree,
+    sessions: &SessionTable,
+) -> Result<SnapshotName, DiskError> {
+    let name = SnapshotName::plain(tree.last_zxid());
+    let mut file = Vec::new();
+    let mut writer = Writer::begin(&mut file);
+    let from = file.len();
+    let cursor = tree.open_cursor(sessions.iter());
+    while !tree.read_cursor(cursor, usize::MAX >> 8, &mut file) {}
+    tree.close_cursor(cursor);
+    writer.cover(&file[from..]);
+    writer.finish(&mut file, name.zxid, tree.digest());
+    replace(disk, &FileRef::data(name.to_string()), &file)?;
+    Ok(name)
 }
