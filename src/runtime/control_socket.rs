@@ -2,6 +2,7 @@
 //!
 //! Every connection has a thread of its own, since some commands take long. Channels connect it to the hot loop.
 
+use super::file_system;
 use super::history::History;
 use super::inspector::Inspector;
 use super::logging;
@@ -80,7 +81,8 @@ fn bind(dir: &Path) -> io::Result<UnixListener> {
         _ => {}
     }
     let listener = UnixListener::bind(&path)?;
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+    // The mode is a second barrier: `serve` checks every caller's user.
+    file_system::if_supported(fs::set_permissions(&path, fs::Permissions::from_mode(0o600)))?;
     Ok(listener)
 }
 

@@ -3,9 +3,9 @@
 //!
 //! Deliberately absent: archives (`tools::archive`), and reaching hosts (`ops`).
 
+use super::file_system;
 use super::fs_disk::{Directories, FsDisk};
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -172,7 +172,7 @@ impl Database {
         // The servers write their own member list there.
         self.tree.set_config(b"", 0, now);
         let path = dir.join(SnapshotName::plain(zxid).to_string());
-        let mut file = File::create(&path)?;
+        let mut file = file_system::options().write(true).create(true).truncate(true).open(&path)?;
         let mut bytes = Vec::new();
         let mut writer = snapshot::Writer::begin(&mut bytes);
         let cursor = self.tree.open_cursor(std::iter::empty());

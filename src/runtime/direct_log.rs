@@ -6,8 +6,9 @@
 //!
 //! If the file system refuses direct IO, the caller writes through the page cache.
 
+use super::file_system;
 use rustix::fs::OFlags;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
@@ -42,15 +43,11 @@ impl Aligned {
 
 fn open(path: &Path, create: bool) -> io::Result<File> {
     let direct = OFlags::DIRECT.bits() as i32;
-    OpenOptions::new().read(true).write(true).create(create).mode(0o640).custom_flags(direct).open(path)
+    file_system::options().read(true).write(true).create(create).custom_flags(direct).open(path)
 }
 
-/// Whether an error means that the file system refuses direct IO. Then nothing was written.
-pub(super) fn is_refusal(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error())
-}
-
-/// Writes `len` zeros at `offset`; creates the file if it is missing. Unaligned values give an `is_refusal` error.
+/// Writes `len` zeros at `offset`; creates the file if it is missing. Unaligned values give EINVAL, as a file
+/// system without direct IO does.
 pub(super) fn zero(path: &Path, offset: u64, len: u64) -> io::Result<()> {
     if block_of(offset) != offset || block_of(len) != len {
         return Err(rustix::io::Errno::INVAL.into());
@@ -165,8 +162,8 @@ mod tests {
     #[test]
     fn zeros_are_written_in_whole_blocks_only() {
         let path = place("zero");
-        assert!(is_refusal(&zero(&path, 0, 100).unwrap_err()));
-        assert!(is_refusal(&zero(&path, 100, 4096).unwrap_err()));
+        assert!(file_system::is_unsupported(&zero(&path, 0, 100).unwrap_err()));
+        assert!(file_system::is_unsupported(&zero(&path, 100, 4096).unwrap_err()));
         zero(&path, 0, 3 << 20).expect("this file system takes direct writes");
         assert!(fs::read(&path).unwrap() == vec![0; 3 << 20]);
         fs::remove_file(&path).unwrap();

@@ -37,6 +37,27 @@ pub(super) fn if_supported(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
 }
 
+/// Makes a file's content durable. Where that is not possible, it is an error unless `forceSync` is off.
+pub(super) fn sync_file(file: &File, force_sync: bool) -> io::Result<()> {
+    static WARNED: Once = Once::new();
+    match file.sync_data().or_else(|e| if is_unsupported(&e) { file.sync_all() } else { Err(e) }) {
+        Err(e) if is_unsupported(&e) && force_sync => Err(io::Error::other(format!(
+            "{e}. This file system cannot sync files: use another one, or set forceSync=no and accept that a power cut \
+             loses acknowledged writes"
+        ))),
+        Err(e) if is_unsupported(&e) => {
+            WARNED.call_once(|| {
+                logging::warn(&format!(
+                    "cannot fsync files: {e}. The server goes on because of forceSync=no, but a power cut can corrupt \
+                     its snapshots and epoch files too"
+                ));
+            });
+            Ok(())
+        }
+        other => other,
+    }
+}
+
 /// Makes the names in a directory durable, if that is possible there.
 pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
     static WARNED: Once = Once::new();

@@ -3,6 +3,14 @@
 use std::fs;
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
+use zkctl_proto::config::{Draft, MyId, ServerConfig};
+
+/// A configuration with these lines beside `dataDir` and `clientPort`.
+pub(super) fn config(lines: &str, my_id: &str) -> ServerConfig {
+    let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
+    let draft = Draft::read("zoo.cfg", &text, &[]);
+    draft.finish(MyId::Text(my_id), None).expect("a usable zoo.cfg").0
+}
 
 /// An empty directory for the test of this name.
 pub(super) fn empty_dir(name: &str) -> PathBuf {

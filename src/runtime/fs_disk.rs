@@ -1,13 +1,15 @@
 //! Implements `Disk` on the file system. Files that are written stay open between operations.
 
 use super::direct_log::{self, DirectLog};
+use super::{file_system, logging};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 use std::collections::HashMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::thread;
 use std::time::Duration;
 use zkctl_core::storage::{Dir, Disk, DiskError, FileRef, Space, Spaces, TEMPORARY, write_zeros};
@@ -34,6 +36,8 @@ pub(super) struct FsDisk {
     cached_only: bool,
     /// Bytes that `write` has put into the page cache since it last synced.
     unsynced: usize,
+    /// `forceSync`: a file system that cannot sync files is an error.
+    force_sync: bool,
 }
 
 /// `write` syncs after so many bytes. A large snapshot that is synced only at its end keeps the disk busy for seconds, and the syncs of
@@ -46,7 +50,18 @@ const OPEN_MAX: usize = 16;
 impl FsDisk {
     /// `direct`: write the log with direct IO, if the file system supports it.
     pub(super) fn new(dirs: Directories, direct: bool) -> FsDisk {
-        FsDisk { dirs, open: HashMap::new(), appending: None, cached_only: !direct, unsynced: 0 }
+        FsDisk {
+            dirs,
+            open: HashMap::new(),
+            appending: None,
+            cached_only: !direct,
+            unsynced: 0,
+            force_sync: true,
+        }
+    }
+
+    pub(super) fn with_force_sync(self, force_sync: bool) -> FsDisk {
+        FsDisk { force_sync, ..self }
     }
 
     fn dir(&self, dir: Dir) -> &Path {
@@ -75,18 +90,32 @@ impl FsDisk {
             if self.open.len() >= OPEN_MAX {
                 self.open.clear();
             }
-            let mut options = OpenOptions::new();
-            options.read(true).write(true).create(create).mode(0o640);
-            let file = match opened(|| options.open(&path)) {
-                // Syncing must work without write permission: a log may have been copied here, and is only read.
-                Err(e) if !create && e.kind() == io::ErrorKind::PermissionDenied => {
-                    opened(|| File::open(&path))
-                }
+            let open = || opened(|| file_system::options().read(true).write(true).create(create).open(&path));
+            let file = match open() {
+                Err(e) if e.kind() == io::ErrorKind::PermissionDenied => match take_over(&path) {
+                    Ok(()) => open(),
+                    // Syncing must work without write permission: a log may have been copied here, and is only read.
+                    Err(_) if !create => opened(|| File::open(&path)),
+                    Err(_) => Err(e),
+                },
                 other => other,
             };
             self.open.insert(key.clone(), file.map_err(|e| failed(what, &path, &e))?);
         }
         act(&self.open[&key]).map_err(|e| failed(what, &path, &e))
+    }
+
+    fn sync_file(&mut self, file: &FileRef) -> Result<(), DiskError> {
+        let force_sync = self.force_sync;
+        self.with(file, "fdatasync", false, |file| file_system::sync_file(file, force_sync))
+    }
+
+    fn give_up_direct_io(&mut self, why: &io::Error) {
+        self.cached_only = true;
+        let dir = self.dirs.log.display();
+        tracing::info!(
+            "no direct I/O in {dir}: {why}. The log is written through the page cache, and is as durable"
+        );
     }
 
     fn forget_appending(&mut self, file: &FileRef) {
@@ -102,8 +131,8 @@ impl FsDisk {
             match opened(|| DirectLog::open(&self.path(file))) {
                 Ok(log) => self.appending = Some((file.clone(), Some(log))),
                 Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(false),
-                Err(_) => {
-                    self.cached_only = true;
+                Err(e) => {
+                    self.give_up_direct_io(&e);
                     return Ok(false);
                 }
             }
@@ -135,10 +164,37 @@ fn opened<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
 
 /// Disk space of a file system, without the blocks that are reserved for root. `None` if it cannot be measured.
 fn space_of(dir: &Path) -> Option<Space> {
-    let stat = rustix::fs::statvfs(dir).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    // Some file systems report no size: ramfs, and some FUSE file systems.
-    (stat.f_blocks > 0).then(|| Space { total: bytes(stat.f_blocks), free: bytes(stat.f_bavail) })
+    static WARNED: Once = Once::new();
+    let why = match rustix::fs::statvfs(dir) {
+        Ok(stat) if stat.f_blocks > 0 => {
+            let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+            return Some(Space { total: bytes(stat.f_blocks), free: bytes(stat.f_bavail) });
+        }
+        // As ramfs and some FUSE file systems do.
+        Ok(_) => "its file system reports no size".to_owned(),
+        Err(e) => e.to_string(),
+    };
+    WARNED.call_once(|| {
+        logging::warn(&format!(
+            "cannot measure the free space of {}: {why}. The server does not notice that its disk fills up, and exits \
+             when it is full",
+            dir.display()
+        ));
+    });
+    None
+}
+
+/// Replaces a file that this user may not write by a copy of its own. Apache ZooKeeper never writes to a file of an earlier
+/// run, so it needs only the directory to be writable when the user changes; zkctl continues the newest log segment.
+fn take_over(path: &Path) -> io::Result<()> {
+    let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else { return Err(Errno::INVAL.into()) };
+    let temporary = dir.join(format!("zkctl.own.{}{TEMPORARY}", name.display()));
+    let mut old = File::open(path)?;
+    let mut copy = file_system::options().write(true).create(true).truncate(true).open(&temporary)?;
+    io::copy(&mut old, &mut copy)?;
+    copy.sync_all()?;
+    fs::rename(&temporary, path)?;
+    file_system::sync_dir(dir)
 }
 
 const READ: &str = "read";
@@ -195,14 +251,14 @@ impl Disk for FsDisk {
             return Ok(());
         }
         self.unsynced = 0;
-        self.with(file, "fdatasync", false, File::sync_data)
+        self.sync_file(file)
     }
 
     fn append(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         match self.append_direct(file, offset, bytes) {
             Ok(true) => return Ok(()),
             Ok(false) => {}
-            Err(e) if direct_log::is_refusal(&e) => self.cached_only = true,
+            Err(e) if file_system::is_unsupported(&e) => self.give_up_direct_io(&e),
             Err(e) => return Err(failed("append to", &self.path(file), &e)),
         }
         self.with(file, "append to", true, |f| f.write_all_at(bytes, offset))
@@ -213,7 +269,7 @@ impl Disk for FsDisk {
             let path = self.path(file);
             match opened(|| direct_log::zero(&path, offset, len)) {
                 Ok(()) => return Ok(()),
-                Err(e) if direct_log::is_refusal(&e) => self.cached_only = true,
+                Err(e) if file_system::is_unsupported(&e) => self.cached_only = true,
                 Err(e) => return Err(failed("write zeros to", &path, &e)),
             }
         }
@@ -222,16 +278,17 @@ impl Disk for FsDisk {
 
     fn reserve(&mut self, file: &FileRef, offset: u64, len: u64) -> Result<(), DiskError> {
         let reserved = self.with(file, "reserve", true, |f| {
-            match rustix::fs::fallocate(f, FallocateFlags::empty(), offset, len) {
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),
-                other => other.map(|()| true).map_err(io::Error::from),
+            let reserve = || rustix::fs::fallocate(f, FallocateFlags::empty(), offset, len);
+            match rustix::io::retry_on_intr(reserve).map_err(io::Error::from) {
+                Err(e) if file_system::is_unsupported(&e) => Ok(false),
+                other => other.map(|()| true),
             }
         })?;
         if reserved { Ok(()) } else { self.zero(file, offset, len) }
     }
 
     fn sync(&mut self, file: &FileRef) -> Result<(), DiskError> {
-        self.with(file, "fdatasync", false, File::sync_data)?;
+        self.sync_file(file)?;
         if file.name.ends_with(TEMPORARY) {
             // The file is renamed next, maybe by the other lane. Kept open here, it would use disk space after its
             // deletion.
@@ -242,9 +299,7 @@ impl Disk for FsDisk {
 
     fn sync_dir(&mut self, dir: Dir) -> Result<(), DiskError> {
         let path = self.dir(dir).to_path_buf();
-        opened(|| File::open(&path))
-            .and_then(|d| d.sync_all())
-            .map_err(|e| failed("fsync directory", &path, &e))
+        opened(|| file_system::sync_dir(&path)).map_err(|e| failed("fsync directory", &path, &e))
     }
 
     fn rename(&mut self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {

@@ -8,7 +8,6 @@ mod encryption;
 
 pub(super) use encryption::Encryption;
 
-use super::addresses;
 use super::audit_log;
 use super::control_socket::ControlSocket;
 use super::facts::{self, Facts};
@@ -18,6 +17,7 @@ use super::inspector::Look;
 use super::listeners::{ListenAddress, Listeners};
 use super::logging;
 use super::member_files::MemberFiles;
+use super::peer_names::PeerNames;
 use super::relocation::Relocation;
 use super::sockets::{self, Stream};
 use super::streams::{Brought, FIRST_STREAM, News, READ_BYTES, Streams};
@@ -123,6 +123,9 @@ pub(super) struct HotLoop {
     stopping: bool,
     resolved: Receiver<(LinkId, Dial)>,
     resolver: Sender<(LinkId, Dial)>,
+    names: PeerNames,
+    /// Dials that wait until this server has its own address. Before that it could be elected, but not reached.
+    postponed: Vec<(LinkId, Vec<HostPort>)>,
     dials: HashMap<LinkId, Dial>,
     /// Files that were open when the loop began.
     files: usize,
@@ -168,6 +171,7 @@ pub(super) struct Parts {
     pub(super) began: Instant,
     pub(super) stop: Arc<AtomicBool>,
     pub(super) dial_timeouts: [Duration; 2],
+    pub(super) names: PeerNames,
     pub(super) facts: Facts,
     pub(super) member_files: Arc<MemberFiles>,
     pub(super) relocation: Relocation,
@@ -209,6 +213,8 @@ impl HotLoop {
             stopping: false,
             resolved,
             resolver,
+            names: parts.names,
+            postponed: Vec::new(),
             dials: HashMap::new(),
             files: facts::open_files(),
             deadlines: BTreeSet::new(),
@@ -389,8 +395,14 @@ impl HotLoop {
         if let Some(facts) = self.facts.take() {
             self.server.handle(self.now(), Event::Facts(facts), actions);
         }
-        while let Some(listeners) = self.relocation.as_mut().and_then(Relocation::take) {
-            self.relocate(listeners);
+        while let Some(opened) = self.relocation.as_mut().and_then(Relocation::take) {
+            match opened {
+                Ok(listeners) => self.relocate(listeners),
+                Err(failure) => self.exit = Some(Exit { code: failure.code, reason: failure.message }),
+            }
+            for (link, places) in std::mem::take(&mut self.postponed) {
+                self.resolve(link, places, actions);
+            }
         }
         while let Ok(approves) = self.oracle.try_recv() {
             self.server.handle(self.now(), Event::Oracle(approves), actions);
@@ -464,6 +476,9 @@ impl HotLoop {
                     return self.accept_later(token, &e.to_string());
                 }
             };
+            if token == ELECTION {
+                self.names.refresh();
+            }
             sockets::prepare(&tcp);
             self.on_accepted(token, tcp, address, actions);
         }
@@ -662,6 +677,7 @@ impl HotLoop {
                         relocation.follow(&list);
                     }
                     self.encryption.follow(&list);
+                    self.names.follow(&list);
                     self.member_files.save(list, to_config);
                 }
                 Action::Audit(lines) => audit_log::write(&lines),
@@ -716,17 +732,19 @@ impl HotLoop {
     }
 
     fn resolve(&mut self, link: LinkId, places: Vec<HostPort>, actions: &mut Vec<Action>) {
+        if self.quorum_addresses.is_empty() {
+            return self.postponed.push((link, places));
+        }
         let hosts = places.iter().map(|place| place.host.clone()).collect();
         let address = |p: &HostPort| Some(SocketAddr::new(p.host.parse().ok()?, p.port));
         if let Some(addresses) = places.iter().map(address).collect() {
             return self.dial_first(link, Dial { addresses, hosts }, actions);
         }
-        // DNS may be slow, so another thread resolves. Every dial resolves anew, to find a changed address
-        // (ZOOKEEPER-1506).
+        // DNS may be slow, so another thread resolves.
+        let addresses = self.names.resolver(&places);
         let (send, waker) = (self.resolver.clone(), Arc::clone(&self.waker));
         let spawned = thread::Builder::new().name("resolve".into()).spawn(move || {
-            let addresses = places.iter().flat_map(|p| addresses::of(&p.host, p.port).unwrap_or_default());
-            let _ = send.send((link, Dial { addresses: addresses.collect(), hosts }));
+            let _ = send.send((link, Dial { addresses: addresses().into(), hosts }));
             let _ = waker.wake();
         });
         if spawned.is_err() {

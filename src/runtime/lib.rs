@@ -25,6 +25,8 @@ mod logging;
 mod mailbox;
 mod member_files;
 mod oracle;
+mod peer_names;
+mod ports;
 mod relocation;
 mod serve;
 mod signals;

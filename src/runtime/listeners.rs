@@ -38,6 +38,18 @@ impl ListenAddress {
         }
     }
 
+    /// Whether the host is a name, whose address may change.
+    pub(super) fn is_name(&self) -> bool {
+        self.host.as_ref().is_some_and(|host| host.parse::<IpAddr>().is_err())
+    }
+
+    /// The address of this place without a lookup, if `socket`, which listens at `other`, has the same host.
+    pub(super) fn address_beside(&self, other: &ListenAddress, socket: &TcpListener) -> Option<SocketAddr> {
+        let mut address = socket.local_addr().ok().filter(|_| self.host == other.host)?;
+        address.set_port(self.port);
+        Some(address)
+    }
+
     /// Whether the machine does not have this address.
     pub(super) fn is_foreign(&self) -> bool {
         let bound = self.address().and_then(|address| TcpListener::bind((address.ip(), 0)));
@@ -49,7 +61,8 @@ impl ListenAddress {
     }
 
     pub(super) fn listen(&self, backlog: i32, is_one_of_several: bool) -> io::Result<TcpListener> {
-        match listen(self.address()?, backlog, is_one_of_several) {
+        // The address of a name may be an old one that the machine never gets.
+        match listen(self.address()?, backlog, is_one_of_several && !self.is_name()) {
             // The machine may lack IPv6, so try IPv4. If that fails as well, the first error is reported.
             Err(e) if self.host.is_none() => {
                 let any = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), self.port);
@@ -105,7 +118,7 @@ impl ListenAddresses {
 }
 
 /// Listening sockets, and all places where the server listens from now on.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Listeners {
     pub(super) places: ListenAddresses,
     /// Sockets that are new.

@@ -4,7 +4,8 @@
 //! The file is rotated each day and when it is too large; a limited number of old files is kept. A restarted server
 //! appends to the current file. Deliberately absent: what is logged (`server`).
 
-use std::fs::{self, File, OpenOptions};
+use super::file_system;
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -91,7 +92,7 @@ pub(super) fn start(dir: Option<&Path>) -> io::Result<Vec<WorkerGuard>> {
         let _ = registry.with(lines.with_ansi(colour).with_writer(writer)).try_init();
         return Ok(vec![guard]);
     };
-    fs::create_dir_all(dir)?;
+    file_system::create_dirs(dir)?;
     let (file, guard) = non_blocking(Current::open(dir, NAME)?);
     if !stderr_is_journal() {
         let _ = registry.with(lines.with_ansi(false).with_writer(file)).try_init();
@@ -126,10 +127,21 @@ fn today() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs() / 86_400)
 }
 
+/// Adds the time in milliseconds to the name of a log file.
+fn set_aside(dir: &Path, name: &str) -> io::Result<()> {
+    let stamp = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis());
+    fs::rename(dir.join(name), dir.join(format!("{name}.{stamp}")))
+}
+
 impl Current {
     fn open(dir: &Path, name: &'static str) -> io::Result<Current> {
         let path = dir.join(name);
-        let file = OpenOptions::new().create(true).append(true).open(path)?;
+        let open = || file_system::options().create(true).append(true).open(&path);
+        let file = open().or_else(|e| match e.kind() {
+            // It may be the file of a server that ran as another user.
+            io::ErrorKind::PermissionDenied if set_aside(dir, name).is_ok() => open(),
+            _ => Err(e),
+        })?;
         let meta = file.metadata()?;
         // If the file was last written on an earlier day, the first line of today rotates it.
         let written = meta.modified().ok().and_then(|m| m.duration_since(UNIX_EPOCH).ok());
@@ -137,11 +149,10 @@ impl Current {
         Ok(Current { dir: dir.to_path_buf(), name, file, bytes: meta.len(), day })
     }
 
-    /// Adds the time in milliseconds to the name of the current file, begins a new one, and deletes surplus old files.
+    /// Sets the current file aside, begins a new one, and deletes surplus old files.
     fn rotate(&mut self) -> io::Result<()> {
-        let stamp = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis());
         let name = self.name;
-        match fs::rename(self.dir.join(name), self.dir.join(format!("{name}.{stamp}"))) {
+        match set_aside(&self.dir, name) {
             // The last rotation could not open the new file.
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             renamed => renamed?,

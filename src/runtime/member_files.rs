@@ -3,14 +3,16 @@
 //!
 //! This server itself goes by what is in its database directory. So a failure is only reported.
 
-use super::logging;
+use super::{file_system, logging};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use zkctl_proto::config::{Draft, MemberList, MyId, names_members, text_of, without};
+use zkctl_proto::config::{Draft, MemberList, MyId, escaped, names_members, text_of, without};
 use zkctl_proto::ids::Sid;
+use zkctl_proto::text::{Kind, Text};
 
 /// Where it is recorded, for the operator's side, that this server runs.
 pub trait Record: Send + Sync {
@@ -61,22 +63,25 @@ impl MemberFiles {
     fn write(&self, list: &MemberList, is_first: bool) -> io::Result<()> {
         // A link stays a link.
         let zoo_cfg = fs::canonicalize(&self.zoo_cfg)?;
-        if is_first && self.has_members(&text_of(fs::read(&zoo_cfg)?), list) {
+        let bytes = Kind::ZooCfg.read_bytes(File::open(&zoo_cfg)?)?;
+        let old = Text::decode(&bytes)?;
+        if is_first && self.has_members(&text_of(bytes), list) {
             return Ok(());
         }
         let dynamic = PathBuf::from(format!("{}.dynamic.{:x}", zoo_cfg.display(), list.version));
         let text = list.to_dynamic_text();
         let mut lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("version=")).collect();
         lines.sort_unstable();
-        replace(&dynamic, &zoo_cfg, &lines.join("\n"))?;
+        replace(&dynamic, &zoo_cfg, lines.join("\n").as_bytes())?;
         let has_client = list.get(self.me).is_some_and(|me| me.client.is_some());
         let moved = |key: &str| names_members(key) || (has_client && key.starts_with("clientPort"));
-        let mut text = without(&text_of(fs::read(&zoo_cfg)?), moved);
+        let mut text = without(old.as_str(), moved);
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        text += &format!("dynamicConfigFile={}\n", dynamic.display());
-        replace(&zoo_cfg, &zoo_cfg, &text)
+        text += &format!("dynamicConfigFile={}\n", escaped(&dynamic.to_string_lossy()));
+        // Another encoding would change what Apache ZooKeeper reads in the other lines.
+        replace(&zoo_cfg, &zoo_cfg, &old.rewrite(&text))
     }
 
     /// Whether zoo.cfg itself names these members, as after a deploy. A server that starts with it leaves it as it is.
@@ -92,12 +97,15 @@ impl MemberFiles {
 
 /// Replaces a file in one step. The new one has the permissions of `like`. Its name is durable when this returns: zoo.cfg must
 /// not name a dynamic file that a power cut takes away.
-fn replace(path: &Path, like: &Path, text: &str) -> io::Result<()> {
+fn replace(path: &Path, like: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = PathBuf::from(format!("{}.tmp", path.display()));
-    let mut file = File::create(&new)?;
-    file.set_permissions(fs::metadata(like)?.permissions())?;
-    file.write_all(text.as_bytes())?;
+    let permissions = fs::metadata(like)?.permissions();
+    // A crash may have left it, with another owner or mode. If it stays, creating it fails.
+    let _ = fs::remove_file(&new);
+    let mut file = File::options().write(true).create_new(true).mode(permissions.mode()).open(&new)?;
+    file_system::if_supported(file.set_permissions(permissions))?;
+    file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    path.parent().map_or(Ok(()), file_system::sync_dir)
 }

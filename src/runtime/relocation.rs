@@ -1,9 +1,12 @@
 //! Opens other ports when a reconfig has moved this server. Existing connections stay open.
+//! Also opens those that the start has left (`ports`).
 //!
 //! A reconfig may name an address that this server cannot use. It then goes on at its old one, and tries the new one again.
 
+use super::failure::ServeFailure;
 use super::listeners::{ListenAddress, ListenAddresses, Listeners};
 use super::logging;
+use super::ports::Ports;
 use mio::Waker;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -24,19 +27,25 @@ pub(super) struct Relocation {
     me: Option<Sid>,
     on_all_ips: bool,
     wanted: ListenAddresses,
-    /// The thread that opens ports; it begins with the first move.
+    /// The thread that opens ports; it begins when there is one to open.
     opener: Opener,
     moves: Option<Sender<ListenAddresses>>,
-    opened: Receiver<Listeners>,
+    opened: Receiver<Result<Listeners, ServeFailure>>,
 }
 
 impl Relocation {
-    pub(super) fn new(config: &ServerConfig, now: &Listeners, waker: &Arc<Waker>) -> Relocation {
+    /// `left`: the ports that are not open yet.
+    pub(super) fn new(
+        config: &ServerConfig,
+        now: &Listeners,
+        left: Option<Ports>,
+        waker: &Arc<Waker>,
+    ) -> io::Result<Relocation> {
         let (sender, opened) = channel();
-        Relocation {
+        let mut relocation = Relocation {
             me: config.my_sid.filter(|_| !config.is_standalone()),
             on_all_ips: config.quorum_listen_on_all_ips,
-            wanted: now.places.clone(),
+            wanted: left.as_ref().map_or(&now.places, Ports::wanted).clone(),
             opener: Opener {
                 places: now.places.clone(),
                 quorum: now.quorum.clone(),
@@ -46,7 +55,18 @@ impl Relocation {
             },
             moves: None,
             opened,
+        };
+        if left.is_some() {
+            relocation.start_opener(left)?;
         }
+        Ok(relocation)
+    }
+
+    fn start_opener(&mut self, left: Option<Ports>) -> io::Result<()> {
+        let ((sender, moves), opener) = (channel(), self.opener.clone());
+        thread::Builder::new().name("relocation".into()).spawn(move || opener.run(left, &moves))?;
+        self.moves = Some(sender);
+        Ok(())
     }
 
     /// Opens the ports that are new.
@@ -57,13 +77,10 @@ impl Relocation {
             return;
         }
         self.wanted = wanted.clone();
-        if self.moves.is_none() {
-            let (sender, moves) = channel();
-            let opener = self.opener.clone();
-            match thread::Builder::new().name("relocation".into()).spawn(move || opener.run(&moves)) {
-                Ok(_) => self.moves = Some(sender),
-                Err(e) => logging::warn(&format!("this server still listens at its old addresses: {e}")),
-            }
+        if self.moves.is_none()
+            && let Err(e) = self.start_opener(None)
+        {
+            logging::warn(&format!("this server still listens at its old addresses: {e}"));
         }
         if let Some(moves) = &self.moves {
             // The thread ends only with the server.
@@ -71,8 +88,8 @@ impl Relocation {
         }
     }
 
-    /// Sockets that are new, and where this server listens now.
-    pub(super) fn take(&mut self) -> Option<Listeners> {
+    /// Sockets that are new, and where this server listens now. After an error the server must exit.
+    pub(super) fn take(&mut self) -> Option<Result<Listeners, ServeFailure>> {
         self.opened.try_recv().ok()
     }
 }
@@ -83,13 +100,13 @@ struct Opener {
     places: ListenAddresses,
     quorum: Vec<SocketAddr>,
     backlog: i32,
-    opened: Sender<Listeners>,
+    opened: Sender<Result<Listeners, ServeFailure>>,
     waker: Arc<Waker>,
 }
 
 impl Opener {
-    fn run(mut self, moves: &Receiver<ListenAddresses>) {
-        let mut unfinished: Option<ListenAddresses> = None;
+    fn run(mut self, left: Option<Ports>, moves: &Receiver<ListenAddresses>) {
+        let mut unfinished = left.and_then(|ports| self.finish_start(ports));
         loop {
             let (wanted, is_new) = match &unfinished {
                 None => (moves.recv().ok(), true),
@@ -102,6 +119,22 @@ impl Opener {
             let is_complete = self.open(&wanted, is_new);
             unfinished = (!is_complete).then_some(wanted);
         }
+    }
+
+    /// Opens the ports without which the server cannot join. Returns the wanted places if others are still missing.
+    fn finish_start(&mut self, mut ports: Ports) -> Option<ListenAddresses> {
+        let mut open =
+            Listeners { places: self.places.clone(), quorum: self.quorum.clone(), ..Listeners::default() };
+        let finished = ports.finish(&mut open);
+        (self.places, self.quorum) = (open.places.clone(), open.quorum.clone());
+        self.send(finished.map(|()| open));
+        Some(ports.wanted().clone()).filter(|wanted| *wanted != self.places)
+    }
+
+    fn send(&self, opened: Result<Listeners, ServeFailure>) {
+        // Both fail only when the server is ending.
+        let _ = self.opened.send(opened);
+        let _ = self.waker.wake();
     }
 
     /// Opens the ports that are missing. Returns whether this server now listens at all wanted places. Reports a place that cannot
@@ -121,8 +154,7 @@ impl Opener {
             self.quorum = addresses;
         }
         let (places, quorum) = (self.places.clone(), self.quorum.clone());
-        let _ = self.opened.send(Listeners { places, client, secure, election, quorum });
-        let _ = self.waker.wake();
+        self.send(Ok(Listeners { places, client, secure, election, quorum }));
         has_client && has_secure && has_election && has_quorum
     }
 }

@@ -10,23 +10,35 @@ use crate::hot_loop::{Encryption, Exit, HotLoop, Parts};
 use crate::http::Https;
 use crate::inspector::Inspector;
 use crate::member_files::{MemberFiles, Record};
+use crate::peer_names::PeerNames;
 use crate::relocation::Relocation;
+use crate::signals::Stop;
 use crate::startup::{self, ServeOptions, raise_file_limit};
-use crate::{directories, hot_loop, http, logging, oracle, signals, threads};
+use crate::{directories, hot_loop, http, logging, oracle, ports, signals, threads};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use zkctl_core::server::Server;
 use zkctl_proto::ids::Sid;
 
-/// Runs a server until it exits; `Ok` if it was stopped as requested.
+/// Runs a server until it exits; `Ok` if it was stopped as requested. The process should exit then: a server that was
+/// stopped while it was starting, or while its disk hung, leaves threads behind.
 ///
 /// # Errors
 /// Why the server could not start or go on, with the exit code of the process.
 pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailure> {
-    let _writers = logging::start(options.log_dir.as_deref())
-        .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write logs: {e}")))?;
-    run(options, record).inspect_err(|failure| {
+    // Dropping the writers flushes the log, so this thread owns them: the server's thread may never return.
+    let (keep, kept) = channel();
+    let its_options = options.clone();
+    let outcome = signals::supervise(move |stop| {
+        let writers = logging::start(its_options.log_dir.as_deref())
+            .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write logs: {e}")))?;
+        let _ = keep.send(writers);
+        run(&its_options, record, stop)
+    });
+    let _writers = kept.try_recv();
+    let outcome = outcome.map_err(|e| ServeFailure::new(exit_code::ERROR, e.to_string()))?;
+    outcome.unwrap_or(Ok(())).inspect_err(|failure| {
         // The caller prints the reason to stderr. It must also be in the log files.
         if options.log_dir.is_some() {
             tracing::error!("{}", failure.message);
@@ -34,7 +46,7 @@ pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), Serv
     })
 }
 
-fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailure> {
+fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(), ServeFailure> {
     let zoo_cfg = startup::find_config(options)?;
     let config = startup::load(&zoo_cfg, options)?;
     let audit = AuditLog::start(config.audit, startup::user_name(), options.log_dir.as_deref())
@@ -54,10 +66,9 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailu
     for note in &recovered.notes {
         logging::warn(note);
     }
-    let listeners = startup::listen_all(&config)?;
+    let names = PeerNames::start(config.my_sid, &config.members).map_err(io)?;
+    let (listeners, ports_left) = ports::listen_all(&config)?;
     let began = Instant::now();
-    let stop = Arc::new(AtomicBool::new(false));
-    signals::stop_on_signals(&stop, &waker).map_err(io)?;
     let dial_timeouts =
         [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
@@ -69,22 +80,22 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailu
     let keys = encryption.client_keys();
     http::start_all(&config, &inspector, &history, &dirs, &zoo_cfg, https, keys).map_err(io)?;
     let member_files = MemberFiles::new(config.my_sid.unwrap_or(Sid(0)), zoo_cfg, record);
-    let relocation = Relocation::new(&config, &listeners, &waker);
+    let relocation = Relocation::new(&config, &listeners, ports_left, &waker).map_err(io)?;
     let half_tick = Duration::from_millis(u64::from(config.tick_ms).div_ceil(2));
     let oracle = oracle::ask(config.oracle_path.as_deref(), half_tick, &waker).map_err(io)?;
     let orders = ControlSocket::start(options.run_dir.as_deref(), &waker, &inspector, history);
     let make = |disk| {
         let facts = Facts::start(dirs.clone(), Arc::clone(&waker))?;
-        let waker = Arc::clone(&waker);
         HotLoop::new(Parts {
             poll,
-            waker,
+            waker: Arc::clone(&waker),
+            stop: stop.in_order(&waker),
             server,
             disk,
             listeners,
             began,
-            stop,
             dial_timeouts,
+            names,
             facts,
             member_files,
             relocation,
@@ -97,7 +108,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), ServeFailu
     };
     let warning_after = Duration::from_millis(config.fsync_warning_ms);
     // Direct IO only makes syncs faster. Without syncs the page cache is faster.
-    let disk = || FsDisk::new(dirs.clone(), config.force_sync);
+    let disk = || FsDisk::new(dirs.clone(), config.force_sync).with_force_sync(config.force_sync);
     audit.iter().for_each(AuditLog::started);
     match threads::run(disk(), disk(), warning_after, &waker, make).map_err(io)? {
         Exit { code: 0, .. } => Ok(()),

@@ -4,16 +4,14 @@
 use super::accounts;
 use super::failure::{ServeFailure, exit_code};
 use super::fs_disk::{Directories, FsDisk};
-use super::listeners::{ListenAddress, ListenAddresses, Listeners};
 use super::logging;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
-use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 use zkctl_core::auth::AuthRules;
 use zkctl_core::server::{ConfFacts, ExpirySettings, ServerParts, Settings, VERSION};
 use zkctl_core::session::password::Passwords;
@@ -130,7 +128,7 @@ fn can_be_repaired(config: &ServerConfig) -> bool {
 pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Recovered, u64)> {
     let seed = RandomState::new().hash_one(std::process::id());
     let options = recovery_options(config, seed);
-    let mut disk = FsDisk::new(dirs.clone(), false);
+    let mut disk = FsDisk::new(dirs.clone(), false).with_force_sync(config.force_sync);
     let recovered = match can_be_repaired(config) {
         true => storage::recover_repairable(&mut disk, &options),
         false => storage::recover(&mut disk, &options),
@@ -152,86 +150,6 @@ pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Reco
         recovered.zab.trust.text()
     );
     Ok((recovered, seed))
-}
-
-/// Opens a port; if another process has it, tries again every second, this many times (0: forever).
-fn listen_patiently(
-    place: &ListenAddress,
-    backlog: i32,
-    is_one_of_several: bool,
-    retries: Option<u32>,
-) -> std::io::Result<TcpListener> {
-    let mut tries = 0;
-    loop {
-        match place.listen(backlog, is_one_of_several) {
-            Err(e) if e.kind() == ErrorKind::AddrInUse && retries.is_some_and(|n| n == 0 || tries < n) => {
-                logging::warn(&format!("another process has port {place}; trying again"));
-                tries += 1;
-                std::thread::sleep(Duration::from_secs(1));
-            }
-            other => return other,
-        }
-    }
-}
-
-/// Replaces addresses that the machine does not have by all addresses of the machine. A reconfig may have given them to this server
-/// by mistake, and may have corrected them since: it can learn that only if it starts, and the others find it.
-fn replace_foreign(places: &mut ListenAddresses) {
-    for all in [&mut places.client, &mut places.secure, &mut places.election, &mut places.quorum] {
-        // Of several, one may come later (`listen`).
-        if let [place] = &mut all[..]
-            && place.is_foreign()
-        {
-            let anywhere = place.anywhere();
-            logging::warn(&format!(
-                "a reconfig has given this server the address {place}, which is not this machine's; it listens at {anywhere}. \
-                 Correct the address by another reconfig"
-            ));
-            *place = anywhere;
-        }
-    }
-}
-
-/// Opens the client port and the election ports. Quorum ports are only resolved: they are opened while leading.
-pub(super) fn listen_all(config: &ServerConfig) -> Result<Listeners> {
-    let cannot = |what: &str, place: &ListenAddress, code: u8, e: std::io::Error| {
-        let hint = match e.kind() {
-            ErrorKind::AddrInUse => " (another process has it)",
-            ErrorKind::AddrNotAvailable => " (the address is not this machine's)",
-            ErrorKind::PermissionDenied => " (ports below 1024 need root or CAP_NET_BIND_SERVICE)",
-            _ => "",
-        };
-        ServeFailure::new(code, format!("cannot bind the {what} {place}: {e}{hint}"))
-    };
-    let mut places = ListenAddresses::of(config);
-    if config.members.is_from_reconfig() {
-        replace_foreign(&mut places);
-    }
-    // The message names myid: with a wrong id in it, these are the ports of another server.
-    let sid = config.my_sid.unwrap_or(Sid(0));
-    let port_of = |port: &str| format!("{port} port of server.{sid}, which myid says this is,");
-    let open =
-        |places: &[ListenAddress], what: &str, backlog, code, retries: Option<u32>| -> Result<Vec<_>> {
-            let listen = |place: &ListenAddress| {
-                let listener = listen_patiently(place, backlog, places.len() > 1, retries);
-                Ok((place.clone(), listener.map_err(|e| cannot(what, place, code, e))?))
-            };
-            places.iter().map(listen).collect()
-        };
-    let client = open(&places.client, "client port", config.backlog(), exit_code::CLIENT_PORT, None)?;
-    let secure = open(&places.secure, "secure client port", config.backlog(), exit_code::CLIENT_PORT, None)?;
-    let election = open(
-        &places.election,
-        &port_of("election"),
-        limits::LISTEN_BACKLOG,
-        exit_code::PEER_PORT,
-        config.election_bind_retry,
-    )?;
-    let resolve = |place: &ListenAddress| {
-        place.address().map_err(|e| cannot(&port_of("quorum"), place, exit_code::PEER_PORT, e))
-    };
-    let quorum = places.quorum.iter().map(resolve).collect::<Result<_>>()?;
-    Ok(Listeners { places, client, secure, election, quorum })
 }
 
 /// The properties that the command `envi` reports.
@@ -446,14 +364,7 @@ pub(super) fn server_parts(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::empty_dir;
-    use zkctl_proto::config::ClientAddress;
-
-    fn config(lines: &str, my_id: &str) -> ServerConfig {
-        let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
-        let draft = Draft::read("zoo.cfg", &text, &[]);
-        draft.finish(MyId::Text(my_id), None).expect("a usable zoo.cfg").0
-    }
+    use crate::fixtures::{config, empty_dir};
 
     #[test]
     fn damage_can_be_repaired_only_if_the_others_are_a_majority() {
@@ -489,38 +400,5 @@ mod tests {
         let refused = load(&path, &options).unwrap_err().message;
         assert!(refused.starts_with("cannot read myid") && !refused.contains("echo"), "{refused}");
         fs::remove_dir_all(&place).unwrap();
-    }
-
-    #[test]
-    fn a_port_that_cannot_be_bound_is_reported_with_its_cause() {
-        let taken = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-        let port = taken.local_addr().unwrap().port();
-        // 192.0.2.1 is reserved for documentation.
-        for (address, hint) in [("127.0.0.1", "another process"), ("192.0.2.1", "not this machine's")] {
-            let mut config = config("", "1");
-            config.client = Some(ClientAddress { address: Some(address.into()), port });
-            let refused = listen_all(&config).unwrap_err().message;
-            for other in ["another process", "not this machine's"] {
-                assert_eq!(refused.contains(other), other == hint, "{refused}");
-            }
-        }
-    }
-
-    /// It could not learn otherwise that another reconfig has corrected its address. 192.0.2.1 is reserved for documentation.
-    #[test]
-    fn a_server_starts_though_a_reconfig_gave_it_an_address_that_it_does_not_have() {
-        let free = || TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();
-        let (quorum, election, client) = (free(), free(), free());
-        let own = format!("server.1=192.0.2.1:{quorum}:{election}\n");
-        let others = "server.2=b:2182:2183\nserver.3=c:2182:2183\ninitLimit=10\nsyncLimit=5\n";
-        let mut config = config(&(own + others), "1");
-        config.client = Some(ClientAddress { address: Some("192.0.2.1".into()), port: client });
-        assert!(listen_all(&config).is_err(), "a wrong zoo.cfg is refused");
-        config.members.version = 0x1_0000_0003;
-        let listeners = listen_all(&config).unwrap();
-        assert_eq!(listeners.quorum[0].port(), quorum);
-        for port in [election, client] {
-            std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
-        }
     }
 }
