@@ -1,5 +1,6 @@
 //! Offline tools for snapshot and txn log files: inspection, repair and purging.
 
+pub(crate) mod file_system;
 pub mod purge;
 pub mod snapshot_file;
 pub mod txn_log_file;

@@ -2,10 +2,10 @@
 //!
 //! A server that can resynchronize from other servers needs no repair: it recovers by itself.
 
-use rustix::fs::{FlockOperation, flock};
+use super::file_system::{if_supported, sync_dir, try_lock};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use thiserror::Error as ThisError;
 use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, parse};
@@ -120,7 +120,7 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
         Err(e) if e.kind() != io::ErrorKind::NotFound => return at(&durable, Err(e)),
         _ => {}
     }
-    at(parent, File::open(parent).and_then(|dir| dir.sync_all()))?;
+    at(parent, sync_dir(parent))?;
     Ok(Repaired { last, original, mark })
 }
 
@@ -128,7 +128,7 @@ pub fn repair(log: &Path, data_dir: Option<&Path>) -> Result<Repaired, RepairErr
 fn lock(dir: &Path) -> Result<Option<File>, RepairError> {
     let path = dir.join("zkctl.lock");
     let Ok(file) = File::open(&path) else { return Ok(None) };
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+    match try_lock(&file) {
         Ok(()) => Ok(Some(file)),
         Err(_) => Err(RepairError::InUse(dir.display().to_string())),
     }
@@ -137,15 +137,18 @@ fn lock(dir: &Path) -> Result<Option<File>, RepairError> {
 /// Writes a file and syncs it and its directory. Owner and permissions are copied from `like`, because the server may
 /// run as a different user than the operator.
 fn write(path: &Path, bytes: &[u8], like: &Metadata) -> Result<(), RepairError> {
-    let written = File::create(path).and_then(|mut file| {
-        fchown(&file, Some(like.uid()), Some(like.gid()))?;
-        file.set_permissions(like.permissions())?;
+    let written = File::options().write(true).create(true).truncate(true).mode(like.mode()).open(path);
+    let written = written.and_then(|mut file| {
+        // Another user of the server's group can set the group only.
+        if_supported(fchown(&file, None, Some(like.gid())))?;
+        if_supported(fchown(&file, Some(like.uid()), None))?;
+        if_supported(file.set_permissions(like.permissions()))?;
         file.write_all(bytes)?;
         file.sync_all()
     });
     at(path, written)?;
     let dir = path.parent().unwrap_or(Path::new("."));
-    at(dir, File::open(dir).and_then(|dir| dir.sync_all()))
+    at(dir, sync_dir(dir))
 }
 
 /// Formats a txn's time, zxid, session and cxid.
