@@ -153,3 +153,27 @@ fn logs_in_the_snapshots_directory_when_they_belong_elsewhere() {
     let ended = server.start_and_fail();
     assert_refused(&ended, exit_code::DATA_DIR, &["log.", &data.display().to_string(), "dataLogDir"]);
 }
+
+#[test]
+fn a_file_that_is_too_large_is_not_read_to_its_end() {
+    for name in ["zoo.cfg", "data/myid", "dynamic"] {
+        let mut server = alone("too-large");
+        server.configure(&(server.configuration() + "dynamicConfigFile=dynamic\n"));
+        let file = server.data().with_file_name(name);
+        fs::File::create(&file).unwrap().set_len(1 << 36).unwrap();
+        let ended = server.start_and_fail();
+        fs::remove_file(file).unwrap();
+        assert_refused(&ended, exit_code::CONFIG, &[name, "is larger than"]);
+    }
+}
+
+#[test]
+fn each_warning_of_a_start_is_given_once() {
+    let mut ensemble =
+        Ensemble::standalone("warnings", "db.autocreate=true\nforceSync=no\nskipACL=yes\nunknown=1\n");
+    ensemble.servers[0].stop();
+    let log = ensemble.servers[0].log();
+    let warnings: Vec<_> = log.lines().filter_map(|line| Some(line.split_once(" WARN ")?.1)).collect();
+    assert_eq!(warnings.iter().filter(|text| text.contains("db.autocreate")).count(), 1, "{log}");
+    assert_eq!(warnings.iter().collect::<std::collections::BTreeSet<_>>().len(), warnings.len(), "{log}");
+}

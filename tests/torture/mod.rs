@@ -9,11 +9,14 @@ mod ballast;
 mod byte_flips;
 mod disk_ensemble;
 mod images;
+mod name_server;
 mod power_switch;
 mod recovery_checks;
 
 mod corruption;
 mod disk_faults;
+mod dns;
+mod file_systems;
 mod full_disk;
 mod histories;
 mod multi_address;
