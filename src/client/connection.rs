@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::servers::name;
 use super::session::Options;
-use super::stream::{Stream, connect};
+use super::stream::{Stream, connect, in_words};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_LEN};
@@ -71,7 +71,7 @@ pub(super) async fn handshake(
         Ok(Err(error)) => {
             let was_connected =
                 !matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable);
-            return Err(Refusal { reason: format!("{name}: {}", explain(&error)), was_connected });
+            return Err(Refusal { reason: format!("{name}: {}", explain(error)), was_connected });
         }
         Ok(Ok(done)) => done,
     };
@@ -96,13 +96,13 @@ fn refusal(body: &[u8], error: jute::Error) -> String {
     }
 }
 
-fn explain(error: &std::io::Error) -> String {
+fn explain(error: std::io::Error) -> String {
     match error.kind() {
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             "the server closed the connection instead of opening a session (it is not serving)".into()
         }
         ErrorKind::ConnectionRefused => "no server listens there".into(),
-        _ => error.to_string(),
+        _ => in_words(error).to_string(),
     }
 }
 

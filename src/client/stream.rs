@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use zkctl_proto::config::TlsSettings;
-use zkctl_security::{ReadFile, Secrets, check_names};
+use zkctl_security::{ReadFile, Secrets, check_names, explain};
 
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -44,6 +44,14 @@ impl Tls {
     /// The rustls configuration, for connections that the caller makes itself.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.config)
+    }
+}
+
+/// Puts an error of the TLS library into words. With TLS 1.3 a refusal comes only with the first read.
+pub(super) fn in_words(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(tls) => io::Error::new(error.kind(), explain(tls)),
+        None => error,
     }
 }
 

@@ -1,11 +1,8 @@
 //! Reads certificates from PEM text.
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use zkctl_security::{pem_certificates, validity};
 
-use zkctl_security::validity;
-
-/// The certificates in a PEM file, without any private key.
+/// The certificates in a PEM file of the plain form (`plain_pem`), without any private key.
 pub fn certificates_in(text: &str) -> String {
     let mut inside = false;
     let lines = text.lines().filter(|line| {
@@ -19,6 +16,5 @@ pub fn certificates_in(text: &str) -> String {
 
 /// Seconds until the first certificate in a PEM file expires; negative once it has expired.
 pub fn seconds_left(pem: &str, now: u64) -> Option<i64> {
-    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
-    Some(validity(&certificate)?.end as i64 - now as i64)
+    Some(validity(pem_certificates(pem.as_bytes()).ok()?.first()?)?.end as i64 - now as i64)
 }

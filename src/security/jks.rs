@@ -6,7 +6,9 @@
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::stores::Content;
+use super::der;
+use super::encrypted_keys::WRONG_PASSWORD;
+use super::stores::{Content, Role};
 
 const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const KEY: i32 = 1;
@@ -18,13 +20,16 @@ pub(super) fn is_jks(bytes: &[u8]) -> bool {
 }
 
 /// Reads a store. The sum at its end is not checked: TLS shows soon enough whether key and certificate belong together.
-pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
-    parse(&bytes[MAGIC.len()..], password).unwrap_or_else(|| Err("it is truncated or corrupt".into()))
+pub(super) fn read(bytes: &[u8], password: &str, role: Role) -> Result<Content, String> {
+    parse(&bytes[MAGIC.len()..], password, role).unwrap_or_else(|| Err("it is truncated or corrupt".into()))
 }
 
-fn parse(bytes: &[u8], password: &str) -> Option<Result<Content, String>> {
+fn parse(bytes: &[u8], password: &str, role: Role) -> Option<Result<Content, String>> {
     let mut reader = Fields(bytes);
     let (version, count) = (reader.int()?, reader.int()?);
+    if !matches!((version, count), (1 | 2, 0..)) {
+        return None;
+    }
     let mut content = Content::default();
     for _ in 0..count {
         let kind = reader.int()?;
@@ -36,10 +41,10 @@ fn parse(bytes: &[u8], password: &str) -> Option<Result<Content, String>> {
                 let chain =
                     (0..reader.int()?).map(|_| reader.certificate(version)).collect::<Option<Vec<_>>>()?;
                 content.trusted.extend(chain.first().cloned());
-                if content.identity.is_none() {
+                if role == Role::Keys && content.identity.is_none() {
                     match decrypt(key, password) {
                         Some(key) => content.identity = Some((chain, PrivatePkcs8KeyDer::from(key).into())),
-                        None => return Some(Err("the password does not open its key".into())),
+                        None => return Some(Err(WRONG_PASSWORD.into())),
                     }
                 }
             }
@@ -52,7 +57,7 @@ fn parse(bytes: &[u8], password: &str) -> Option<Result<Content, String>> {
 
 /// The key as PKCS8. It lies in an EncryptedPrivateKeyInfo, whose last field is salt, mixed key and sum.
 fn decrypt(info: &[u8], password: &str) -> Option<Vec<u8>> {
-    let protected = last_octets(info)?;
+    let protected = der::sequence(info)?.get(1)?.of(der::OCTETS)?;
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let (salt, rest) = protected.split_at_checked(SUM)?;
     let (mixed, sum) = rest.split_at_checked(rest.len().checked_sub(SUM)?)?;
@@ -64,30 +69,6 @@ fn decrypt(info: &[u8], password: &str) -> Option<Vec<u8>> {
     }
     let expected = Sha1::new().chain_update(&password).chain_update(&key).finalize();
     (expected.as_slice() == sum).then_some(key)
-}
-
-/// The content of the OCTET STRING that ends a DER sequence of an algorithm and that string.
-fn last_octets(der: &[u8]) -> Option<&[u8]> {
-    let (0x30, sequence, _) = element(der)? else { return None };
-    let (_, _, rest) = element(sequence)?;
-    let (0x04, octets, _) = element(rest)? else { return None };
-    Some(octets)
-}
-
-/// The first DER element: its tag, its content, and what follows it.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, rest) = der.split_first()?;
-    let (first, rest) = rest.split_first()?;
-    let (len, rest) = match first {
-        0..=0x7f => (usize::from(*first), rest),
-        0x81..=0x83 => {
-            let (len, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            (len.iter().fold(0, |len, byte| len << 8 | usize::from(*byte)), rest)
-        }
-        _ => return None,
-    };
-    let (content, rest) = rest.split_at_checked(len)?;
-    Some((*tag, content, rest))
 }
 
 /// The rest of a file of big-endian fields.

@@ -1,31 +1,49 @@
 //! Builds the TLS configuration of servers and clients from settings and key stores. Callers read the files.
 
+mod certificate;
+mod chains;
+mod crls;
+mod der;
+mod encrypted_keys;
+mod extra_rsa;
 mod jks;
+mod name_constraints;
 mod names;
+mod path_rules;
+mod pem_text;
+mod policies;
+mod refusal;
+mod signatures;
 mod stores;
 mod trust;
+mod x500;
 
 #[cfg(test)]
 mod tests;
 
 pub use names::{check_names, subject, validity};
+pub use pem_text::{pem_certificates, plain_pem};
+pub use refusal::explain;
 
-use pem::{EncodeConfig, LineEnding, Pem};
+use certificate::Certificate;
+use chains::Validator;
+use crls::Crls;
+use extra_rsa::ShortKey;
+use path_rules::Usage;
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{CertificateError, ClientConfig, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+use signatures::Algorithms;
 use std::ops::Range;
 use std::sync::Arc;
+use stores::{Identity, Role};
 use trust::Trust;
 use zkctl_proto::config::{ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};
 
 pub type ReadFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
-
-/// A certificate chain up to the CA, and its key.
-type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// TLS configurations for accepting and for opening connections.
 #[derive(Clone, Debug)]
@@ -37,73 +55,100 @@ pub struct Secrets {
     pub valid: Option<Range<u64>>,
 }
 
+/// The CRLs that a [`Secrets`] was loaded with, for connections that are open already.
+#[derive(Clone, Debug)]
+pub struct Revocations(Arc<Trust>);
+
+impl Revocations {
+    /// Fails if a certificate in a peer's chain is revoked. Other flaws, which only stop a new handshake, pass.
+    pub fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), String> {
+        self.0.validator.is_revoked(chain).map_or(Ok(()), |why| Err(trust::refused(&chain[0], &why)))
+    }
+}
+
 impl Secrets {
-    /// Reads the stores that the settings name. An error names the file.
+    /// Reads the stores and CRLs that the settings name. An error names the file.
     pub fn load(settings: &TlsSettings, read: ReadFile<'_>) -> Result<Secrets, String> {
-        let identity = open(&settings.key_store, read)?.and_then(|content| content.identity);
-        if identity.is_none() && !settings.key_store.location.is_empty() {
-            return Err(format!("{} holds no private key", settings.key_store.location));
+        Secrets::load_with_revocations(settings, read).map(|(secrets, _)| secrets)
+    }
+
+    /// Like [`Secrets::load`], for a caller that closes the connections of revoked peers.
+    pub fn load_with_revocations(
+        settings: &TlsSettings,
+        read: ReadFile<'_>,
+    ) -> Result<(Secrets, Revocations), String> {
+        let (key_file, trust_file) = (&settings.key_store.location, &settings.trust_store.location);
+        let identity = stores::open(&settings.key_store, Role::Keys, read)?.identity;
+        if identity.is_none() && !key_file.is_empty() {
+            return Err(format!("{key_file} holds no private key"));
         }
-        let trusted = open(&settings.trust_store, read)?.map(|content| content.trusted);
+        let trusted = stores::open(&settings.trust_store, Role::Trust, read)?.trusted;
         // For example a truncated copy. An empty trust store would refuse every peer.
-        if trusted.as_ref().is_some_and(Vec::is_empty) {
-            return Err(format!("{} holds no certificate", settings.trust_store.location));
+        if trusted.is_empty() && !trust_file.is_empty() {
+            return Err(format!("{trust_file} holds no certificate"));
         }
+        let crls = Crls::load(&settings.crl_files, read)?;
         let provider = Arc::new(provider(settings));
-        let trust = Trust::new(trusted.unwrap_or_default(), settings.client_auth, &provider)
-            .map_err(|e| format!("{}: {e}", settings.trust_store.location))?;
-        let valid = identity.as_ref().and_then(|(chain, _)| validity(chain.first()?));
-        let (accept, dial) = configs(settings, identity, &provider, Arc::new(trust))
-            .map_err(|e| format!("{}: {e}", settings.key_store.location))?;
-        Ok(Secrets { accept, dial, valid })
+        let algorithms = Algorithms {
+            provided: provider.signature_verification_algorithms,
+            allows_weak: settings.allows_weak,
+        };
+        let validator =
+            Validator::new(&trusted, algorithms, crls).map_err(|why| format!("{trust_file}: {why}"))?;
+        let trust = Arc::new(Trust { validator, auth: settings.client_auth });
+        let own = identity.map(|identity| certified(identity, &provider, &algorithms)).transpose();
+        let own = own.map_err(|why| format!("{key_file}: {why}"))?;
+        let secrets = configure(settings, own, &provider, &trust).or(Err(
+            "no cipher suite in ciphersuites belongs to an enabled version of TLS; change one of the two",
+        ))?;
+        Ok((secrets, Revocations(trust)))
     }
 }
 
 /// Whether a server can use this key with its certificate, and whether others that trust `authority` accept it. All are PEM texts.
 pub fn check_identity(pem: &str, authority: &str) -> Result<(), String> {
+    check_identity_allowing(pem, authority, false)
+}
+
+/// Like [`check_identity`], for servers that may allow SHA-1 and short RSA keys.
+pub fn check_identity_allowing(pem: &str, authority: &str, allows_weak: bool) -> Result<(), String> {
     let store =
         |location: &str| Store { location: location.into(), kind: Some(StoreKind::Pem), ..Store::default() };
     let (own, trusted) = ("its key and certificate", "the CA certificate");
-    let settings =
-        TlsSettings { key_store: store(own), trust_store: store(trusted), ..TlsSettings::default() };
+    let settings = TlsSettings {
+        key_store: store(own),
+        trust_store: store(trusted),
+        allows_weak,
+        ..TlsSettings::default()
+    };
     let read = |name: &str| Ok(if name == own { pem } else { authority }.as_bytes().to_vec());
     // This check gives the better message.
-    check_chain(pem, authority)?;
+    check_both_usages(pem, authority, allows_weak)?;
     Secrets::load(&settings, &read).map(drop)
 }
 
-/// Whether others that trust `authority` accept the first certificate in `pem` now.
+/// Whether others that trust `authority` accept the first certificate in `pem` now, if they allow its algorithms.
 pub fn check_chain(pem: &str, authority: &str) -> Result<(), String> {
-    let read = |text: &str| -> Result<Vec<CertificateDer<'static>>, String> {
-        let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-        found
-            .ok()
-            .filter(|found| !found.is_empty())
-            .ok_or_else(|| "there is no certificate, written as PEM".into())
+    check_both_usages(pem, authority, true)
+}
+
+/// A server shows its certificate both when it is connected to and when it connects.
+fn check_both_usages(pem: &str, authority: &str, allows_weak: bool) -> Result<(), String> {
+    let (chain, trusted) = (pem_certificates(pem.as_bytes())?, pem_certificates(authority.as_bytes())?);
+    let ([first, others @ ..], [_, ..]) = (&chain[..], &trusted[..]) else {
+        return Err("there is no certificate, written as PEM".into());
     };
-    let (chain, provider) = (read(pem)?, Arc::new(aws_lc_rs::default_provider()));
-    let trust = Trust::new(read(authority)?, ClientAuth::Need, &provider)?;
-    let (first, others) = chain.split_first().ok_or("there is no certificate")?;
-    trust.check(first, others).map_err(|e| match e {
-        rustls::Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => "another CA has signed it".into(),
-        rustls::Error::InvalidCertificate(
-            CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        ) => "it has expired".into(),
-        e if e.to_string().contains("UnsupportedCertVersion") => {
-            "it is of version 1, as openssl makes it without -extfile; it must name its host there".into()
-        }
-        e => e.to_string(),
-    })
+    let provided = aws_lc_rs::default_provider().signature_verification_algorithms;
+    let validator = Validator::new(&trusted, Algorithms { provided, allows_weak }, Crls::default())?;
+    let check = |usage| validator.check(first, others, usage, UnixTime::now()).map_err(|why| why.to_string());
+    check(Usage::Server).and_then(|()| check(Usage::Client))
 }
 
 /// A server's own certificates and those of the CAs that it trusts, as PEM, whatever the format of its stores.
 pub fn certificates(settings: &TlsSettings, read: ReadFile<'_>) -> Result<(String, String), String> {
-    let own = open(&settings.key_store, read)?.and_then(|content| content.identity);
-    let trusted = open(&settings.trust_store, read)?.map(|content| content.trusted);
-    let own = own.map(|(chain, _)| chain).unwrap_or_default();
-    Ok((to_pem(&own), to_pem(&trusted.unwrap_or_default())))
+    let own = stores::open(&settings.key_store, Role::Keys, read)?.identity;
+    let trusted = stores::open(&settings.trust_store, Role::Trust, read)?.trusted;
+    Ok((to_pem(&own.map(|(chain, _)| chain).unwrap_or_default()), to_pem(&trusted)))
 }
 
 /// Why the other servers will refuse a server that shows the first certificate in `pem`, and what to do. `hosts` are those of
@@ -112,7 +157,7 @@ pub fn member_name_problem(tls: &Tls, pem: &str, hosts: &[String]) -> Option<Str
     if !tls.accepts_servers() || !tls.servers.checks_names || hosts.is_empty() {
         return None;
     }
-    let why = check_names(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?, hosts).err()?;
+    let why = check_names(pem_certificates(pem.as_bytes()).ok()?.first()?, hosts).err()?;
     Some(format!(
         "{why}. zkctl checks host names between servers, which several releases of Apache ZooKeeper 3.9 do not: issue a \
          certificate for this host, or set ssl.quorum.hostnameVerification=false on every server"
@@ -120,9 +165,7 @@ pub fn member_name_problem(tls: &Tls, pem: &str, hosts: &[String]) -> Option<Str
 }
 
 fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
-    let one = |certificate: &CertificateDer<'_>| Pem::new("CERTIFICATE", certificate.to_vec());
-    let lines = EncodeConfig::new().set_line_ending(LineEnding::LF);
-    pem::encode_many_config(&certificates.iter().map(one).collect::<Vec<_>>(), lines)
+    certificates.iter().map(|der| pem_text::encode("CERTIFICATE", der)).collect::<Vec<_>>().join("\n")
 }
 
 /// The cipher suites that the settings allow.
@@ -137,12 +180,38 @@ fn provider(settings: &TlsSettings) -> CryptoProvider {
     provider
 }
 
-fn configs(
+/// Joins a chain and its key. rustls would compare the two with webpki, which reads only version 3.
+fn certified(
+    (chain, key): Identity,
+    provider: &CryptoProvider,
+    algorithms: &Algorithms,
+) -> Result<CertifiedKey, String> {
+    let first =
+        chain.first().ok_or("it holds a key, but no certificate; put the certificate into the same file")?;
+    let own = Certificate::leaf(first).or(Err("its first certificate is corrupt"))?;
+    algorithms.check_key(&own).map_err(|why| why.to_string())?;
+    let public = own.public_key();
+    let signer = if extra_rsa::bits(public).is_some_and(|bits| bits < extra_rsa::STRONG_BITS) {
+        ShortKey::of(&key, public).map(|key| Arc::new(key) as Arc<dyn SigningKey>)
+    } else {
+        let signer = provider.key_provider.load_private_key(key).or(Err(
+            "its key is corrupt, or of a kind that zkctl does not have; use RSA, Ed25519, or ECDSA with P-256, P-384 or \
+             P-521",
+        ))?;
+        signer.public_key().is_some_and(|of_key| *of_key == *public.raw).then_some(signer)
+    };
+    let mismatch =
+        "its key does not belong to its first certificate; put the certificate of the key before the CA's";
+    Ok(CertifiedKey::new(chain.clone(), signer.ok_or(mismatch)?))
+}
+
+/// Fails only if versions and cipher suites do not fit together.
+fn configure(
     settings: &TlsSettings,
-    identity: Option<Identity>,
+    own: Option<CertifiedKey>,
     provider: &Arc<CryptoProvider>,
-    trust: Arc<Trust>,
-) -> Result<(Option<Arc<ServerConfig>>, Arc<ClientConfig>), rustls::Error> {
+    trust: &Arc<Trust>,
+) -> Result<Secrets, rustls::Error> {
     let version = |version: &TlsVersion| -> &'static SupportedProtocolVersion {
         match version {
             TlsVersion::V1_2 => &TLS12,
@@ -150,42 +219,30 @@ fn configs(
         }
     };
     let versions: Vec<_> = settings.versions.iter().map(version).collect();
-    let accept = match &identity {
-        None => None,
-        Some((chain, key)) => {
-            let builder = ServerConfig::builder_with_provider(Arc::clone(provider));
-            let builder = builder.with_protocol_versions(&versions)?;
-            let verified = match settings.client_auth {
-                ClientAuth::None => builder.with_no_client_auth(),
-                _ => builder.with_client_cert_verifier(Arc::clone(&trust) as _),
-            };
-            Some(Arc::new(verified.with_single_cert(chain.clone(), key.clone_key())?))
-        }
+    let valid = own.as_ref().and_then(|own| validity(own.cert.first()?));
+    let own = own.map(|own| Arc::new(SingleCertAndKey::from(own)));
+    let builder =
+        ServerConfig::builder_with_provider(Arc::clone(provider)).with_protocol_versions(&versions)?;
+    let verified = match settings.client_auth {
+        ClientAuth::None => builder.with_no_client_auth(),
+        _ => builder.with_client_cert_verifier(Arc::clone(trust) as _),
     };
-    let builder = ClientConfig::builder_with_provider(Arc::clone(provider));
-    let builder = builder.with_protocol_versions(&versions)?;
-    let verified = builder.dangerous().with_custom_certificate_verifier(trust);
-    let mut dial = match identity {
-        Some((chain, key)) => verified.with_client_auth_cert(chain, key)?,
+    let accept = own.clone().map(|own| {
+        let mut accept = verified.with_cert_resolver(own);
+        // A resumed session shows no certificate, so it would outlast a CRL that has expired.
+        if !settings.crl_files.is_empty() {
+            accept.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+        }
+        Arc::new(accept)
+    });
+    let builder =
+        ClientConfig::builder_with_provider(Arc::clone(provider)).with_protocol_versions(&versions)?;
+    let verified = builder.dangerous().with_custom_certificate_verifier(Arc::clone(trust) as _);
+    let mut dial = match own {
+        Some(own) => verified.with_client_cert_resolver(own),
         None => verified.with_no_client_auth(),
     };
     // Each connection shows its certificate anew, so that a changed one counts.
     dial.resumption = Resumption::disabled();
-    Ok((accept, Arc::new(dial)))
-}
-
-/// Reads a store; `None` if the settings name none.
-fn open(store: &Store, read: ReadFile<'_>) -> Result<Option<stores::Content>, String> {
-    if store.location.is_empty() {
-        return Ok(None);
-    }
-    let password = match store.password_path.as_str() {
-        "" => store.password.clone(),
-        path => {
-            let text = String::from_utf8(read(path)?).map_err(|_| format!("{path} is no text"))?;
-            text.strip_suffix('\n').unwrap_or(&text).to_owned()
-        }
-    };
-    let content = stores::read(store, &read(&store.location)?, &password);
-    content.map(Some).map_err(|e| format!("{}: {e}", store.location))
+    Ok(Secrets { accept, dial: Arc::new(dial), valid })
 }

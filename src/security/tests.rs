@@ -3,7 +3,10 @@
 #![allow(clippy::disallowed_types, reason = "the stores are made by keytool and OpenSSL")]
 
 use super::*;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use rustls::pki_types::pem::PemObject;
+use sha1::{Digest, Sha1};
 use std::process::Command;
 use zkctl_proto::config::StoreKind;
 
@@ -33,7 +36,6 @@ fn stores() -> String {
 fn stores_of_java_and_openssl_are_read() {
     let dir = stores();
     let bytes = |name: &str| Command::new("cat").arg(format!("{dir}/{name}")).output().unwrap().stdout;
-    let store = |kind| Store { kind: Some(kind), ..Store::default() };
     for (name, kind, trust) in [
         ("JKS", StoreKind::Jks, "trust.JKS"),
         ("PKCS12", StoreKind::Pkcs12, "trust.PKCS12"),
@@ -42,17 +44,17 @@ fn stores_of_java_and_openssl_are_read() {
         ("plain", StoreKind::Pem, "PKCS12.crt"),
         ("locked", StoreKind::Pem, "PKCS12.crt"),
     ] {
-        let own = stores::read(&store(kind), &bytes(name), "secret").unwrap();
+        let own = stores::parse(Some(kind), &bytes(name), "secret", Role::Keys).unwrap();
         let (chain, key) = own.identity.unwrap();
         // One store may be named as both.
         assert_eq!(own.trusted, chain, "{name}");
-        let trusted = stores::read(&store(kind), &bytes(trust), "secret").unwrap();
+        let trusted = stores::parse(Some(kind), &bytes(trust), "secret", Role::Trust).unwrap();
         assert!(trusted.identity.is_none() && trusted.trusted == chain, "{name}");
         let provider = aws_lc_rs::default_provider();
         let signer = provider.key_provider.load_private_key(key).unwrap();
-        assert!(rustls::sign::CertifiedKey::new(chain, signer).keys_match().is_ok(), "{name}");
+        assert!(CertifiedKey::new(chain, signer).keys_match().is_ok(), "{name}");
         if name != "plain" {
-            let refused = stores::read(&store(kind), &bytes(name), "wrong").unwrap_err();
+            let refused = stores::parse(Some(kind), &bytes(name), "wrong", Role::Keys).unwrap_err();
             assert!(refused.contains("the password does not open"), "{name}: {refused}");
         }
     }
@@ -79,8 +81,88 @@ fn damaged_stores_are_refused() {
     for (kind, bytes) in
         [(StoreKind::Jks, &jks[..]), (StoreKind::Pkcs12, b"text"), (StoreKind::Pem, b"-----BEGIN ")]
     {
-        let store = Store { kind: Some(kind), ..Store::default() };
-        let read = stores::read(&store, bytes, "");
+        let read = stores::parse(Some(kind), bytes, "", Role::Keys);
         assert!(read.is_err() || read.unwrap().trusted.is_empty(), "{kind:?}");
     }
+}
+
+/// A JKS store as its format is documented: one key with the first certificate, and the others trusted.
+fn jks(version: u8, key: &[u8], password: &str, certificates: &[Vec<u8>]) -> Vec<u8> {
+    let long = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
+    let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    let sum = |bytes: &[u8]| Sha1::digest([&password, bytes].concat()).to_vec();
+    let salt = vec![7; 20];
+    let stream = std::iter::successors(Some(sum(&salt)), |last| Some(sum(last))).flatten();
+    let mixed: Vec<u8> = key.iter().zip(stream).map(|(byte, with)| byte ^ with).collect();
+    let protected = der::encode(der::OCTETS, &[salt, mixed, sum(key)].concat());
+    let info = der::encode(der::SEQUENCE, &[der::encode(der::SEQUENCE, &[]), protected].concat());
+    let mut store = vec![0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, version, 0, 0, 0, certificates.len() as u8];
+    for (at, certificate) in certificates.iter().enumerate() {
+        store.extend([0, 0, 0, if at == 0 { 1 } else { 2 }, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 0]);
+        if at == 0 {
+            store.extend([long(&info), vec![0, 0, 0, 1]].concat());
+        }
+        store.extend([if version == 2 { &b"\0\x05X.509"[..] } else { &[] }, &long(certificate)].concat());
+    }
+    store
+}
+
+fn bytes(most: usize) -> impl Strategy<Value = Vec<u8>> {
+    prop::collection::vec(any::<u8>(), 1..most)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_jks_store_is_read_whole_or_refused(
+        version in 1..=2u8,
+        key in bytes(300),
+        password in "\\PC{0,12}",
+        certificates in prop::collection::vec(bytes(40), 1..4),
+        changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 16),
+    ) {
+        let store = jks(version, &key, &password, &certificates);
+        let read = |store: &[u8], password: &str, role| stores::parse(Some(StoreKind::Jks), store, password, role);
+        let content = read(&store, &password, Role::Keys).unwrap();
+        prop_assert!(content.identity.unwrap().1.secret_der() == key);
+        prop_assert!(content.trusted.iter().map(|der| der.to_vec()).eq(certificates.clone()));
+        let wrong = format!("{password}x");
+        prop_assert_eq!(read(&store, &wrong, Role::Keys).unwrap_err(), encrypted_keys::WRONG_PASSWORD);
+        prop_assert_eq!(read(&store, &wrong, Role::Trust).unwrap().trusted, content.trusted);
+        for (at, byte) in changes {
+            let (at, mut changed) = (at.index(store.len()), store.clone());
+            prop_assert!(read(&store[..at], &password, Role::Keys).is_err());
+            changed[at] = byte;
+            let identity = read(&changed, &password, Role::Keys).ok().and_then(|content| content.identity);
+            prop_assert!(identity.is_none_or(|(_, found)| found.secret_der() == key));
+        }
+    }
+
+    #[test]
+    fn no_text_makes_the_pem_reader_panic_or_quote_it(
+        text in "(-{1,5}(BEGIN|END) (PRIVATE KEY|CERTIFICATE)-{0,5}|-BEGIN|-END|MAA=|SECRET|\\\\n|\n|# |\\PC){0,24}",
+    ) {
+        if let Err(why) = stores::parse(Some(StoreKind::Pem), text.as_bytes(), "", Role::Keys) {
+            prop_assert!(!why.contains("SECRET") && !why.contains('['), "{}", why);
+        }
+    }
+}
+
+#[test]
+fn a_key_derivation_that_would_hold_up_the_start_is_refused() {
+    let sequence = |parts: &[Vec<u8>]| der::encode(der::SEQUENCE, &parts.concat());
+    let scheme = der::encode(der::OID, &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1, 3]);
+    let parameters =
+        sequence(&[der::encode(der::OCTETS, b"saltsalt"), der::encode(der::INTEGER, &[0x7f; 9])]);
+    let key = sequence(&[sequence(&[scheme, parameters]), der::encode(der::OCTETS, &[0; 8])]);
+    assert!(encrypted_keys::open(&key, "tulip").unwrap_err().contains("takes too long"));
+}
+
+#[test]
+fn a_store_past_the_size_limit_is_refused() {
+    let trust_store = Store { location: "ca.pem".into(), ..Store::default() };
+    let settings = TlsSettings { trust_store, ..TlsSettings::default() };
+    let why = Secrets::load(&settings, &|_| Ok(vec![0; (16 << 20) + 1])).unwrap_err();
+    assert!(why.starts_with("ca.pem is larger than 16 MiB"), "{why}");
 }

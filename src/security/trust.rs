@@ -1,79 +1,66 @@
-//! Which certificates are valid: those that a trusted one has signed, and the trusted ones themselves.
+//! The verifier that rustls asks during a handshake.
 //!
 //! Whether a certificate names the right host is asked after the handshake (`names`): a server has more than one name.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
-use std::sync::Arc;
-
-use super::names;
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use zkctl_proto::config::ClientAuth;
+
+use super::certificate::Certificate;
+use super::chains::Validator;
+use super::names::its_certificate;
+use super::path_rules::Usage;
+use super::refusal::{Refusal, handshake_error};
+use super::signatures::BadSignature;
 
 #[derive(Debug)]
 pub(super) struct Trust {
-    /// The trusted certificates. As in Java, each is itself valid for a peer, even if it is not a CA certificate.
-    trusted: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
-    /// Checks what clients show, unless none is trusted.
-    of_clients: Option<Arc<dyn ClientCertVerifier>>,
-    auth: ClientAuth,
-    algorithms: WebPkiSupportedAlgorithms,
+    pub(super) validator: Validator,
+    pub(super) auth: ClientAuth,
+}
+
+/// The message for a peer that has shown this certificate.
+pub(super) fn refused(certificate: &CertificateDer<'_>, why: &Refusal) -> String {
+    format!("{} is refused: {why}", its_certificate(certificate))
 }
 
 impl Trust {
-    pub(super) fn new(
-        trusted: Vec<CertificateDer<'static>>,
-        auth: ClientAuth,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<Trust, String> {
-        let mut roots = RootCertStore::empty();
-        let (added, _) = roots.add_parsable_certificates(trusted.iter().cloned());
-        if added == 0 && !trusted.is_empty() {
-            return Err("none of its certificates can be read".into());
-        }
-        let roots = Arc::new(roots);
-        let of_clients = match added {
-            0 => None,
-            _ => {
-                let verifier =
-                    WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider));
-                Some(verifier.build().map_err(|e| e.to_string())?)
-            }
-        };
-        let algorithms = provider.signature_verification_algorithms;
-        Ok(Trust { trusted, roots, of_clients, auth, algorithms })
-    }
-
-    /// Whether a server may show this certificate now, both when it is connected to and when it connects.
-    pub(super) fn check(
+    fn check_chain(
         &self,
         first: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
+        usage: Usage,
+        now: UnixTime,
     ) -> Result<(), Error> {
-        let anyone = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());
-        let now = UnixTime::now();
-        self.verify_server_cert(first, others, &anyone, &[], now)?;
-        self.verify_client_cert(first, others, now).map(drop)
+        self.validator.check(first, others, usage, now).map_err(|why| handshake_error(refused(first, &why)))
     }
 
-    /// Whether this certificate is trusted itself. Java does not look at its dates then.
-    fn is_trusted(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, Error> {
-        if !self.trusted.iter().any(|trusted| trusted == certificate) {
-            return Ok(false);
+    fn check_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+        is_tls13: bool,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let algorithms = &self.validator.algorithms;
+        let with_webpki = if is_tls13 { verify_tls13_signature } else { verify_tls12_signature };
+        if let Ok(valid) = with_webpki(message, certificate, signed, &algorithms.provided) {
+            return Ok(valid);
         }
-        match names::validity(certificate).map(|valid| valid.end) {
-            Some(until) if until >= now.as_secs() => Ok(true),
-            _ => Err(Error::InvalidCertificate(CertificateError::Expired)),
-        }
+        let verified = Certificate::leaf(certificate).and_then(|leaf| {
+            let verified =
+                algorithms.verify_handshake(&leaf, (signed.scheme, is_tls13), message, signed.signature());
+            verified.map_err(|bad| match bad {
+                BadSignature::Wrong => Refusal::Invalid("the handshake is not signed with its key".into()),
+                _ => Refusal::Invalid(format!("the handshake {}", bad.predicate())),
+            })
+        });
+        verified
+            .map(|()| HandshakeSignatureValid::assertion())
+            .map_err(|why| handshake_error(refused(certificate, &why)))
     }
 }
 
@@ -86,7 +73,7 @@ macro_rules! signature_methods {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls12_signature(message, cert, dss, &self.algorithms)
+            self.check_signature(message, cert, dss, false)
         }
 
         fn verify_tls13_signature(
@@ -95,11 +82,11 @@ macro_rules! signature_methods {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls13_signature(message, cert, dss, &self.algorithms)
+            self.check_signature(message, cert, dss, true)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.algorithms.supported_schemes()
+            self.validator.algorithms.provided.supported_schemes()
         }
     };
 }
@@ -113,12 +100,8 @@ impl ServerCertVerifier for Trust {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.is_trusted(end_entity, now)? {
-            let parsed = ParsedCertificate::try_from(end_entity)?;
-            let algorithms = self.algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
-        }
-        Ok(ServerCertVerified::assertion())
+        self.check_chain(end_entity, intermediates, Usage::Server, now)
+            .map(|()| ServerCertVerified::assertion())
     }
 
     signature_methods!();
@@ -134,7 +117,7 @@ impl ClientCertVerifier for Trust {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.of_clients.as_ref().map_or(&[], |verifier| verifier.root_hint_subjects())
+        &self.validator.hints
     }
 
     fn verify_client_cert(
@@ -143,11 +126,8 @@ impl ClientCertVerifier for Trust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match &self.of_clients {
-            _ if self.is_trusted(end_entity, now)? => Ok(ClientCertVerified::assertion()),
-            Some(verifier) => verifier.verify_client_cert(end_entity, intermediates, now),
-            None => Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)),
-        }
+        self.check_chain(end_entity, intermediates, Usage::Client, now)
+            .map(|()| ClientCertVerified::assertion())
     }
 
     signature_methods!();

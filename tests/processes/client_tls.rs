@@ -198,7 +198,8 @@ fn what_this_library_lacks_is_refused_by_name() {
         ("ssl.enabledProtocols=TLSv1", "ssl.enabledProtocols"),
         ("ssl.ciphersuites=TLS_RSA_WITH_AES_128_CBC_SHA", "ssl.ciphersuites"),
         ("ssl.keyStore.password=wrong", "server.p12: the password does not open it"),
-        ("ssl.crl=true", "ssl.crl"),
+        ("ssl.crl=true", "zkctl.ssl.crlFiles is not set"),
+        ("ssl.ocsp=true", "ssl.ocsp"),
     ] {
         let text = format!("secureClientPort={}\n{settings}{line}\n", free_port());
         let dir = fresh_dir("refused-tls");

@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::pem::certificates_in;
-use zkctl_security::{check_identity, check_names, validity};
+use zkctl_security::{check_identity, check_names, plain_pem, validity};
 
 const DAY: u64 = 24 * 60 * 60;
 /// Validity period of server and client certificates.
@@ -52,9 +52,10 @@ impl Authority {
 
     /// Loads a CA from the PEM text that `create` returned.
     pub fn read(cluster: &str, text: &str) -> Result<Authority, String> {
+        let text = &plain_pem(text.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
         let key = key.map_err(|_| "there is no private key in it, written as PEM")?;
-        let key = KeyPair::try_from(&key).map_err(|e| format!("its key cannot be used: {e}"))?;
+        let key = KeyPair::try_from(&key).or(Err("its key is corrupt, or of an unknown kind"))?;
         let certificate = certificates_in(text);
         let issuer = Issuer::from_ca_cert_pem(&certificate, key);
         let issuer = issuer.map_err(|_| "there is no CA certificate in it, written as PEM")?;

@@ -22,12 +22,11 @@ use crate::inventory::{self, Ensemble, Node, secrets};
 use crate::job::Context;
 use crate::pem::certificates_in;
 use crate::plan::converge::Certificate;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use zkctl_client::{Tls, takes_only_tls};
-use zkctl_proto::config::{Store, TlsSettings};
+use zkctl_proto::config::{ALLOW_WEAK_CERTIFICATES, Store, TlsSettings};
 use zkctl_proto::ids::Sid;
-use zkctl_security::{check_chain, check_identity, check_names};
+use zkctl_proto::text::Kind;
+use zkctl_security::{check_chain, check_identity_allowing, check_names, pem_certificates, plain_pem};
 
 /// The name in the client certificate of zkctl's own commands.
 const OWN_NAME: &str = "zkctl";
@@ -106,7 +105,9 @@ pub(crate) fn issue(
 fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certificate, Failure> {
     let read = |path: &String| {
         let path = for_node(path, &node.name, &base(ensemble));
-        std::fs::read_to_string(&path).map_err(|e| invalid(format!("tls: {}: {e}", path.display())))
+        let bytes = std::fs::File::open(&path).and_then(|file| Kind::KeyStore.read_bytes(file));
+        let text = bytes.map_err(|e| e.to_string()).and_then(|bytes| plain_pem(&bytes));
+        text.map_err(|why| invalid(format!("tls: {}: {why}", path.display())))
     };
     let [key, cert, authority] = files;
     // A CA file may also hold the CA's key, which must not reach the hosts.
@@ -118,10 +119,16 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
             node.address
         ))
     };
-    check_identity(&pem, &authority).map_err(refuse)?;
-    let shown = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|e| refuse(e.to_string()))?;
-    check_names(&shown, std::slice::from_ref(&node.address)).map_err(refuse)?;
+    check_identity_allowing(&pem, &authority, allows_weak(node)).map_err(refuse)?;
+    let chain = pem_certificates(pem.as_bytes()).map_err(refuse)?;
+    if let Some(shown) = chain.first() {
+        check_names(shown, std::slice::from_ref(&node.address)).map_err(refuse)?;
+    }
     Ok(Certificate { authority, new: Some((pem, "its certificate changes".into())) })
+}
+
+fn allows_weak(node: &Node) -> bool {
+    node.config.get(ALLOW_WEAK_CERTIFICATES).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 /// Checks that a node with its current certificate and the nodes with new ones trust each other during the rollout.
@@ -312,6 +319,7 @@ fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     let settings = TlsSettings {
         key_store: store("client.pem"),
         trust_store: store("ca.pem"),
+        allows_weak: ensemble.nodes.iter().any(allows_weak),
         ..TlsSettings::default()
     };
     let read = |name: &str| {

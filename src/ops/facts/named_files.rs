@@ -29,7 +29,7 @@ done
 
 /// Keys whose value is the path of a file that the server reads.
 fn names_file(key: &str) -> bool {
-    let ends = ["Store.location", "Store.passwordPath"];
+    let ends = ["Store.location", "Store.passwordPath", ".crlFiles"];
     let whole = ["java.security.auth.login.config", "zkctl.session.keyFile"];
     ends.iter().any(|end| key.ends_with(end)) || whole.contains(&key)
 }
@@ -37,11 +37,11 @@ fn names_file(key: &str) -> bool {
 /// The (key, path) of each file that a node's settings name, except those that `deploy` installs.
 fn named(node: &Node) -> Vec<(&str, &str)> {
     let brought = [node.paths.certificate(), node.paths.authority()];
-    let settings = node.config.iter().filter(|(key, path)| names_file(key) && path.starts_with('/'));
-    settings
-        .filter(|(_, path)| !brought.contains(path))
-        .map(|(key, path)| (key.as_str(), path.as_str()))
-        .collect()
+    let paths = node.config.iter().filter(|(key, _)| names_file(key)).flat_map(|(key, value)| {
+        let is_list = key.ends_with(".crlFiles");
+        value.split(move |c| is_list && c == ',').map(|path| (key.as_str(), path.trim_start()))
+    });
+    paths.filter(|(_, path)| path.starts_with('/') && !brought.iter().any(|own| own == path)).collect()
 }
 
 /// Checks the files and records problems in each node's facts. Nothing is recorded for a host that does not respond.

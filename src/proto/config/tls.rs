@@ -4,6 +4,11 @@
 
 use super::keys::{FROM_1, Setting};
 
+/// The setting that admits SHA-1 signatures and RSA keys of 1024 bits, for clients and servers alike.
+pub const ALLOW_WEAK_CERTIFICATES: &str = "zkctl.ssl.allowWeakCertificates";
+/// Protocols that Java knows by name, and by default leaves out of a list.
+const OLD_PROTOCOLS: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
+
 /// A file with keys and certificates, or with certificates to trust.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
@@ -84,6 +89,8 @@ pub struct TlsSettings {
     pub trust_store: Store,
     pub client_auth: ClientAuth,
     pub versions: Vec<TlsVersion>,
+    /// Whether `versions` comes from `enabledProtocols`, which decides over `protocol`.
+    pub lists_versions: bool,
     /// `ciphersuites`, by the names of the standard. Empty: all that zkctl has.
     pub ciphers: Vec<String>,
     /// `hostnameVerification`: whether a certificate must name the host that shows it.
@@ -92,6 +99,12 @@ pub struct TlsSettings {
     pub checks_client_names: Option<bool>,
     /// `handshakeDetectionTimeoutMillis`.
     pub hello_ms: u64,
+    /// `crl`. A valid configuration has it if and only if it has `crl_files`.
+    pub checks_crls: bool,
+    /// `zkctl.ssl.crlFiles`, `zkctl.ssl.quorum.crlFiles`: the files with certificate revocation lists.
+    pub crl_files: Vec<String>,
+    /// [`ALLOW_WEAK_CERTIFICATES`].
+    pub allows_weak: bool,
 }
 
 impl Default for TlsSettings {
@@ -101,10 +114,14 @@ impl Default for TlsSettings {
             trust_store: Store::default(),
             client_auth: ClientAuth::Need,
             versions: vec![TlsVersion::V1_2, TlsVersion::V1_3],
+            lists_versions: false,
             ciphers: Vec::new(),
             checks_names: true,
             checks_client_names: None,
             hello_ms: 5000,
+            checks_crls: false,
+            crl_files: Vec::new(),
+            allows_weak: false,
         }
     }
 }
@@ -155,6 +172,16 @@ impl Tls {
                 s.always_on("certificates are always read again when their files change");
             }
             "X509AuthenticationProvider.superUser" => self.super_user = Some(s.value.into()),
+            "zkctl.ssl.crlFiles" => self.clients.crl_files = paths(s),
+            "zkctl.ssl.quorum.crlFiles" => self.servers.crl_files = paths(s),
+            ALLOW_WEAK_CERTIFICATES => {
+                let allows = s.bool_or(false);
+                (self.clients.allows_weak, self.servers.allows_weak) = (allows, allows);
+                if allows {
+                    let fix = "replace such certificates, and remove the line";
+                    s.warn("SHA-1 signatures and RSA keys of 1024 bits can be forged", Some(fix.into()));
+                }
+            }
             key => {
                 return match (key.strip_prefix("ssl.quorum."), key.strip_prefix("ssl.")) {
                     (Some(name), _) => self.servers.apply(name, s),
@@ -167,9 +194,27 @@ impl Tls {
     }
 }
 
+/// A list of paths, separated by commas.
+fn paths(s: &mut Setting<'_>) -> Vec<String> {
+    s.path().split(',').map(str::trim).filter(|path| !path.is_empty()).map(str::to_owned).collect()
+}
+
 impl TlsSettings {
-    /// What is missing to accept connections: the setting, without its prefix, and why it is needed.
-    pub(super) fn missing(&self) -> Option<(String, &'static str)> {
+    /// What is missing to accept connections: the setting, and why it is needed. `prefix` is `ssl.` or `ssl.quorum.`.
+    pub(super) fn missing(&self, prefix: &str) -> Option<(String, &'static str)> {
+        self.missing_store().map(|(name, why)| (format!("{prefix}{name}"), why)).or_else(|| {
+            match (self.checks_crls, self.crl_files.is_empty()) {
+                (true, true) => Some((
+                    format!("zkctl.{prefix}crlFiles"),
+                    "revocation is to be checked, and zkctl reads CRLs from files, not from distribution points",
+                )),
+                (false, false) => Some((format!("{prefix}crl"), "the CRL files count only if it is true")),
+                _ => None,
+            }
+        })
+    }
+
+    fn missing_store(&self) -> Option<(String, &'static str)> {
         let trusts = self.client_auth != ClientAuth::None;
         let stores = [("keyStore", &self.key_store, true), ("trustStore", &self.trust_store, trusts)];
         stores.into_iter().filter(|(.., needed)| *needed).find_map(|(name, store, _)| {
@@ -191,27 +236,20 @@ impl TlsSettings {
                 "none" => self.client_auth = ClientAuth::None,
                 _ => s.refuse("need, want or none"),
             },
-            // Apache ZooKeeper enables the versions up to this one, too.
-            "protocol" => self.allow_versions(s, |wanted| match wanted {
-                "TLS" | "TLSv1.3" => Some(vec![TlsVersion::V1_2, TlsVersion::V1_3]),
-                "TLSv1.2" => Some(vec![TlsVersion::V1_2]),
-                _ => None,
-            }),
-            "enabledProtocols" => self.allow_versions(s, |wanted| match wanted {
-                "TLSv1.2" => Some(vec![TlsVersion::V1_2]),
-                "TLSv1.3" => Some(vec![TlsVersion::V1_3]),
-                _ => None,
-            }),
+            "protocol" => self.allow_versions_up_to(s),
+            "enabledProtocols" => self.allow_listed_versions(s),
             "ciphersuites" => self.allow_ciphers(s),
             "hostnameVerification" => s.bool(&mut self.checks_names),
             "clientHostnameVerification" => s.bool(self.checks_client_names.insert(false)),
             "handshakeDetectionTimeoutMillis" => {
                 s.int(&mut self.hello_ms, FROM_1, "milliseconds, commonly 5000")
             }
-            "crl" | "ocsp" => {
+            "crl" => s.bool(&mut self.checks_crls),
+            "ocsp" => {
                 if s.bool_or(false) {
-                    let fix = "remove the line, and let certificates live for a short time";
-                    s.error("zkctl does not ask whether a certificate was revoked", Some(fix.into()));
+                    let prefix = s.key.trim_end_matches(name);
+                    let fix = format!("remove the line, and set {prefix}crl=true and zkctl.{prefix}crlFiles");
+                    s.error("zkctl asks no OCSP responder whether a certificate was revoked", Some(fix));
                 }
             }
             "context.supplier.class" if !s.value.is_empty() => {
@@ -229,12 +267,37 @@ impl TlsSettings {
         true
     }
 
-    fn allow_versions(&mut self, s: &mut Setting<'_>, versions: fn(&str) -> Option<Vec<TlsVersion>>) {
-        let wanted: Option<Vec<_>> = s.value.split(',').map(|name| versions(name.trim())).collect();
-        match wanted {
-            Some(wanted) => self.versions = wanted.concat(),
-            None => s.refuse("TLSv1.2 or TLSv1.3: older versions are not safe"),
+    /// `protocol` names Java's TLS context, which also has the versions below it.
+    fn allow_versions_up_to(&mut self, s: &mut Setting<'_>) {
+        let is_any = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(s.value));
+        if is_any(&OLD_PROTOCOLS) {
+            let fix = "write TLSv1.2 or TLSv1.3";
+            s.warn(&format!("{} is not safe, so the line has no effect", s.value), Some(fix.into()));
+        } else if !is_any(&["TLSv1.2", "TLSv1.3", "TLS", "SSL"]) {
+            s.refuse("TLSv1.2 or TLSv1.3");
+        } else if !self.lists_versions {
+            self.versions =
+                if is_any(&["TLSv1.2"]) { vec![TlsVersion::V1_2] } else { Self::default().versions };
         }
+    }
+
+    /// Old protocols are left out, as Java leaves them out. One version must remain.
+    fn allow_listed_versions(&mut self, s: &mut Setting<'_>) {
+        let listed = s.value.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let (old, others): (Vec<_>, Vec<_>) = listed.partition(|name| OLD_PROTOCOLS.contains(name));
+        let version = |name| match name {
+            "TLSv1.2" => Some(TlsVersion::V1_2),
+            "TLSv1.3" => Some(TlsVersion::V1_3),
+            _ => None,
+        };
+        let versions: Option<Vec<_>> = others.into_iter().map(version).collect();
+        let Some(versions) = versions.filter(|versions| !versions.is_empty()) else {
+            return s.refuse("TLSv1.2 or TLSv1.3: older versions are not safe");
+        };
+        if !old.is_empty() {
+            s.warn(&format!("left out, because not safe: {}", old.join(", ")), None);
+        }
+        (self.versions, self.lists_versions) = (versions, true);
     }
 
     /// Ciphers that zkctl lacks are left out, as Apache ZooKeeper leaves out those that Java lacks. One must remain.
@@ -248,5 +311,59 @@ impl TlsSettings {
             s.warn(&format!("zkctl does not have {}", missing.join(", ")), None);
         }
         self.ciphers = known.into_iter().map(str::to_owned).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::TlsVersion::{V1_2, V1_3};
+    use super::*;
+
+    /// The settings after these lines, and the numbers of errors and warnings.
+    fn read(lines: &str) -> (Tls, [usize; 2]) {
+        let (mut tls, mut errors, mut warnings) = (Tls::default(), Vec::new(), Vec::new());
+        for (key, value) in lines.split(' ').filter_map(|line| line.split_once('=')) {
+            let (errors, warnings) = (&mut errors, &mut warnings);
+            assert!(tls.apply(&mut Setting {
+                file: "",
+                line: None,
+                key,
+                value,
+                is_property: false,
+                errors,
+                warnings
+            }));
+        }
+        (tls, [errors.len(), warnings.len()])
+    }
+
+    #[test]
+    fn enabled_protocols_decide_in_any_order_and_old_ones_are_left_out() {
+        for (lines, versions, problems) in [
+            ("ssl.enabledProtocols=TLSv1.3 ssl.protocol=TLSv1.3", &[V1_3][..], [0, 0]),
+            ("ssl.protocol=TLSv1.3 ssl.enabledProtocols=TLSv1.3", &[V1_3], [0, 0]),
+            ("ssl.enabledProtocols=TLSv1.2,TLSv1.3, ssl.protocol=TLSv1.2", &[V1_2, V1_3], [0, 0]),
+            ("ssl.quorum.enabledProtocols=TLSv1.3 ssl.protocol=tlsv1.2", &[V1_2], [0, 0]),
+            ("ssl.protocol=SSL", &[V1_2, V1_3], [0, 0]),
+            ("ssl.protocol=TLSv1.1", &[V1_2, V1_3], [0, 1]),
+            ("ssl.enabledProtocols=TLSv1.2,TLSv1.1,TLSv1,SSLv3", &[V1_2], [0, 1]),
+            ("ssl.enabledProtocols=TLSv1.1,TLSv1", &[V1_2, V1_3], [1, 0]),
+            ("ssl.enabledProtocols=TLSv1.2,TLS1.3", &[V1_2, V1_3], [1, 0]),
+        ] {
+            let (tls, found) = read(lines);
+            assert_eq!((&tls.clients.versions[..], found), (versions, problems), "{lines}");
+        }
+    }
+
+    #[test]
+    fn the_switch_for_crls_and_their_files_need_each_other() {
+        let missing = |lines: &str| {
+            let (tls, _) =
+                read(&format!("ssl.quorum.keyStore.location=a.pem ssl.quorum.clientAuth=none {lines}"));
+            tls.servers.missing("ssl.quorum.").map(|(key, _)| key)
+        };
+        assert_eq!(missing("ssl.quorum.crl=true zkctl.ssl.crlFiles=a").unwrap(), "zkctl.ssl.quorum.crlFiles");
+        assert_eq!(missing("zkctl.ssl.quorum.crlFiles=a").unwrap(), "ssl.quorum.crl");
+        assert_eq!(missing("zkctl.ssl.quorum.crlFiles=a,b ssl.quorum.crl=true"), None);
     }
 }

@@ -3,7 +3,7 @@
 use super::{CLIENTS, ELECTION, Exit, HotLoop, QUORUM, SECURE, Who};
 use crate::failure::{ServeFailure, exit_code};
 use crate::logging;
-use crate::tls::{Ask, Handshakes, Keys, Outcome, Secured};
+use crate::tls::{Ask, Failed, Handshakes, Keys, Outcome, RevocationWatch, Secured};
 use mio::net::TcpStream;
 use mio::{Token, Waker};
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +18,7 @@ use zkctl_proto::ids::{ConnId, LinkId};
 const PEERS_PER_IP: usize = 64;
 /// How much lower the priority of clients' handshakes is than that of everything else.
 const NICE: i32 = 5;
-/// At most one warning about a failed handshake in this time.
+/// At most one warning of each [`Trouble`] at each port in this time.
 const WARN_EVERY_MS: u64 = 10_000;
 
 /// Whose connection a handshake thread has.
@@ -27,6 +27,23 @@ enum Whose {
     /// It was accepted at this listener.
     Accepted(Token, SocketAddr),
     Dialled(LinkId),
+}
+
+/// An open connection, the address of its other side, and the listener that has accepted it unless it was dialled.
+type Open = (Who, SocketAddr, Option<Token>);
+
+/// What a warning is about. Each has its own limit, so that a health check of the port cannot hide a refused certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Trouble {
+    Handshake,
+    Refusal,
+    Revocation,
+}
+
+impl Trouble {
+    fn of(failed: &Failed) -> Trouble {
+        if failed.is_refusal { Trouble::Refusal } else { Trouble::Handshake }
+    }
 }
 
 /// Keys and threads, if any connection is encrypted.
@@ -45,7 +62,10 @@ pub(crate) struct Encryption {
     begun: HashMap<IpAddr, usize>,
     /// How many one address may have begun at a client port.
     clients_per_ip: usize,
-    warning: RareWarning,
+    client_revocations: Option<RevocationWatch<Open>>,
+    server_revocations: Option<RevocationWatch<Open>>,
+    /// By listener; `None` for connections that were dialled.
+    warnings: HashMap<(Option<Token>, Trouble), RareWarning>,
 }
 
 impl Encryption {
@@ -63,7 +83,12 @@ impl Encryption {
             |name, count: usize, nice| Handshakes::start(name, count.max(1), nice, waker).map_err(failure);
         let client_handshakes = for_clients.then(|| start("tls-clients", cores / 2, NICE)).transpose()?;
         let server_handshakes = for_servers.then(|| start("tls-servers", cores / 4, 0)).transpose()?;
-        let warning = RareWarning::new(WARN_EVERY_MS);
+        let watch = |keys: &Option<Arc<Keys>>, is_on: bool| {
+            let keys = keys.clone().filter(|_| is_on);
+            keys.map(|keys| RevocationWatch::start(keys, Arc::clone(waker))).transpose().map_err(failure)
+        };
+        let client_revocations = watch(&clients, tls.clients.checks_crls)?;
+        let server_revocations = watch(&servers, tls.servers.checks_crls)?;
         Ok(Encryption {
             tls: tls.clone(),
             clients,
@@ -74,7 +99,9 @@ impl Encryption {
             expected: Vec::new(),
             begun: HashMap::new(),
             clients_per_ip: config.max_client_cnxns as usize,
-            warning,
+            client_revocations,
+            server_revocations,
+            warnings: HashMap::new(),
         })
     }
 
@@ -125,6 +152,24 @@ impl Encryption {
 
     fn has_failed(&self) -> bool {
         self.server_handshakes.iter().chain(&self.client_handshakes).any(Handshakes::has_failed)
+            || self.revocations().any(RevocationWatch::has_failed)
+    }
+
+    fn revocations(&self) -> impl Iterator<Item = &RevocationWatch<Open>> {
+        self.server_revocations.iter().chain(&self.client_revocations)
+    }
+
+    /// The next connection whose certificate has been revoked, and the message.
+    fn take_revoked(&self) -> Option<(Open, String)> {
+        self.revocations().find_map(RevocationWatch::take)
+    }
+
+    fn watch(&self, open: Open, secured: &mut Secured) {
+        let watch =
+            if let Who::Client(_) = open.0 { &self.client_revocations } else { &self.server_revocations };
+        if let (Some(watch), Some(session)) = (watch, &mut secured.session) {
+            watch.add(open, session);
+        }
     }
 
     fn ended(&mut self, from: IpAddr) {
@@ -176,7 +221,7 @@ impl HotLoop {
         if asked.is_some()
             && let Err(why) = self.encryption.may_begin(listener, from.ip())
         {
-            return self.warn_of_handshake(listener, from, &why);
+            return self.warn_of_tls(Some(listener), from, Trouble::Handshake, &why);
         }
         match (asked, self.encryption.handshakes(listener)) {
             (Some((keys, ask)), Some(handshakes)) => {
@@ -190,7 +235,7 @@ impl HotLoop {
     }
 
     /// Tells the server of a connection that others have opened.
-    fn admit(&mut self, listener: Token, secured: Secured, from: SocketAddr, actions: &mut Vec<Action>) {
+    fn admit(&mut self, listener: Token, mut secured: Secured, from: SocketAddr, actions: &mut Vec<Action>) {
         self.next_id += 1;
         let (who, event) = match listener {
             CLIENTS | SECURE => {
@@ -204,6 +249,7 @@ impl HotLoop {
                 (Who::Peer(link), Event::PeerAccepted { link, port, from: from.ip() })
             }
         };
+        self.encryption.watch((who, from, Some(listener)), &mut secured);
         if self.register(who, secured.tcp, secured.session).is_none() {
             return;
         }
@@ -229,7 +275,7 @@ impl HotLoop {
     /// Takes connections back whose handshake has ended.
     pub(super) fn on_handshakes(&mut self, actions: &mut Vec<Action>) {
         if self.encryption.has_failed() {
-            let reason = "a thread for TLS handshakes terminated unexpectedly".into();
+            let reason = "a thread for TLS terminated unexpectedly".into();
             self.exit = Some(Exit { code: exit_code::ERROR, reason });
         }
         while let Some((whose, outcome)) = self.encryption.take() {
@@ -238,17 +284,36 @@ impl HotLoop {
                     self.encryption.ended(from.ip());
                     match outcome {
                         Ok(secured) => self.admit(listener, secured, from, actions),
-                        Err(why) => {
+                        Err(failed) => {
                             if matches!(listener, CLIENTS | SECURE) {
                                 self.server.handle(self.now(), Event::ClientRefused, actions);
                             }
-                            self.warn_of_handshake(listener, from, &why);
+                            self.warn_of_tls(Some(listener), from, Trouble::of(&failed), &failed.why);
                         }
                     }
                 }
                 Whose::Dialled(link) => self.on_dialled_handshake(link, outcome, actions),
             }
         }
+        while let Some((open, why)) = self.encryption.take_revoked() {
+            self.close_revoked(open, &why, actions);
+        }
+    }
+
+    fn close_revoked(&mut self, (who, address, listener): Open, why: &str, actions: &mut Vec<Action>) {
+        match who {
+            Who::Client(conn) if self.conns.contains_key(&conn) => {
+                self.close_client(conn);
+                self.server.handle(self.now(), Event::ClientClosed(conn), actions);
+            }
+            Who::Client(_) => return,
+            Who::Peer(link) | Who::Dialling(link) => {
+                let Some(token) = self.links.get(&link).copied() else { return };
+                let news = self.streams.lose(token);
+                self.report(news, actions);
+            }
+        }
+        self.warn_of_tls(listener, address, Trouble::Revocation, why);
     }
 
     fn on_dialled_handshake(&mut self, link: LinkId, outcome: Outcome, actions: &mut Vec<Action>) {
@@ -257,32 +322,44 @@ impl HotLoop {
             return;
         };
         match outcome {
-            Ok(secured) => {
+            Ok(mut secured) => {
+                self.encryption.watch((Who::Peer(link), address, None), &mut secured);
                 if self.register(Who::Peer(link), secured.tcp, secured.session).is_some() {
                     self.on_dialled(link, actions);
                 }
             }
-            Err(why) => {
-                if let Some(more) = self.encryption.warning.admit(self.now().mono) {
-                    logging::warn(&format!(
-                        "no TLS connection to the server at {address}: {why}{}",
-                        not_logged(more)
-                    ));
-                }
+            Err(failed) => {
+                self.warn_of_tls(None, address, Trouble::of(&failed), &failed.why);
                 self.dial_next(link, false, actions);
             }
         }
     }
 
-    fn warn_of_handshake(&mut self, listener: Token, from: SocketAddr, why: &str) {
-        let port = match listener {
-            CLIENTS | SECURE => "client",
-            QUORUM => "quorum",
-            _ => "election",
+    /// Logs the end of a connection that `listener` has accepted, or without one, that was dialled.
+    fn warn_of_tls(&mut self, listener: Option<Token>, other: SocketAddr, trouble: Trouble, why: &str) {
+        let now = self.now().mono;
+        let warning = self.encryption.warnings.entry((listener, trouble));
+        let Some(more) = warning.or_insert_with(|| RareWarning::new(WARN_EVERY_MS)).admit(now) else {
+            return;
         };
-        if let Some(more) = self.encryption.warning.admit(self.now().mono) {
-            let reason = format!("TLS: {why}");
-            logging::warn(&closed_text(Some(from.ip().to_canonical()), port, &reason, more));
-        }
+        // Operators search for Apache ZooKeeper's words.
+        let keyword = if trouble == Trouble::Refusal { " (Unsuccessful handshake)" } else { "" };
+        let port = match listener {
+            Some(CLIENTS | SECURE) => "client",
+            Some(QUORUM) => "quorum",
+            Some(_) => "election",
+            None => {
+                let more = not_logged(more);
+                return logging::warn(&format!(
+                    "no TLS connection to the server at {other}: {why}{keyword}{more}"
+                ));
+            }
+        };
+        logging::warn(&closed_text(
+            Some(other.ip().to_canonical()),
+            port,
+            &format!("TLS: {why}{keyword}"),
+            more,
+        ));
     }
 }

@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 use zkctl_proto::limits;
-use zkctl_security::{check_names, subject};
+use zkctl_security::{check_names, explain, subject};
 
 const WAKER: Token = Token(usize::MAX);
 /// The first byte of a TLS connection. No other protocol on these ports begins with it.
@@ -56,7 +56,41 @@ pub(crate) struct Secured {
     pub(crate) subject: Option<String>,
 }
 
-pub(crate) type Outcome = Result<Secured, String>;
+/// Why a handshake has failed.
+#[derive(Debug)]
+pub(crate) struct Failed {
+    pub(crate) why: String,
+    /// One side has refused the other, mostly for its certificate. Port scans and health checks fail in other ways.
+    pub(crate) is_refusal: bool,
+}
+
+impl From<String> for Failed {
+    fn from(why: String) -> Failed {
+        Failed { why, is_refusal: false }
+    }
+}
+
+impl From<&str> for Failed {
+    fn from(why: &str) -> Failed {
+        why.to_owned().into()
+    }
+}
+
+impl From<io::Error> for Failed {
+    fn from(error: io::Error) -> Failed {
+        error.to_string().into()
+    }
+}
+
+impl From<rustls::Error> for Failed {
+    fn from(error: rustls::Error) -> Failed {
+        use rustls::Error::{AlertReceived, InvalidCertificate, NoCertificatesPresented};
+        let is_refusal = matches!(error, InvalidCertificate(_) | NoCertificatesPresented | AlertReceived(_));
+        Failed { why: explain(&error), is_refusal }
+    }
+}
+
+pub(crate) type Outcome = Result<Secured, Failed>;
 
 struct Task<T> {
     whose: T,
@@ -236,7 +270,7 @@ impl<T> Thread<T> {
         self.pending.insert(token, Handshake { task, connection: None, until: Instant::now() + wait });
         match registered {
             Ok(()) => self.go_on(token),
-            Err(e) => self.end(token, Err(e.to_string())),
+            Err(e) => self.end(token, Err(e.into())),
         }
     }
 
@@ -249,7 +283,7 @@ impl<T> Thread<T> {
         }
     }
 
-    fn end(&mut self, token: usize, result: Result<(), String>) {
+    fn end(&mut self, token: usize, result: Result<(), Failed>) {
         let Some(Handshake { mut task, connection, .. }) = self.pending.remove(&token) else { return };
         let _ = self.poll.registry().deregister(&mut task.tcp);
         let Task { whose, tcp, .. } = task;
@@ -267,7 +301,7 @@ fn certificate(connection: &Connection) -> Option<&CertificateDer<'static>> {
 }
 
 impl<T> Handshake<T> {
-    fn step(&mut self) -> Result<Step, String> {
+    fn step(&mut self) -> Result<Step, Failed> {
         if self.connection.is_none() {
             let connection = match &self.task.ask {
                 Ask::Dial { hosts } => self.dial(hosts)?,
@@ -285,14 +319,14 @@ impl<T> Handshake<T> {
         if !exchange(connection, &mut self.task.tcp)? {
             return Ok(Step::Waits);
         }
-        self.check_name().map(|()| Step::Done)
+        self.check_name().map(|()| Step::Done).map_err(|why| Failed { why, is_refusal: true })
     }
 
-    fn dial(&self, hosts: &[String]) -> Result<Connection, String> {
+    fn dial(&self, hosts: &[String]) -> Result<Connection, Failed> {
         let name = hosts.first().and_then(|host| ServerName::try_from(host.clone()).ok());
         let name = name.ok_or("its address cannot be a name in TLS")?;
         let connection = ClientConnection::new(self.task.keys.secrets().dial, name);
-        connection.map(Connection::from).map_err(|e| e.to_string())
+        Ok(connection?.into())
     }
 
     /// Whether the certificate belongs to the host that it is shown by. One that a client need not show may be missing.
@@ -312,24 +346,24 @@ impl<T> Handshake<T> {
 }
 
 /// The first byte that waits; `None` if there is none yet.
-fn first_byte(tcp: &TcpStream) -> Result<Option<u8>, String> {
+fn first_byte(tcp: &TcpStream) -> Result<Option<u8>, Failed> {
     let mut first = [0];
     match tcp.peek(&mut first) {
         Ok(0) => Err("the other side has closed it".into()),
         Ok(_) => Ok(Some(first[0])),
         Err(e) if e.kind() == ErrorKind::WouldBlock => Ok(None),
-        Err(e) => Err(e.to_string()),
+        Err(e) => Err(e.into()),
     }
 }
 
 /// Sends and receives until the handshake is done, or has to wait. True when it is done.
-fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, String> {
+fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, Failed> {
     loop {
         while connection.wants_write() {
             match connection.write_tls(tcp) {
                 Ok(_) => {}
                 Err(e) if e.kind() == ErrorKind::WouldBlock => return Ok(false),
-                Err(e) => return Err(e.to_string()),
+                Err(e) => return Err(e.into()),
             }
         }
         if !connection.is_handshaking() {
@@ -339,12 +373,12 @@ fn exchange(connection: &mut Connection, tcp: &mut TcpStream) -> Result<bool, St
             Ok(0) => return Err("the other side has closed it during the handshake".into()),
             Ok(_) => {}
             Err(e) if e.kind() == ErrorKind::WouldBlock => return Ok(false),
-            Err(e) => return Err(e.to_string()),
+            Err(e) => return Err(e.into()),
         }
         if let Err(e) = connection.process_new_packets() {
             // Tells the other side why.
             let _ = connection.write_tls(tcp);
-            return Err(e.to_string());
+            return Err(e.into());
         }
     }
 }

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use zkctl_proto::config::TlsSettings;
+use zkctl_proto::text::Kind;
 use zkctl_proto::time::rfc3339;
-use zkctl_security::Secrets;
+use zkctl_security::{Revocations, Secrets, explain};
 
 /// How often the files are looked at, at most.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// When each certificate in use expires, in seconds since 1970, by kind of connection.
 static ENDS: Mutex<BTreeMap<&str, u64>> = Mutex::new(BTreeMap::new());
@@ -55,6 +56,9 @@ pub(crate) struct Keys {
 #[derive(Debug)]
 struct Loaded {
     secrets: Secrets,
+    revocations: Revocations,
+    /// How often new files have been taken.
+    reloads: u64,
     /// Length and time of each file when it was read.
     files: Vec<Option<(u64, SystemTime)>>,
     looked_at: Instant,
@@ -69,17 +73,18 @@ impl Keys {
         of: &'static str,
     ) -> Result<Arc<Keys>, ServeFailure> {
         let files = stamps(settings);
-        let secrets = read(settings)
+        let (secrets, revocations) = read(settings)
             .map_err(|e| ServeFailure::new(exit_code::CONFIG, format!("{zoo_cfg}: {prefix}*: {e}")))?;
         note_end(of, &secrets);
-        let loaded = Mutex::new(Loaded { secrets, files, looked_at: Instant::now() });
+        let loaded =
+            Mutex::new(Loaded { secrets, revocations, reloads: 0, files, looked_at: Instant::now() });
         Ok(Arc::new(Keys { settings: settings.clone(), of, loaded }))
     }
 
     /// Begins the server's side of a connection.
     pub(crate) fn accept(&self) -> Result<ServerConnection, String> {
         let accept = self.secrets().accept.ok_or("this server has no key")?;
-        ServerConnection::new(accept).map_err(|e| e.to_string())
+        ServerConnection::new(accept).map_err(|e| explain(&e))
     }
 
     /// Begins the client's side of a connection to this host.
@@ -88,21 +93,32 @@ impl Keys {
         ClientConnection::new(self.secrets().dial, name).map_err(io::Error::other)
     }
 
-    /// The present keys. If new ones cannot be read, the old ones stay.
     pub(super) fn secrets(&self) -> Secrets {
+        self.present().secrets.clone()
+    }
+
+    /// The present CRLs, and a number that changes with them.
+    pub(super) fn revocations(&self) -> (Revocations, u64) {
+        let loaded = self.present();
+        (loaded.revocations.clone(), loaded.reloads)
+    }
+
+    /// What the files hold. If new ones cannot be read, the old ones stay.
+    fn present(&self) -> MutexGuard<'_, Loaded> {
         let mut loaded = self.loaded.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         if loaded.looked_at.elapsed() >= LOOK_EVERY {
             loaded.looked_at = Instant::now();
             let files = stamps(&self.settings);
             if files != loaded.files {
                 loaded.files = files;
-                let new =
-                    read(&self.settings).and_then(|new| check_time(new.valid.as_ref(), now()).map(|()| new));
+                let new = read(&self.settings)
+                    .and_then(|new| check_time(new.0.valid.as_ref(), now()).map(|()| new));
                 match new {
-                    Ok(secrets) => {
+                    Ok((secrets, revocations)) => {
                         tracing::info!("new certificates for {}", self.of);
                         note_end(self.of, &secrets);
-                        loaded.secrets = secrets;
+                        (loaded.secrets, loaded.revocations) = (secrets, revocations);
+                        loaded.reloads += 1;
                     }
                     Err(e) => {
                         logging::warn(&format!("the certificates for {} stay as they were: {e}", self.of))
@@ -110,13 +126,14 @@ impl Keys {
                 }
             }
         }
-        loaded.secrets.clone()
+        loaded
     }
 }
 
-fn read(settings: &TlsSettings) -> Result<Secrets, String> {
-    Secrets::load(settings, &|path| {
-        fs::read(path).map_err(|e| format!("cannot read {path} ({}): {e}", setting_of(settings, path)))
+fn read(settings: &TlsSettings) -> Result<(Secrets, Revocations), String> {
+    Secrets::load_with_revocations(settings, &|path| {
+        let bytes = fs::File::open(path).and_then(|file| Kind::KeyStore.read_bytes(file));
+        bytes.map_err(|e| format!("cannot read {path} ({}): {e}", setting_of(settings, path)))
     })
 }
 
@@ -127,7 +144,8 @@ fn setting_of(settings: &TlsSettings, path: &str) -> &'static str {
         _ if path == key_store.location => "keyStore.location",
         _ if path == key_store.password_path => "keyStore.passwordPath",
         _ if path == trust_store.location => "trustStore.location",
-        _ => "trustStore.passwordPath",
+        _ if path == trust_store.password_path => "trustStore.passwordPath",
+        _ => "crlFiles",
     }
 }
 
@@ -135,7 +153,7 @@ fn stamps(settings: &TlsSettings) -> Vec<Option<(u64, SystemTime)>> {
     let stores = [&settings.key_store, &settings.trust_store];
     let paths = stores.into_iter().flat_map(|store| [&store.location, &store.password_path]);
     let stamp = |path: &String| fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?))).ok();
-    paths.map(stamp).collect()
+    paths.chain(&settings.crl_files).map(stamp).collect()
 }
 
 #[cfg(test)]

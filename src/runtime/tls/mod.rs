@@ -2,8 +2,10 @@
 
 mod handshakes;
 mod keys;
+mod revocations;
 mod session;
 
-pub(super) use handshakes::{Ask, HANDSHAKE, Handshakes, Outcome, Secured, pending};
+pub(super) use handshakes::{Ask, Failed, HANDSHAKE, Handshakes, Outcome, Secured, pending};
 pub(super) use keys::{Keys, certificate_left_s};
+pub(super) use revocations::RevocationWatch;
 pub(super) use session::{Received, Session};

@@ -2,7 +2,9 @@
 
 use mio::net::TcpStream;
 use rustls::Connection;
+use rustls::pki_types::CertificateDer;
 use std::io::{self, ErrorKind, Read, Write};
+use std::sync::{Arc, Weak};
 
 /// How much is read from the socket at once. What it decrypts to must fit into the buffer of the main loop, together with a record
 /// that was left over.
@@ -20,31 +22,40 @@ pub(crate) enum Received {
 }
 
 #[derive(Debug)]
-pub(crate) struct Session(Box<Connection>);
+pub(crate) struct Session {
+    connection: Box<Connection>,
+    /// The peer's certificates, if they are watched for revocation.
+    chain: Option<Arc<[CertificateDer<'static>]>>,
+}
 
 impl Session {
     pub(super) fn new(mut connection: Connection) -> Session {
         // The main loop limits what is unsent, as for all connections.
         connection.set_buffer_limit(None);
-        Session(Box::new(connection))
+        Session { connection: Box::new(connection), chain: None }
+    }
+
+    /// The peer's certificates, for as long as this session lives.
+    pub(super) fn share_chain(&mut self) -> Option<Weak<[CertificateDer<'static>]>> {
+        Some(Arc::downgrade(self.chain.insert(self.connection.peer_certificates()?.into())))
     }
 
     /// Encrypts `plain`, and appends it to what is to be sent.
     pub(crate) fn encrypt(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        self.0.writer().write_all(plain)?;
+        self.connection.writer().write_all(plain)?;
         self.take_output(out)
     }
 
     /// Says that nothing follows.
     pub(crate) fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
-        self.0.send_close_notify();
+        self.connection.send_close_notify();
         self.take_output(out)
     }
 
     /// Appends what is to be sent: encrypted bytes, or an answer of the protocol's own.
     pub(crate) fn take_output(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
-        while self.0.wants_write() {
-            self.0.write_tls(out)?;
+        while self.connection.wants_write() {
+            self.connection.write_tls(out)?;
         }
         Ok(())
     }
@@ -70,7 +81,9 @@ impl Session {
         };
         let mut rest = &wire[..read];
         while !rest.is_empty() {
-            let Ok(Ok(state)) = self.0.read_tls(&mut rest).map(|_| self.0.process_new_packets()) else {
+            let Ok(Ok(state)) =
+                self.connection.read_tls(&mut rest).map(|_| self.connection.process_new_packets())
+            else {
                 return Received::End;
             };
             match self.decrypted(&mut buffer[taken..]) {
@@ -95,7 +108,7 @@ impl Session {
     fn decrypted(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut taken = 0;
         while taken < buffer.len() {
-            match self.0.reader().read(&mut buffer[taken..]) {
+            match self.connection.reader().read(&mut buffer[taken..]) {
                 Ok(0) => return Ok(taken),
                 Ok(n) => taken += n,
                 Err(_) if taken > 0 => return Ok(taken),

@@ -1,0 +1,106 @@
+//! A parsed certificate, with what path validation asks of it.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::ParsedExtension;
+use x509_parser::oid_registry::OID_X509_EXT_CERTIFICATE_POLICIES;
+use x509_parser::prelude::FromDer as _;
+use x509_parser::x509::X509Version;
+
+use super::refusal::{Refusal, printable};
+use super::x500::{self, Canonical};
+
+/// The last numbers of the extensions under 2.5.29 that are checked: key usage, alternative names, basic constraints,
+/// name constraints, policies, their mappings and constraints, extended key usage, and inhibit anyPolicy.
+const CHECKED: [u8; 9] = [15, 17, 19, 30, 32, 33, 36, 37, 54];
+
+/// The extension of this kind in a certificate or CRL.
+macro_rules! extension {
+    ($holder:expr, $kind:ident) => {
+        $holder.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+            x509_parser::extensions::ParsedExtension::$kind(value) => Some(value),
+            _ => None,
+        })
+    };
+}
+pub(super) use extension;
+
+pub(super) struct Certificate<'a> {
+    parsed: X509Certificate<'a>,
+    pub(super) subject_name: Canonical,
+    pub(super) issuer_name: Canonical,
+    /// It is the peer's own certificate, which messages call "it".
+    is_leaf: bool,
+}
+
+impl<'a> Deref for Certificate<'a> {
+    type Target = X509Certificate<'a>;
+
+    fn deref(&self) -> &X509Certificate<'a> {
+        &self.parsed
+    }
+}
+
+impl<'a> Certificate<'a> {
+    pub(super) fn leaf(der: &'a [u8]) -> Result<Certificate<'a>, Refusal> {
+        let parsed = Certificate::issuer(der).map(|parsed| Certificate { is_leaf: true, ..parsed });
+        parsed.ok_or_else(|| Refusal::Invalid("it is malformed".into()))
+    }
+
+    pub(super) fn issuer(der: &'a [u8]) -> Option<Certificate<'a>> {
+        let ([], parsed) = X509Certificate::from_der(der).ok()? else { return None };
+        let (subject_name, issuer_name) =
+            (x500::canonical(parsed.subject()), x500::canonical(parsed.issuer()));
+        Some(Certificate { parsed, subject_name, issuer_name, is_leaf: false })
+    }
+
+    /// The subject of a sentence about this certificate.
+    pub(super) fn called(&self) -> String {
+        match self.is_leaf {
+            true => "it".into(),
+            false => format!("its CA certificate, {},", printable(&x500::text(self.subject()))),
+        }
+    }
+
+    /// A refusal whose text is this certificate and `predicate`.
+    pub(super) fn flaw(&self, predicate: &str) -> Refusal {
+        Refusal::Invalid(format!("{} {predicate}", self.called()))
+    }
+
+    /// Fails with [`Certificate::flaw`] unless the condition holds.
+    pub(super) fn require(&self, holds: bool, otherwise: &str) -> Result<(), Refusal> {
+        if holds { Ok(()) } else { Err(self.flaw(otherwise)) }
+    }
+
+    pub(super) fn is_self_issued(&self) -> bool {
+        self.subject_name == self.issuer_name
+    }
+
+    pub(super) fn has_version_3(&self) -> bool {
+        self.version() == X509Version::V3
+    }
+
+    /// Refuses a certificate with a restriction that would go unnoticed. Only after this may a missing extension count as absent.
+    pub(super) fn check_form(&self) -> Result<(), Refusal> {
+        let is_old = self.version().0 < X509Version::V3.0 && self.extensions().is_empty();
+        self.require(self.has_version_3() || is_old, "has extensions that its version does not allow")?;
+        self.require(self.signature == self.signature_algorithm, "names two signature algorithms")?;
+        let mut seen = BTreeSet::new();
+        for extension in self.extensions() {
+            let is_checked = matches!(extension.oid.as_bytes(), [85, 29, last] if CHECKED.contains(last));
+            let problem = match extension.parsed_extension() {
+                _ if !seen.insert(extension.oid.as_bytes()) => "a duplicate",
+                // Policies that cannot be read count as none, which grants nothing.
+                _ if !extension.critical && extension.oid == OID_X509_EXT_CERTIFICATE_POLICIES => continue,
+                ParsedExtension::ParseError { .. } if is_checked => "a malformed",
+                _ if extension.critical && !is_checked => "an unsupported critical",
+                _ => continue,
+            };
+            return Err(
+                self.flaw(&format!("has {problem} extension, {}", printable(&extension.oid.to_id_string())))
+            );
+        }
+        Ok(())
+    }
+}

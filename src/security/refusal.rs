@@ -1,0 +1,101 @@
+//! Why a certificate is refused or a handshake fails, in words for the operator.
+
+use rustls::{AlertDescription as Alert, CertificateError, Error, OtherError, PeerIncompatible};
+use std::fmt;
+use std::sync::Arc;
+
+/// Most characters of a name in a message: unauthenticated peers choose it.
+const NAME_MAX: usize = 200;
+
+/// Why a chain is not accepted. Of several paths, the greatest refusal is reported.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Refusal {
+    /// No signatures lead to a trusted certificate.
+    Untrusted,
+    /// A clause that names the flaw.
+    Invalid(String),
+    /// A clause that names the revoked certificate.
+    Revoked(String),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Refusal::Untrusted => "another CA has signed it, or an intermediate certificate is missing",
+            Refusal::Invalid(why) | Refusal::Revoked(why) => why,
+        })
+    }
+}
+
+/// A name from a certificate, fit for one line of a log.
+pub(super) fn printable(name: &str) -> String {
+    name.chars().take(NAME_MAX).map(|c| if c.is_control() { '?' } else { c }).collect()
+}
+
+/// A message that passes through rustls, which shows it with `Debug`.
+struct Message(String);
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Message {}
+
+/// The error that ends a handshake, and that [`explain`] turns back into `message`.
+pub(super) fn handshake_error(message: String) -> Error {
+    CertificateError::Other(OtherError(Arc::new(Message(message)))).into()
+}
+
+/// Why a handshake failed, as a clause about the other side.
+pub fn explain(error: &Error) -> String {
+    let text = match error {
+        Error::InvalidCertificate(CertificateError::Other(OtherError(why))) if why.is::<Message>() => {
+            return why.to_string();
+        }
+        Error::InvalidCertificate(_) => "its certificate is not valid",
+        Error::NoCertificatesPresented => {
+            "it has shown no certificate, and one is required. Java shows none if no trusted CA has signed its own"
+        }
+        Error::AlertReceived(alert) => return explain_alert(*alert),
+        Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
+            "the two sides have no cipher suite in common; compare their ciphersuites settings"
+        }
+        Error::PeerIncompatible(
+            PeerIncompatible::NoSignatureSchemesInCommon | PeerIncompatible::NoKxGroupsInCommon,
+        ) => "the two sides have no signature algorithm or key exchange in common",
+        Error::PeerIncompatible(_) => {
+            "the two sides have no version of TLS in common; compare their enabledProtocols settings"
+        }
+        Error::InvalidMessage(_) => "the other side does not speak TLS, or has sent a malformed message",
+        Error::DecryptError => "a message of the other side cannot be decrypted",
+        Error::InappropriateMessage { .. }
+        | Error::InappropriateHandshakeMessage { .. }
+        | Error::PeerMisbehaved(_)
+        | Error::PeerSentOversizedRecord => "the other side violates the TLS protocol",
+        _ => "the handshake failed",
+    };
+    text.into()
+}
+
+fn explain_alert(alert: Alert) -> String {
+    let what = match alert {
+        Alert::UnknownCA => "does not trust the CA of our certificate",
+        Alert::CertificateExpired => "finds our certificate expired",
+        Alert::CertificateRevoked => "finds our certificate revoked",
+        Alert::CertificateRequired => "requires a certificate",
+        Alert::BadCertificate | Alert::UnsupportedCertificate | Alert::CertificateUnknown => {
+            "refuses our certificate; its log says why"
+        }
+        Alert::ProtocolVersion => "accepts none of our versions of TLS",
+        _ => "has ended the handshake; its log says why",
+    };
+    format!("the other side {what} (TLS alert {})", u8::from(alert))
+}
