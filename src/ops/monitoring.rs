@@ -1,6 +1,10 @@
 //! Prometheus scrape configuration, alert rules and a Grafana dashboard for an ensemble.
 
+use super::agent::sha256;
 use super::inventory::Ensemble;
+
+/// The longest uid that Grafana accepts.
+const UID_MAX: usize = 40;
 
 const FILES: [(&str, &str); 3] = [
     ("prometheus-scrape.yaml", include_str!("../../templates/prometheus-scrape.yaml")),
@@ -20,9 +24,21 @@ pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> 
     let days = ensemble.renewal_due_days().to_string();
     let fill = |text: &str| {
         let text = text.replace("@CLUSTER@", &ensemble.name).replace("@TARGETS@", &targets.join(", "));
-        text.replace("@CERTIFICATE_DAYS@", &days)
+        text.replace("@CERTIFICATE_DAYS@", &days).replace("@UID@", &uid(&ensemble.name))
     };
     (!targets.is_empty()).then(|| FILES.map(|(name, text)| (name, fill(text))).into())
+}
+
+/// The dashboard's uid, of letters, digits, `-` and `_`. Where the cluster's name does not fit, a hash of it keeps the
+/// dashboards of similar names apart.
+fn uid(cluster: &str) -> String {
+    let plain = format!("zookeeper-{cluster}");
+    if plain.len() <= UID_MAX && !plain.contains('.') {
+        return plain;
+    }
+    let hash = &sha256(cluster.as_bytes())[..8];
+    let head: String = plain.replace('.', "-").chars().take(UID_MAX - hash.len() - 1).collect();
+    format!("{head}-{hash}")
 }
 
 #[cfg(test)]
@@ -45,6 +61,29 @@ mod tests {
             let _: serde_yaml::Value = serde_yaml::from_str(text).unwrap();
         }
         assert!(files[0].1.contains(r#"targets: ["h:7000", "[fd00::1]:7000"]"#), "{}", files[0].1);
+    }
+
+    #[test]
+    fn every_name_gives_a_legal_uid_of_its_own() {
+        let long = "a".repeat(62);
+        let names =
+            ["prod", "prod.eu", "prod-eu", "prod_eu", "1.10", &format!("{long}1"), &format!("{long}2")];
+        let uids = names.map(|name| {
+            let named = Ensemble { name: name.into(), ..ensemble("defaults: {metrics_port: 7000}") };
+            let files = files(&named).unwrap();
+            let scrape: serde_yaml::Value = serde_yaml::from_str(&files[0].1).unwrap();
+            assert_eq!(scrape[0]["job_name"], format!("zookeeper-{name}"));
+            let dashboard: serde_json::Value = serde_json::from_str(&files[2].1).unwrap();
+            dashboard["uid"].as_str().unwrap().to_owned()
+        });
+        for uid in &uids {
+            let is_legal = uid.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+            assert!(
+                is_legal && uid.len() <= 40 && uids.iter().filter(|other| *other == uid).count() == 1,
+                "{uid}"
+            );
+        }
+        assert_eq!([&uids[0], &uids[2]], ["zookeeper-prod", "zookeeper-prod-eu"]);
     }
 
     #[test]
