@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::agent::configuration;
 use crate::inventory::secrets::is_secret;
 use zkctl_proto::config::{Properties, names_members};
+use zkctl_proto::text::Text;
 
 /// Apache ZooKeeper's defaults for the settings that every inventory has.
 const DEFAULTS: [(&str, &str); 4] = [
@@ -14,8 +15,14 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("4lw.commands.whitelist", "srvr"),
 ];
 
-/// Returns `old` with the fewest edits that make it equivalent to `wanted`.
+/// Returns `old` with the fewest edits that make it equivalent to `wanted`. Its line ends stay.
 pub(super) fn edited(old: &str, wanted: &str) -> String {
+    let Ok(text) = Text::decode(old.as_bytes()) else { return wanted.to_owned() };
+    let edited = edited_lines(text.as_str(), wanted);
+    String::from_utf8(text.rewrite(&edited)).unwrap_or(edited)
+}
+
+fn edited_lines(old: &str, wanted: &str) -> String {
     let (Ok(has), Ok(wants)) = (Properties::parse("", old), Properties::parse("", wanted)) else {
         return wanted.to_owned();
     };
@@ -99,6 +106,15 @@ fn normalized(properties: &Properties, key: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn line_ends_stay() {
+        for end in ["\r\n", "\r"] {
+            let new =
+                edited(&"# a\ndataDir=/d\ntickTime=1\n".replace('\n', end), "dataDir=/d\ntickTime=2\nx=3\n");
+            assert_eq!(new, "# a\ndataDir=/d\ntickTime=2\nx=3\n".replace('\n', end));
+        }
+    }
 
     const OLD: &str = "# our cluster\ntickTime = 2000\ninitLimit:10\nsyncLimit=5\ndataDir=/var/zk/\n\n# clients\nclientPort=2181\n\
         server.1=zk1:2888:3888:participant\nserver.2=zk2:2888:3888\nserver.3=zk3:2888:3888";
