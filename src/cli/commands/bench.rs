@@ -10,6 +10,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use super::prelude::*;
+use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
 use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
 use zkctl_client::{ServerList, Tls, mismatch};
@@ -48,15 +49,15 @@ pub(super) struct Bench {
     /// Znodes that get and set choose from
     #[arg(short, long, value_name = "N", default_value_t = 1000)]
     keys: u64,
-    /// Measure for so long
-    #[arg(short, long, value_name = "SECONDS", default_value_t = 10.0)]
-    time: f64,
+    /// Measure for so long: seconds, or a duration such as 1m30s
+    #[arg(short, long, value_name = "SECONDS", default_value = "10", value_parser = time::seconds)]
+    time: Duration,
     /// Measure so many operations instead
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "time")]
     count: Option<u64>,
     /// Load before measuring
-    #[arg(long, value_name = "SECONDS", default_value_t = 1.0)]
-    warm_up: f64,
+    #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = time::seconds)]
+    warm_up: Duration,
     /// Requests per second in all, sent when due; latency counts from then
     #[arg(short, long, value_name = "N")]
     rate: Option<u64>,
@@ -101,15 +102,8 @@ enum Operations {
 
 impl Bench {
     /// `tls`: how to connect, if the operator has named files for it.
-    fn options(&self, tls: Option<&Tls>) -> Result<BenchOptions, String> {
-        let seconds = |value: f64, flag: &str| {
-            Duration::try_from_secs_f64(value).map_err(|_| format!("{flag} {value} is no time"))
-        };
-        let length = match self.count {
-            Some(count) => Length::Operations(count),
-            None => Length::Time(seconds(self.time, "--time")?),
-        };
-        Ok(BenchOptions {
+    fn options(&self, tls: Option<&Tls>) -> BenchOptions {
+        BenchOptions {
             servers: self.servers.clone(),
             tls: tls.map(Tls::config),
             connections: self.connections,
@@ -125,15 +119,15 @@ impl Bench {
             },
             value_bytes: self.size,
             keys: self.keys,
-            warm_up: seconds(self.warm_up, "--warm-up")?,
-            length,
+            warm_up: self.warm_up,
+            length: self.count.map_or(Length::Time(self.time), Length::Operations),
             rate: self.rate,
             server_pids: self.server_pids.clone(),
             null: self.null,
             keep: self.keep,
             seed: self.seed,
             stop: Arc::default(),
-        })
+        }
     }
 }
 
@@ -199,7 +193,7 @@ fn compare(options: &BenchOptions, screen: Screen) -> u8 {
 
 impl Run for Bench {
     fn run(self, cli: Invocation) -> u8 {
-        let options = self.tls.load().and_then(|tls| Ok((self.options(tls.as_ref())?, tls)));
+        let options = self.tls.load().map(|tls| (self.options(tls.as_ref()), tls));
         let (mut options, given) = match options {
             Ok(options) => options,
             Err(text) => return fail(&text, 2),

@@ -1,9 +1,9 @@
 //! `zkctl logs`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use jiff::tz::TimeZone;
 
 use super::prelude::*;
-use zkctl_proto::time::rfc3339;
+use crate::cli::invocation::time;
 
 /// Show the logs of all nodes, merged by time
 #[derive(Parser)]
@@ -21,7 +21,7 @@ pub(super) struct Logs {
     /// Keep printing new lines
     #[arg(short, long)]
     follow: bool,
-    /// Nothing from before this: 90s, 10m, 2h, 3d, or a time such as 2026-12-17T10:00
+    /// Nothing from before this: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC without a zone)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// The last lines of each node; 50 by default, with --since all
@@ -51,28 +51,12 @@ impl Run for Logs {
     }
 }
 
-/// The time that `--since` means, as logs write it: a length of time before now, or a time.
+/// The time that `--since` means, in a form that sorts among the times in logs.
 fn since(text: &str) -> Result<String, Failure> {
-    let wrong = || {
-        Failure::new(
-            exit::USAGE,
-            format!("--since {text}: write 90s, 10m, 2h, 3d, or a time such as 2026-12-17T10:00"),
-        )
-    };
-    if text.starts_with("20") && text.contains('-') {
-        return Ok(text.replace(' ', "T"));
-    }
-    let unit = text.chars().last().ok_or_else(wrong)?;
-    let number: u64 = text[..text.len() - unit.len_utf8()].parse().map_err(|_| wrong())?;
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3600,
-        'd' => 86_400,
-        _ => return Err(wrong()),
-    };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
-    Ok(rfc3339(now.saturating_sub(number.saturating_mul(seconds))))
+    let instant = time::instant(text, &TimeZone::UTC);
+    let instant = instant.map_err(|why| Failure::new(exit::USAGE, format!("--since {text}: {why}")))?;
+    time::announce("--since", instant);
+    Ok(format!("{instant:.3}").trim_end_matches('Z').to_owned())
 }
 
 #[cfg(test)]
@@ -80,9 +64,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_lengths_or_times() {
-        assert_eq!(since("2026-12-17 10:00").unwrap(), "2026-12-17T10:00");
-        assert!(since("10m").unwrap() > since("2h").unwrap());
-        assert!(since("soon").unwrap_err().what.contains("write 90s"));
+    fn the_lines_of_the_given_second_are_shown() {
+        let since = since("2026-12-17T11:00:00+01:00").unwrap();
+        let lines = ["09:59:59.999Z", "10:00:00.000Z", "10:00:00.000123Z", "10:00:00Z"];
+        assert_eq!(lines.map(|time| format!("2026-12-17T{time}") >= since), [false, true, true, true]);
     }
 }

@@ -1,10 +1,11 @@
 //! `zkctl restore`.
 
-use jiff::civil::DateTime;
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::backup::open;
 use super::prelude::*;
+use crate::cli::invocation::time;
 use zkctl_ops::backup::store::{Stage, in_background};
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::Until;
@@ -28,9 +29,9 @@ pub(super) struct Restore {
     /// Leave out what was written after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
-    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time without the Z
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    to_time: Option<i64>,
+    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also seconds since 1970, or 1h30m for so long ago
+    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    to_time: Option<Timestamp>,
     /// The cluster's name, instead of typing it
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
@@ -42,21 +43,25 @@ fn zxid(text: &str) -> Result<Zxid, String> {
     Zxid::parse(text).ok_or_else(|| "write it as the servers do, such as 0x500000019".into())
 }
 
-/// Milliseconds since 1970. The whole of the given second is included.
-fn time(text: &str) -> Result<i64, String> {
-    let local = || text.parse::<DateTime>().and_then(|time| TimeZone::system().to_timestamp(time));
-    let time = text.parse().or_else(|_| local());
-    let time: jiff::Timestamp = time.map_err(|_| "write it as 2026-12-17T10:00:00Z".to_owned())?;
-    Ok(time.as_second() * 1000 + 999)
+fn local_time(text: &str) -> Result<Timestamp, String> {
+    time::instant(text, &TimeZone::system())
+}
+
+/// The last millisecond of an instant's second: the whole of the given second is restored.
+fn end_of_second(instant: Timestamp) -> Timestamp {
+    Timestamp::from_millisecond(instant.as_second() * 1000 + 999).unwrap_or(instant)
 }
 
 impl Run for Restore {
     fn run(self, mut cli: Invocation) -> u8 {
         cli.confirm.clone_from(&self.confirm);
         cli.change(&self.dry, async |context| {
-            let until = match (self.to_zxid, self.to_time) {
+            let until = match (self.to_zxid, self.to_time.map(end_of_second)) {
                 (Some(zxid), _) => Until::Zxid(zxid),
-                (None, Some(ms)) => Until::Time(ms),
+                (None, Some(instant)) => {
+                    time::announce("--to-time", instant);
+                    Until::Time(instant.as_millisecond())
+                }
                 (None, None) => Until::End,
             };
             let stage = Stage::new(&std::env::temp_dir())?;
@@ -75,9 +80,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_with_and_without_their_zone() {
-        assert_eq!(time("1970-01-01T00:00:10Z"), Ok(10_999));
-        assert_eq!(time("1970-01-01T01:00:10+01:00"), Ok(10_999));
-        assert!(time("2026-12-17 10:00").is_ok() && time("yesterday").is_err());
+    fn the_whole_second_is_restored() {
+        for text in ["1970-01-01T00:00:10Z", "1970-01-01T01:00:10.5+01:00", "@10"] {
+            assert_eq!(end_of_second(local_time(text).unwrap()).as_millisecond(), 10_999);
+        }
     }
 }
