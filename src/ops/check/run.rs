@@ -6,14 +6,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
-use super::{CheckedHost, Finding, HostReport, Trouble, clock, disks, findings, lacks_quorum, read, ways};
+use super::{
+    CheckedHost, Finding, HostReport, Severity, Trouble, clock, disks, findings, lacks_quorum, read, ways,
+};
 use crate::certificates;
 use crate::event::Event;
 use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::Failure;
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, archive, chosen, goal, in_order, program, renderer};
+use crate::job::{Context, Job, archive, chosen, earlier_readings, goal, in_order, program, renderer};
+use crate::plan::Obstacle;
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, by_host};
 
@@ -31,7 +34,7 @@ pub struct Checked {
 pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failure> {
     let (_, inventory) = context.load()?;
     context.warn(&inventory.warnings);
-    let mut ensemble = inventory.ensemble;
+    let mut ensemble = inventory.ensemble.clone();
     let nodes = chosen(&ensemble, names)?;
     let renderer = renderer(&mut ensemble, None)?;
     context.report_all(renderer.warnings(&ensemble), Event::Warning);
@@ -48,6 +51,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         views = job.settled_facts().await;
     }
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
+    let reread = earlier_readings::obstacles(&job, &inventory, &views).await;
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     name_holders(&mut views, &hosts);
@@ -58,6 +62,11 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         issued.map_or_else(|why| (BTreeMap::new(), Some(why)), |(all, _)| (all, None));
     let goal = goal(&job, renderer, program, AllowedChanges::default(), &views);
     let mut findings = findings(&Goal { archive, certificates, ..goal }, &views, &hosts);
+    let finding = |Obstacle { node, what, fix }| {
+        let (nodes, hosts, from) = (Vec::from_iter(node), Vec::new(), Vec::new());
+        Finding { severity: Severity::Error, nodes, hosts, from, what, fix }
+    };
+    findings.splice(..0, reread.into_iter().map(finding));
     if let Some(why) = &refused {
         findings.insert(0, Finding::of_ensemble(why));
     }

@@ -91,9 +91,14 @@ fn repeated(ensemble: &Ensemble, of: impl Fn(&Node) -> String) -> Vec<(usize, St
     ensemble.nodes.iter().map(of).enumerate().filter(|(_, value)| !seen.insert(value.clone())).collect()
 }
 
+/// What tells a node's host from the others. Machines behind one gateway differ in their ssh port.
+fn machine(node: &Node) -> (&str, u16) {
+    (&node.host, node.ssh.port.unwrap_or(22))
+}
+
 /// Each directory on a host belongs to one node. Snapshots and logs of one node may share theirs.
 fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
-    let mut taken: BTreeMap<(&str, &Path), (usize, String)> = BTreeMap::new();
+    let mut taken: BTreeMap<_, (usize, String)> = BTreeMap::new();
     for (i, node) in ensemble.nodes.iter().enumerate() {
         let paths = &node.paths;
         let all = [
@@ -106,7 +111,7 @@ fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) 
         let own = if node.is_foreign() { &all[..3] } else { &all[..] };
         for (what, key, path) in own {
             // `Path` ignores a trailing slash.
-            let at = (node.host.as_str(), Path::new(*path));
+            let at = (machine(node), Path::new(*path));
             let (owner, other) =
                 taken.entry(at).or_insert_with(|| (i, format!("the {what} of {}", node.name)));
             if *owner != i {
@@ -122,7 +127,7 @@ fn directories<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) 
 
 /// No two listeners of a host may share a port and an address.
 fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
-    let mut taken: Vec<(&str, u16, Option<IpAddr>, String)> = Vec::new();
+    let mut taken: Vec<(_, u16, Option<IpAddr>, String)> = Vec::new();
     for (i, node) in ensemble.nodes.iter().enumerate() {
         let peers = one_address(Some(&node.address)).filter(|_| !node.listens_on_all());
         let monitoring = [("metrics_port", node.metrics_port()), ("admin_port", node.admin_port())];
@@ -137,10 +142,10 @@ fn ports<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
         for (key, port, address) in ports.into_iter().chain(secure).chain(monitoring) {
             let this = format!("the {} of {}", key.replace('_', " "), node.name);
             let other = taken.iter().rfind(|(host, other, at, _)| {
-                *host == node.host && *other == port && may_clash(*at, address)
+                *other == port && *host == machine(node) && may_clash(*at, address)
             });
             let other = other.map(|(_, _, _, other)| other.clone());
-            taken.push((&node.host, port, address, this.clone()));
+            taken.push((machine(node), port, address, this.clone()));
             // The same quorum address has been reported already.
             let is_new = |other: &String| key != "quorum_port" || !other.starts_with("the quorum port");
             if let Some(other) = other.filter(is_new) {
@@ -228,7 +233,9 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
         let help = "write each voter's id into one group, for all nodes alike: `group.1: \"1:2:3\"`";
         top.get("config").unwrap_or_else(|| top.clone()).problem(reason, Some(help.into()));
     }
-    if ensemble.connection == Connection::Ssh && ensemble.nodes.iter().all(|n| is_loopback(&n.host)) {
+    // Another port may be forwarded to another machine.
+    let is_here = |node: &Node| is_loopback(&node.host) && machine(node).1 == 22;
+    if ensemble.connection == Connection::Ssh && ensemble.nodes.iter().all(is_here) {
         at.warning(
             "every host is this machine, reached over ssh",
             Some("`connection: local` needs no ssh".into()),

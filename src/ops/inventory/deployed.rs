@@ -17,6 +17,12 @@ pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
     fs::write(file(directory, &ensemble.name), ensemble.nodes.iter().map(line).collect::<String>())
 }
 
+/// Whether the project of `directory` has deployed this cluster, and with a node of this name if one is given.
+pub(super) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) -> bool {
+    let text = fs::read_to_string(file(directory, cluster)).unwrap_or_default();
+    text.lines().any(|line| node.is_none() || line.split(' ').nth(1) == node)
+}
+
 /// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
 pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
     let file = file(directory, &ensemble.name);

@@ -5,7 +5,9 @@ use std::path::Path;
 use minijinja::context;
 
 use super::InventoryError;
-use super::parse::{HOST_FORM, NAME_FORM, is_host, is_name, parse};
+use super::destination::{Destination, HOST_FORM, is_user};
+use super::parse::{NAME_FORM, is_name, parse};
+use super::walk::boolean;
 use crate::template::environment;
 
 /// The parameters of a new inventory.
@@ -28,11 +30,11 @@ pub fn refuse_name(cluster: &str) -> Result<(), String> {
 }
 
 pub fn refuse_host(host: &str) -> Result<(), String> {
-    is_host(host).then_some(()).ok_or_else(|| format!("`{host}` is no host: write {HOST_FORM}"))
+    Destination::parse(host).map(drop).ok_or_else(|| format!("`{host}` is no host: write {HOST_FORM}"))
 }
 
 pub fn refuse_user(user: &str) -> Result<(), String> {
-    is_host(user).then_some(()).ok_or_else(|| format!("`{user}` is no login name"))
+    is_user(user).then_some(()).ok_or_else(|| format!("`{user}` is no login name"))
 }
 
 /// Validates a directory path on the hosts.
@@ -51,7 +53,7 @@ impl Draft {
         let hosts = if local { vec!["127.0.0.1".to_owned(); 3] } else { self.hosts.clone() };
         let node = |(i, host): (usize, &String)| {
             let ports = if local { local_ports(i) } else { String::new() };
-            context! { name => format!("zk{}", i + 1), id => i + 1, host => quoted(host), ports }
+            context! { name => format!("zk{}", i + 1), id => i + 1, host => quoted(host.trim()), ports }
         };
         let nodes: Vec<_> = hosts.iter().enumerate().map(node).collect();
         let base = match (&self.base, local) {
@@ -94,6 +96,7 @@ pub(crate) fn quoted(text: &str) -> String {
     let is_plain =
         text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/') && text.chars().all(is_word);
     let is_text = serde_yaml::from_str::<serde_yaml::Value>(text).is_ok_and(|value| value.is_string());
+    let is_text = is_text && boolean(text).is_none();
     if is_text && (is_plain || text.parse::<std::net::Ipv4Addr>().is_ok()) {
         return text.to_owned();
     }

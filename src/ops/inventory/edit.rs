@@ -2,15 +2,19 @@
 //!
 //! Every edit is parsed again and compared with the intended result. If they differ, the error says what to write by hand.
 
-use std::ops::Range;
 use std::path::Path;
 
 use thiserror::Error;
 
+use super::destination::Destination;
+use super::draft::quoted;
 use super::ensemble::{Ensemble, Node};
+use super::layout::{append_item, place_in, remove_item, remove_key};
 use super::parse::{PORTS, parse};
 use super::problem::InventoryProblem;
-use super::spans::{self, Kind, Step, Tree};
+use super::spans::Step;
+use super::walk::same_word;
+use super::yaml::{self, Value};
 use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
@@ -31,7 +35,7 @@ pub enum EditError {
 pub struct NewNode {
     pub name: String,
     pub sid: Sid,
-    /// The ssh host.
+    /// The ssh host, as `[USER@]HOST[:PORT]`.
     pub host: String,
     /// The address for its peers, if that differs from `host`.
     pub address: Option<String>,
@@ -55,7 +59,7 @@ pub fn set_role(file: &str, text: &str, base: &Path, name: &str, role: Role) -> 
     let mut wanted = before.clone();
     let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
     wanted.nodes[index].role = role;
-    let edited = place(text, index, "role", role.word()).ok_or_else(refuse)?;
+    let edited = place_own(text, index, &[("role", role.word().into())]).ok_or_else(refuse)?;
     let after = reread(file, &edited, base)?;
     (after == wanted).then_some(edited).ok_or_else(refuse)
 }
@@ -114,14 +118,8 @@ pub fn set_config(
 }
 
 fn place_setting(text: &str, key: &str, value: &str) -> Option<String> {
-    let config = path(&["config"], None);
-    let tree = spans::parse(text)?;
-    match tree.at(&config).map(|found| &found.kind) {
-        Some(Kind::Map { pairs, .. }) if !pairs.is_empty() => {
-            place_in(text, &config, &[&pairs[pairs.len() - 1].key], key, value)
-        }
-        _ => place_in(text, &[], &["cluster"], "config", &format!("{{ {key}: {value} }}")),
-    }
+    place_in(text, &path(&["config"], None), &[], key, value)
+        .or_else(|| place_in(text, &[], &["cluster"], "config", &format!("{{ {key}: {value} }}")))
 }
 
 /// Removes the keys of a foreign Apache ZooKeeper: `service.unit`, `service.script` and `paths.zoo_cfg`.
@@ -136,7 +134,7 @@ pub fn forget_apache(file: &str, text: &str, base: &Path) -> Result<String, Edit
     for at in [Vec::new()].into_iter().chain((0..wanted.nodes.len()).map(|i| path(&["nodes"], Some(i)))) {
         for (map, key) in [("service", "unit"), ("service", "script"), ("paths", "zoo_cfg")] {
             let at = [&at[..], &path(&[map], None)].concat();
-            edited = take_key(&edited, &at, key).ok_or_else(refuse)?;
+            edited = remove_key(&edited, &at, key).ok_or_else(refuse)?;
         }
     }
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
@@ -154,86 +152,69 @@ pub fn set_host(
 ) -> Result<String, EditError> {
     let by_hand = format!("`host: {host}` for node {name}");
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
-    let (before, _) = parse(file, text, base).map_err(|_| refuse())?;
-    let index = before.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
-    let mut edited = place(text, index, "host", &quoted(host)).ok_or_else(refuse)?;
-    let own_address = before.nodes[index].address != before.nodes[index].host;
-    if own_address || address.is_some() {
-        edited = place(&edited, index, "address", &quoted(address.unwrap_or(host))).ok_or_else(refuse)?;
-    }
-    for (key, port) in PORTS.iter().zip(ports).filter_map(|(key, port)| Some((key, port?))) {
-        edited = place(&edited, index, key, &port.to_string()).ok_or_else(refuse)?;
-    }
-    edited = place(&edited, index, "joined", &joined.to_string()).ok_or_else(refuse)?;
-    let after = reread(file, &edited, base)?;
-    let mut wanted = before;
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
     let node = &mut wanted.nodes[index];
+    let mut entries = vec![("host", quoted(host))];
+    let has_address =
+        node.address != node.host || values_of(text, "address").is_some_and(|all| all[index].is_some());
+    node.host = bare(host);
+    node.address = bare(address.unwrap_or(host));
+    if has_address || address.is_some() {
+        entries.push(("address", quoted(address.unwrap_or(&node.host))));
+    }
+    entries.extend(PORTS.iter().zip(ports).filter_map(|(key, port)| Some((*key, port?.to_string()))));
+    entries.push(("joined", joined.to_string()));
     node.client_port = ports[0].unwrap_or(node.client_port);
     node.quorum_port = ports[1].unwrap_or(node.quorum_port);
     node.election_port = ports[2].unwrap_or(node.election_port);
-    wanted.nodes[index].joined = Some(joined);
-    wanted.nodes[index].host = host.to_owned();
-    wanted.nodes[index].address = address.unwrap_or(host).to_owned();
+    node.joined = Some(joined);
+    let edited = place_own(text, index, &entries).ok_or_else(refuse)?;
+    let after = reread(file, &edited, base)?;
+    // The old host's user and port, if it had any, go with it.
+    let (ssh, new) = (&mut wanted.nodes[index].ssh, &after.nodes[index].ssh);
+    (ssh.user, ssh.port) = (new.user.clone(), new.port);
     (after == wanted).then_some(edited).ok_or_else(refuse)
 }
 
-/// Takes a node out, with the comments on its own lines.
+/// A host without its user, port and brackets.
+fn bare(host: &str) -> String {
+    Destination::parse(host).map_or_else(|| host.to_owned(), |destination| destination.host)
+}
+
+/// Sets the time at which a node's server took over its id.
+pub(crate) fn set_joined(
+    file: &str,
+    text: &str,
+    base: &Path,
+    name: &str,
+    joined: i64,
+) -> Result<String, EditError> {
+    let by_hand = format!("`joined: {joined}` for node {name}");
+    let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let index = wanted.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
+    wanted.nodes[index].joined = Some(joined);
+    let edited = place_own(text, index, &[("joined", joined.to_string())]).ok_or_else(refuse)?;
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
+}
+
+/// Takes a node out, with its comments.
 pub fn remove_node(file: &str, text: &str, base: &Path, name: &str) -> Result<String, EditError> {
     let by_hand = format!("remove node {name} from the list");
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
     let (before, _) = parse(file, text, base).map_err(|_| refuse())?;
     let index = before.nodes.iter().position(|n| n.name == name).ok_or_else(refuse)?;
-    let edited = take_node(text, index).ok_or_else(refuse)?;
+    let edited = remove_item(text, &path(&["nodes"], None), index, name).ok_or_else(refuse)?;
+    if yaml::read(&edited).is_err() && text.contains('&') {
+        let by_hand =
+            format!("move the anchors of node {name} to a top-level key such as `x-node`, and try again");
+        return Err(EditError::Unplaced { file: file.into(), by_hand });
+    }
     let after = reread(file, &edited, base)?;
     let mut wanted = before;
     wanted.nodes.remove(index);
     (after == wanted).then_some(edited).ok_or_else(refuse)
-}
-
-fn take_node(text: &str, index: usize) -> Option<String> {
-    let tree = spans::parse(text)?;
-    let Kind::Seq { items, flow } = &tree.at(&path(&["nodes"], None))?.kind else { return None };
-    let spans: Vec<Range<usize>> = items.iter().map(|item| item.span.clone()).collect();
-    cut(text, &spans, index, *flow)
-}
-
-/// Removes a key from a mapping, and the mapping with its last key. A missing key is no error.
-fn take_key(text: &str, at: &[Step], key: &str) -> Option<String> {
-    let tree = spans::parse(text)?;
-    let Some(Kind::Map { pairs, flow }) = tree.at(at).map(|found| &found.kind) else {
-        return Some(text.to_owned());
-    };
-    let Some(index) = pairs.iter().position(|pair| pair.key == key) else { return Some(text.to_owned()) };
-    if let ([_], Some((Step::Key(parent), above))) = (&pairs[..], at.split_last()) {
-        return take_key(text, above, parent);
-    }
-    let spans: Vec<Range<usize>> =
-        pairs.iter().map(|pair| pair.key_span.start..pair.value.span.end).collect();
-    // A node's first key shares its line with the dash, and cannot be cut by lines.
-    let is_first =
-        text[..spans[index].start].rsplit('\n').next().is_some_and(|before| before.trim().is_empty());
-    (*flow || is_first).then(|| cut(text, &spans, index, *flow))?
-}
-
-/// Removes one item of a collection: with its comma in flow style, with its lines in block style.
-fn cut(text: &str, all: &[Range<usize>], index: usize, flow: bool) -> Option<String> {
-    let one = all.get(index)?;
-    let mut out = text.to_owned();
-    if flow {
-        // Include the following comma, or the preceding one for the last item.
-        let end = all.get(index + 1).map_or(one.end, |next| next.start);
-        let start = if index + 1 == all.len() && index > 0 { all[index - 1].end } else { one.start };
-        out.replace_range(start..end, "");
-        return Some(out);
-    }
-    let start = text[..one.start].rfind('\n').map_or(0, |n| n + 1);
-    let end = text[one.end..].find('\n').map_or(text.len(), |n| one.end + n + 1);
-    out.replace_range(start..end, "");
-    Some(out)
-}
-
-fn quoted(host: &str) -> String {
-    if host.contains(':') { format!("\"{host}\"") } else { host.to_owned() }
 }
 
 /// Sets a key of a node.
@@ -241,73 +222,65 @@ fn place(text: &str, index: usize, key: &str, value: &str) -> Option<String> {
     place_in(text, &path(&["nodes"], Some(index)), &["address", "host", "id", "name"], key, value)
 }
 
-/// Sets a key of a mapping. A new key goes after the first of `anchors` that exists.
-fn place_in(text: &str, at: &[Step], anchors: &[&str], key: &str, value: &str) -> Option<String> {
-    let tree = spans::parse(text)?;
-    let Kind::Map { pairs, flow } = &tree.at(at)?.kind else { return None };
-    if let Some(pair) = pairs.iter().find(|p| p.key == key) {
-        let mut out = text.to_owned();
-        if pair.value.span.is_empty() {
-            out.insert_str(pair.key_span.end + 1, &format!(" {value}"));
-        } else {
-            out.replace_range(pair.value.span.clone(), value);
+/// The text under a key of each node.
+fn values_of(text: &str, key: &str) -> Option<Vec<Option<String>>> {
+    let top = yaml::read(text).ok()?;
+    let Value::List(nodes) = top.get("nodes")? else { return None };
+    Some(nodes.iter().map(|node| Some(node.get(key)?.text()?.to_owned())).collect())
+}
+
+/// Sets keys of one node only. A node that merges this one gets the value that it had, or null.
+fn place_own(text: &str, index: usize, entries: &[(&str, String)]) -> Option<String> {
+    let mut edited = text.to_owned();
+    for (key, value) in entries {
+        let before = values_of(&edited, key)?;
+        edited = place(&edited, index, key, value)?;
+        let after = values_of(&edited, key)?;
+        for (other, (old, new)) in before.iter().zip(after).enumerate() {
+            if other != index && *old != new {
+                edited = place(&edited, other, key, &old.as_deref().map_or("null".into(), quoted))?;
+            }
         }
-        return Some(out);
     }
-    let anchor = anchors.iter().find_map(|k| pairs.iter().find(|p| p.key == *k))?;
-    // In flow style, a value's span includes trailing blanks.
-    let end = text[..anchor.value.span.end].trim_end().len();
-    let mut out = text.to_owned();
-    if *flow {
-        out.insert_str(end, &format!(", {key}: {value}"));
-    } else {
-        let indent = " ".repeat(column(text, pairs[0].key_span.start));
-        insert_line(&mut out, end, &format!("{indent}{key}: {value}"));
-    }
-    Some(out)
+    Some(edited)
 }
 
 /// Adds a node at the end of the list.
 pub fn add_node(file: &str, text: &str, base: &Path, new: &NewNode) -> Result<String, EditError> {
     let mut fields = fields(new);
-    let is_default =
-        |engine: &Engine| spans::parse(text).is_some_and(|tree| says(text, &tree, "engine", engine.word()));
-    if Engine::ALL.into_iter().find(is_default).unwrap_or_default() != new.engine {
+    let shared = yaml::read(text).ok().and_then(|top| Some(top.get("engine")?.text()?.to_owned()));
+    let is_shared = |engine: &Engine| shared.as_ref().is_some_and(|word| same_word(word, engine.word()));
+    if Engine::ALL.into_iter().find(is_shared).unwrap_or_default() != new.engine {
         fields.push(("engine", new.engine.word().to_owned()));
     }
-    let flow: Vec<String> = fields.iter().map(|(k, v)| format!("{k}: {v}")).collect();
-    let by_hand = format!("- {{ {} }}", flow.join(", "));
+    let entries: Vec<String> = fields.iter().map(|(k, v)| format!("{k}: {v}")).collect();
+    let by_hand = format!("- {{ {} }}", entries.join(", "));
     let refuse = || EditError::Unplaced { file: file.into(), by_hand: by_hand.clone() };
     let (before, _) = parse(file, text, base).map_err(|_| refuse())?;
-    let edited = place_node(text, &fields, &by_hand).ok_or_else(refuse)?;
+    let edited = append_item(text, &path(&["nodes"], None), &entries).ok_or_else(refuse)?;
     let after = reread(file, &edited, base)?;
     let (added, kept) = after.nodes.split_last().ok_or_else(refuse)?;
     let same = kept == before.nodes && (after.name == before.name) && is_the(added, new);
     same.then_some(edited).ok_or_else(refuse)
 }
 
-/// Whether a top-level key has this value.
-fn says(text: &str, tree: &Tree, key: &str, value: &str) -> bool {
-    tree.at(&[Step::Key(key.into())]).is_some_and(|found| &text[found.span.clone()] == value)
-}
-
 fn is_the(node: &Node, new: &NewNode) -> bool {
     node.name == new.name
         && node.engine == new.engine
         && node.sid == new.sid
-        && node.host == new.host
+        && node.host == bare(&new.host)
         && node.role == new.role
         && node.joined == Some(new.joined)
         && [node.client_port, node.quorum_port, node.election_port]
             .iter()
             .zip(new.ports)
             .all(|(is, wanted)| wanted.is_none_or(|port| port == *is))
-        && node.address == *new.address.as_ref().unwrap_or(&new.host)
+        && node.address == bare(new.address.as_ref().unwrap_or(&new.host))
 }
 
 fn fields(new: &NewNode) -> Vec<(&'static str, String)> {
-    let mut out = vec![("name", new.name.clone()), ("id", new.sid.to_string()), ("host", quoted(&new.host))];
-    if let Some(address) = new.address.as_ref().filter(|a| **a != new.host) {
+    let mut out = vec![("name", quoted(&new.name)), ("id", new.sid.to_string()), ("host", quoted(&new.host))];
+    if let Some(address) = new.address.as_ref().filter(|a| **a != bare(&new.host)) {
         out.push(("address", quoted(address)));
     }
     let ports = PORTS.iter().zip(new.ports);
@@ -317,41 +290,6 @@ fn fields(new: &NewNode) -> Vec<(&'static str, String)> {
     }
     out.push(("joined", new.joined.to_string()));
     out
-}
-
-fn place_node(text: &str, fields: &[(&str, String)], flow_item: &str) -> Option<String> {
-    let tree = spans::parse(text)?;
-    let nodes: &Tree = tree.at(&path(&["nodes"], None))?;
-    let Kind::Seq { items, flow } = &nodes.kind else { return None };
-    let last = items.last()?;
-    let mut out = text.to_owned();
-    if *flow {
-        out.insert_str(last.span.end, &format!(", {}", flow_item.strip_prefix("- ")?));
-        return Some(out);
-    }
-    let dash = " ".repeat(column(text, nodes.span.start));
-    let item = match &last.kind {
-        Kind::Map { flow: true, .. } => format!("{dash}{flow_item}"),
-        _ => {
-            let lines: Vec<String> = fields.iter().map(|(k, v)| format!("{k}: {v}")).collect();
-            format!("{dash}- {}", lines.join(&format!("\n{dash}  ")))
-        }
-    };
-    insert_line(&mut out, last.span.end, &item);
-    Some(out)
-}
-
-/// Bytes from the line's start; inventories are indented with blanks.
-fn column(text: &str, at: usize) -> usize {
-    at - text[..at].rfind('\n').map_or(0, |n| n + 1)
-}
-
-/// Inserts a line after the one that contains offset `at`.
-fn insert_line(text: &mut String, at: usize, line: &str) {
-    match text[at..].find('\n') {
-        Some(end) => text.insert_str(at + end + 1, &format!("{line}\n")),
-        None => text.push_str(&format!("\n{line}")),
-    }
 }
 
 fn reread(file: &str, text: &str, base: &Path) -> Result<Ensemble, EditError> {

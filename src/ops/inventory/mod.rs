@@ -1,19 +1,28 @@
 //! Inventories: locating, parsing, validating and editing them.
 //!
-//! serde_yaml parses the values, and `spans` finds their positions in the text. Nothing here contacts a host.
+//! serde_yaml parses the values (`yaml`), and `spans` finds their positions in the text. Nothing here contacts a host.
 
 mod check;
 mod deployed;
+mod destination;
 mod draft;
+mod earlier;
 mod edit;
 mod ensemble;
+mod layout;
+mod limits;
 mod locate;
 mod parse;
+mod pasted;
+mod paths;
 mod problem;
 pub mod secrets;
+mod settings;
 mod spans;
+mod syntax;
 pub mod tls;
 mod walk;
+mod yaml;
 
 #[cfg(test)]
 mod tests;
@@ -24,8 +33,11 @@ use std::path::Path;
 pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
+pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
 pub use draft::{Draft, refuse_host, refuse_name, refuse_path, refuse_user};
+pub(crate) use earlier::Rereading;
+pub(crate) use edit::set_joined;
 pub use edit::{
     EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
 };
@@ -34,10 +46,11 @@ pub use ensemble::{
     may_clash, one_address,
 };
 pub use locate::{NotLocated, Why, current_file, locate, remember, state_dir};
-pub(crate) use parse::normal;
 pub use parse::{Parsed, parse};
+pub(crate) use paths::normal;
 pub use problem::InventoryProblem;
 use thiserror::Error;
+use zkctl_proto::text::{Kind, Text};
 
 /// JSON schema of inventories, for editors.
 pub const SCHEMA: &str = include_str!("../../../templates/inventory.schema.json");
@@ -45,9 +58,17 @@ pub const SCHEMA: &str = include_str!("../../../templates/inventory.schema.json"
 #[derive(Clone, Debug)]
 pub struct Inventory {
     pub ensemble: Ensemble,
-    /// Its text, for edits.
+    /// Its text, for edits. Lines end in `\n`, whatever the file has.
     pub text: String,
     pub warnings: Vec<InventoryProblem>,
+}
+
+impl Inventory {
+    /// Its values that earlier releases read in another way.
+    pub(crate) fn rereadings(&self) -> Vec<Rereading> {
+        let base = base_of(&self.ensemble.file).unwrap_or_default();
+        [parse::rereadings(&self.text, &base), secrets::rereadings(&self.ensemble)].concat()
+    }
 }
 
 /// Why an inventory could not be used.
@@ -65,11 +86,16 @@ pub fn base_of(path: &Path) -> std::io::Result<std::path::PathBuf> {
     Ok(absolute.parent().unwrap_or(Path::new("/")).to_owned())
 }
 
+/// Reads and decodes an inventory's file.
+pub(crate) fn read_text(path: &Path) -> std::io::Result<Text> {
+    fs::File::open(path).and_then(|file| Kind::Inventory.read(file))
+}
+
 /// Reads an inventory from its file.
 pub fn load(path: &Path) -> Result<Inventory, InventoryError> {
     let file = path.display().to_string();
     let unreadable = |error| InventoryError::Unreadable { file: file.clone(), error };
-    let text = fs::read_to_string(path).map_err(unreadable)?;
+    let text = read_text(path).map_err(unreadable)?.into_string();
     let base = base_of(path).map_err(unreadable)?;
     of_text(path, text, &base)
 }

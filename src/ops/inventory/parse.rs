@@ -4,19 +4,27 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde_yaml::Value;
-
 use super::check;
+use super::deployed::was_deployed;
+use super::destination::{Destination, HOST_FORM, is_address, is_host, is_user};
+use super::earlier::Rereading;
 use super::ensemble::{
-    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
+    Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Scope, Service, Ssh,
 };
+use super::limits::{JUMPS_MAX, NODES_MAX, PROBLEMS_MAX, SETTINGS_BYTES_MAX, SETTINGS_MAX};
+use super::pasted;
+use super::paths::{PathContext, local, normal, separate_logs};
 use super::problem::InventoryProblem;
+use super::settings::read_config;
 use super::spans::{self, line_and_column};
+use super::syntax::{Cause, explain};
 use super::tls;
-use super::walk::{At, Document};
+use super::walk::{At, Document, Findings};
+use super::yaml::{self, Fault};
 use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
+use zkctl_proto::text::as_meant;
 
 /// The ensemble with its warnings, or all errors.
 pub type Parsed = Result<(Ensemble, Vec<InventoryProblem>), Vec<InventoryProblem>>;
@@ -74,65 +82,69 @@ pub(super) const APACHE: &[&str] = &["archive", "sha512", "java", "heap"];
 /// The archive is the same for all nodes.
 pub(super) const NODE_APACHE: &[&str] = &["java", "heap"];
 
-/// Descriptions of what `is_name` and `is_host` accept, for messages.
+/// Describes what `is_name` accepts, for messages.
 pub(super) const NAME_FORM: &str =
     "letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most 63";
-pub(super) const HOST_FORM: &str = "a name, an ssh alias or an address";
-
-/// zoo.cfg keys that are refused in `config`, each with the inventory key to use instead.
-const RESERVED: &[(&str, &str)] = &[
-    ("dataDir", "paths: { data: ... }"),
-    ("dataLogDir", "paths: { txlog: ... }"),
-    ("clientPort", "client_port"),
-    ("clientPortAddress", "bind"),
-    ("peerType", "role"),
-    ("dynamicConfigFile", "the list of nodes"),
-];
 
 /// Parses an inventory. `file` is its name in messages, and relative paths are resolved against `base`.
 pub fn parse(file: &str, text: &str, base: &Path) -> Parsed {
-    let tree = spans::parse(text);
-    let document = Document { file, text, tree, problems: RefCell::default(), warnings: RefCell::default() };
-    report_duplicates(&document);
-    let value: Value = match serde_yaml::from_str(text) {
-        Ok(value) => value,
-        Err(error) => {
-            let mut problems = document.problems.into_inner();
-            if problems.is_empty() {
-                let span = error.location().map(|l| l.index()..l.index()).filter(|s| s.end <= text.len());
-                let message = format!("this is no YAML: {error}");
-                problems.push(InventoryProblem::new(file, text, span, message, None));
-            }
-            return Err(problems);
-        }
-    };
-    let top = At { document: &document, value: &value, path: Vec::new() };
-    let ensemble = read(&top, base);
-    if let Some(ensemble) = &ensemble {
-        check::check(&top, ensemble);
-    }
-    let mut problems = document.problems.into_inner();
-    problems.sort_by_key(|p| p.place);
-    // A problem with a shared setting is found once per node.
-    problems.dedup();
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let (document, ensemble) = examine(text, base);
+    let problems = document.problems.take(file, text);
+    let pasted = pasted::find(text);
+    let is_readable = problems.is_empty() && !pasted.iter().any(|found| found.is_undecoded);
+    let (is_clean, findings) =
+        (pasted.is_empty(), if is_readable { &document.warnings } else { &document.problems });
+    pasted.into_iter().for_each(|found| findings.add(Some(found.span), found.message, Some(found.help)));
+    let mut findings = findings.take(file, text);
     match ensemble {
-        Some(ensemble) if problems.is_empty() => Ok((ensemble, document.warnings.into_inner())),
-        _ => Err(problems),
+        Some(ensemble) if is_readable => Ok((ensemble, findings)),
+        _ if is_clean => Err(problems),
+        _ => {
+            // Problems that come from pasted characters would only hide them.
+            let meant = as_meant(text);
+            findings.extend(examine(&meant, base).0.problems.take(file, &meant));
+            Err(findings)
+        }
     }
 }
 
-fn report_duplicates(document: &Document<'_>) {
-    let Some(tree) = &document.tree else { return };
-    for found in tree.duplicates() {
+/// The values in an inventory's text that earlier releases read in another way.
+pub(super) fn rereadings(text: &str, base: &Path) -> Vec<Rereading> {
+    examine(text, base).0.rereadings.into_inner()
+}
+
+fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Ensemble>) {
+    let (problems, warnings) = (Findings::default(), Findings::default());
+    let mut document = Document { text, tree: None, problems, warnings, rereadings: RefCell::default() };
+    let value = spans::parse(text).map_err(Cause::from).map(|tree| {
+        document.tree = tree;
+        yaml::read(text)
+    });
+    let cause = match value {
+        Ok(Ok(value)) => {
+            let top = At { document: &document, value: &value, path: Vec::new() };
+            let ensemble = read(&top, base).inspect(|ensemble| check::check(&top, ensemble));
+            return (document, ensemble);
+        }
+        Ok(Err(error)) if error.fault == Fault::DuplicateKey && report_duplicates(&document) => {
+            return (document, None);
+        }
+        Ok(Err(error)) => explain(text, &error),
+        Err(cause) => cause,
+    };
+    document.problems.add(cause.at.map(|at| at..at), cause.message, Some(cause.help.into()));
+    (document, None)
+}
+
+/// Returns whether any were found.
+fn report_duplicates(document: &Document<'_>) -> bool {
+    for found in document.tree.iter().flat_map(spans::Tree::duplicates).take(PROBLEMS_MAX + 1) {
         let (line, _) = line_and_column(document.text, found.first);
-        document.problems.borrow_mut().push(InventoryProblem::new(
-            document.file,
-            document.text,
-            Some(found.again),
-            format!("`{}` is said twice here, first in line {line}", found.key),
-            Some("keep one of them".into()),
-        ));
+        let message = format!("`{}` is said twice here, first in line {line}", found.key);
+        document.problems.add(Some(found.again), message, Some("keep one of them".into()));
     }
+    !document.problems.is_empty()
 }
 
 fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
@@ -140,12 +152,12 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
         return None;
     }
     if let Some(version) = top.get("version")
-        && version.value.as_i64() != Some(1)
+        && version.integer() != Some(1)
     {
         version.problem("this inventory is of another version", Some("this zkctl reads version 1".into()));
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
-    let name = name.and_then(|at| at.text().filter(|name| valid_name(&at, name)));
+    let name = name.and_then(|at| read_name(&at, true, |earlier| was_deployed(base, earlier, None)));
     let words = [("ssh", Connection::Ssh), ("local", Connection::Local)];
     let connection = top.word_of("connection", &words).unwrap_or(Connection::Ssh);
     let engine = top.get("engine").and_then(|at| read_engine(&at)).unwrap_or_default();
@@ -158,9 +170,10 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     let mut config = BTreeMap::new();
     read_monitoring(defaults.as_ref(), &mut config);
     for at in [top.get("config"), defaults.as_ref().and_then(|d| d.get("config"))].into_iter().flatten() {
-        read_config(&at, &mut config);
+        read_config(&at, connection, &mut config);
     }
     let shared = Shared {
+        cluster: name.as_deref().unwrap_or_default(),
         connection,
         engine,
         base,
@@ -176,17 +189,40 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     }
     let list =
         mandatory(top, "nodes", "there are no nodes", "add a list `nodes:` with name, id and host of each")?;
-    let nodes: Vec<Option<Node>> = list.items().iter().map(|item| read_node(item, &shared)).collect();
-    if nodes.is_empty() {
-        list.problem("there are no nodes", Some("list at least one".into()));
-    }
-    let mut nodes = nodes.into_iter().collect::<Option<Vec<Node>>>()?;
+    let mut nodes = read_nodes(&list, &shared)?;
     separate_logs(&mut nodes);
     let name = name?;
-    let tls = tls::read(top, &name, &mut nodes);
+    let tls = tls::read(top, &name, base, &mut nodes);
     let (file, leaving, removed) = (PathBuf::new(), Vec::new(), Vec::new());
     let reconfig_auth = top.get("reconfig_auth").and_then(|at| at.text().filter(|text| is_auth(&at, text)));
     Some(Ensemble { name, file, connection, nodes, leaving, removed, reconfig_auth, tls })
+}
+
+fn read_nodes(list: &At<'_>, shared: &Shared<'_>) -> Option<Vec<Node>> {
+    let items = list.items();
+    require(list, !items.is_empty(), "there are no nodes".into(), "list at least one");
+    let within = |is_within: bool, what: String| {
+        if !is_within {
+            let message = format!("there are more than {what}, which is the limit for an inventory");
+            list.key_problem(message, Some("check that it is the right file".into()));
+        }
+        is_within.then_some(())
+    };
+    within(items.len() <= NODES_MAX, format!("{NODES_MAX} nodes"))?;
+    let (mut nodes, mut settings, mut bytes) = (Vec::new(), 0, 0);
+    for item in &items {
+        let node = read_node(item, shared);
+        let config = node.as_ref().map_or(&shared.config, |node| &node.config);
+        settings += config.len();
+        bytes += config.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        within(settings <= SETTINGS_MAX, format!("{SETTINGS_MAX} settings on all nodes together"))?;
+        within(
+            bytes <= SETTINGS_BYTES_MAX,
+            format!("{} MiB of settings on all nodes together", SETTINGS_BYTES_MAX >> 20),
+        )?;
+        nodes.push(node);
+    }
+    nodes.into_iter().collect()
 }
 
 /// Accepts `USER:PASSWORD`, as for `addauth digest`, or a reference to a secret.
@@ -212,6 +248,7 @@ fn mandatory<'a>(at: &At<'a>, key: &str, problem: &str, help: &str) -> Option<At
 
 /// The top-level values that every node inherits.
 struct Shared<'a> {
+    cluster: &'a str,
     connection: Connection,
     engine: Engine,
     base: &'a Path,
@@ -234,25 +271,73 @@ fn valid_name(at: &At<'_>, name: &str) -> bool {
     require(at, is_name(name), format!("`{name}` is no good name"), NAME_FORM)
 }
 
-/// Hosts and addresses: what a shell or a zoo.cfg line could misread is refused.
-pub(super) fn is_host(host: &str) -> bool {
-    !host.is_empty()
-        && !host.starts_with('-')
-        && host.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':' | '%'))
+/// The name of the cluster or of a node. One that YAML takes for a number keeps the spelling of earlier releases if it
+/// `is_deployed` so, or is a name only then: unit names and directories depend on it.
+fn read_name(at: &At<'_>, of_cluster: bool, is_deployed: impl Fn(&str) -> bool) -> Option<String> {
+    let typed = at.text()?;
+    if let Some(earlier) = at.value.resolved().filter(|earlier| is_name(earlier)) {
+        if !is_name(&typed) || is_deployed(earlier) {
+            let message = format!("`{typed}` stays the name `{earlier}`, as an earlier zkctl read it");
+            at.warning(message, Some(format!("write \"{earlier}\"")));
+            return Some(earlier.to_owned());
+        }
+        at.document.note(Rereading::Name { of_cluster, now: typed.clone(), earlier: earlier.to_owned() });
+    }
+    valid_name(at, &typed).then_some(typed)
 }
 
-fn valid_host(at: &At<'_>, host: &str) -> bool {
-    require(at, is_host(host), format!("`{host}` is no host"), HOST_FORM)
+/// A node's `host`. Its user and port take the place of those in the ensemble's `ssh`.
+fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<String> {
+    if connection == Connection::Local && node.get("host").is_none() {
+        return Some("127.0.0.1".into());
+    }
+    let help = "add `host:` with a name or address that ssh reaches";
+    let at = mandatory(node, "host", "this node has no host", help)?;
+    let text = at.text()?;
+    let Some(Destination { user, host, port }) = Destination::parse(&text) else {
+        at.problem(format!("`{text}` is no host"), Some(HOST_FORM.into()));
+        return None;
+    };
+    let is_plain = connection == Connection::Ssh || user.is_none() && port.is_none();
+    let help = "write the host alone; the port for clients is `client_port`";
+    require(
+        &at,
+        is_plain,
+        format!("`{text}` has a user or port for ssh, which `connection: local` does not use"),
+        help,
+    );
+    let own = |key: &str| node.get("ssh").and_then(|ssh| ssh.get(key)).is_some();
+    let differing =
+        [("user", user.is_some() && user != ssh.user), ("port", port.is_some() && port != ssh.port)];
+    for (key, _) in differing.into_iter().filter(|(key, differs)| *differs && own(key)) {
+        at.problem(format!("`{text}` and this node's `ssh.{key}` disagree"), Some("keep one of them".into()));
+    }
+    (ssh.user, ssh.port) = (user.or(ssh.user.take()), port.or(ssh.port));
+    let help = "write HOST or HOST:PORT; for an ssh alias, add `address`";
+    let fits = node.get("address").is_some() || is_address(&host);
+    require(&at, fits, format!("`{host}` is no address for the other servers"), help).then_some(host)
 }
 
-/// `[USER@]HOST[:PORT]`.
+/// A node's `address` or `bind`. `ports` are the keys for the ports that go with it.
+fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
+    let text = at.text()?;
+    let (what, help) = match Destination::parse(&text) {
+        Some(Destination { port: Some(_), .. }) => (
+            "has a port",
+            format!("write the address alone, and the port as {ports}; that of ssh is `ssh.port`"),
+        ),
+        Some(Destination { user: Some(_), .. }) => {
+            ("has a user", "write that in `host`, or as `ssh.user`".into())
+        }
+        Some(Destination { host, .. }) if is_address(&host) => return Some(host),
+        _ => ("is no address", format!("write a name or an IP address, and ports as {ports}")),
+    };
+    at.problem(format!("`{text}` {what}"), Some(help));
+    None
+}
+
 fn valid_jump(at: &At<'_>, jump: &str) -> bool {
-    let good = !jump.is_empty()
-        && jump.split('@').count() <= 2
-        && jump.split('@').all(|part| !part.is_empty() && !part.starts_with('-'))
-        && jump
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':' | '%' | '@' | '[' | ']'));
+    let good = Destination::parse(jump).is_some() && jump == jump.trim() && !jump.starts_with("ssh://");
     require(at, good, format!("`{jump}` is no jump host"), "[USER@]HOST[:PORT], or a list of such")
 }
 
@@ -269,20 +354,6 @@ fn read_monitoring(at: Option<&At<'_>>, config: &mut BTreeMap<String, String>) {
     }
 }
 
-/// Apache's scripts let the servers of a host share a log directory. Servers that zkctl runs get a subdirectory each.
-fn separate_logs(nodes: &mut [Node]) {
-    let place = |node: &Node| (node.host.clone(), node.paths.logs.clone());
-    let places: Vec<_> = nodes.iter().map(place).collect();
-    // A directory inside one node's own does not count as shared.
-    let owners: Vec<String> = nodes.iter().map(|node| node.paths.dir.clone()).collect();
-    let is_owned = |node: &Node| owners.iter().any(|dir| Path::new(&node.paths.logs).starts_with(dir));
-    let is_shared =
-        |node: &Node| !is_owned(node) && places.iter().filter(|other| **other == place(node)).count() > 1;
-    for node in nodes.iter_mut().filter(|node| !node.is_foreign() && is_shared(node)) {
-        node.paths.logs = format!("{}/{}", node.paths.logs, node.name);
-    }
-}
-
 fn read_engine(at: &At<'_>) -> Option<Engine> {
     at.word(&Engine::ALL.map(|engine| (engine.word(), engine)))
 }
@@ -292,27 +363,31 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         return None;
     }
     let name = mandatory(at, "name", "this node has no name", "add `name: zk1` or the like");
-    let name = name.and_then(|found| found.text().filter(|name| valid_name(&found, name)));
+    let is_deployed = |earlier: &str| was_deployed(shared.base, shared.cluster, Some(earlier));
+    let name = name.and_then(|found| read_name(&found, false, is_deployed));
     let sid = mandatory(at, "id", "this node has no id", "add `id: N`, the number of its myid file");
     let sid = sid.and_then(|found| found.number(1..=255, "id").map(Sid));
-    let read_host = |found: At<'_>| found.text().filter(|host| valid_host(&found, host));
-    let host = if shared.connection == Connection::Local && at.get("host").is_none() {
-        Some("127.0.0.1".into())
-    } else {
-        let help = "add `host:` with a name or address that ssh reaches";
-        mandatory(at, "host", "this node has no host", help).and_then(read_host)
-    };
-    let address = at.get("address").map_or_else(|| host.clone(), read_host);
-    let bind = at.get("bind").and_then(read_host);
-    let role = at.word_of("role", &[("participant", Role::Participant), ("observer", Role::Observer)]);
+    let mut ssh = read_ssh(at.get("ssh").as_ref(), shared.base, &shared.ssh);
+    let host = read_host(at, shared.connection, &mut ssh);
+    let peer_ports = "`quorum_port` or `election_port`";
+    let address = at.get("address").map_or_else(|| host.clone(), |found| read_address(&found, peer_ports));
+    let bind = at.get("bind").and_then(|found| read_address(&found, "`client_port`"));
+    let roles =
+        [("participant", Role::Participant), ("voter", Role::Participant), ("observer", Role::Observer)];
+    let role = at.word_of("role", &roles);
     let [client_port, quorum_port, election_port] = read_ports(Some(at), shared.ports);
+    if let Some(host) = at.get("host").filter(|_| ssh.port == Some(client_port)) {
+        let message = format!("ssh would connect to port {client_port}, which is the port for clients");
+        host.warning(message, Some("a port in `host` is that of ssh".into()));
+    }
     let mut config = shared.config.clone();
     read_monitoring(Some(at), &mut config);
     if let Some(found) = at.get("config") {
-        read_config(&found, &mut config);
+        read_config(&found, shared.connection, &mut config);
     }
-    let paths = name.as_deref().and_then(|name| read_paths(at, name, shared));
-    let ssh = read_ssh(at.get("ssh").as_ref(), shared.base, &shared.ssh);
+    let paths = name.as_deref().and_then(|node| {
+        PathContext { connection: shared.connection, base: shared.base, node }.read(at, shared.paths.as_ref())
+    });
     let mut service = read_service(at.get("service").as_ref(), &shared.service);
     if let (Some(ApacheStart::Script(script)), Some(name)) = (&mut service.apache, &name) {
         *script = script.replace("{name}", name);
@@ -337,109 +412,37 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     })
 }
 
-/// The node's paths: its own, else the ensemble's with `{name}` replaced, else below the node's directory.
-fn read_paths(at: &At<'_>, name: &str, shared: &Shared<'_>) -> Option<Paths> {
-    let own = at.get("paths");
-    if let Some(own) = &own {
-        own.expect_keys(&["dir", "data", "txlog", "logs", "zoo_cfg"]);
-    }
-    let resolve = |found: At<'_>| -> Option<String> {
-        let text = found.text()?.replace("{name}", name);
-        if text.chars().any(char::is_control) || text.contains(['{', '}']) {
-            found.problem(format!("`{text}` is no path"), Some("`{name}` is the only placeholder".into()));
-            return None;
-        }
-        if text.starts_with('/') {
-            return Some(normal(&text));
-        }
-        if shared.connection == Connection::Local {
-            return Some(normal(&shared.base.join(&text).to_string_lossy()));
-        }
-        found.problem(format!("`{text}` is not absolute"), Some("paths on hosts begin with /".into()));
-        None
-    };
-    let find = |key: &str| {
-        own.as_ref().and_then(|own| own.get(key)).or_else(|| shared.paths.as_ref().and_then(|p| p.get(key)))
-    };
-    let dir = match own.as_ref().and_then(|own| own.get("dir")) {
-        Some(found) => resolve(found)?,
-        None => match shared.paths.as_ref().and_then(|p| p.get("base")) {
-            Some(found) => format!("{}/{name}", resolve(found)?),
-            None if shared.connection == Connection::Local => {
-                normal(&shared.base.join(format!(".zkctl/{name}")).to_string_lossy())
-            }
-            None => format!("/data/server/{name}"),
-        },
-    };
-    if shared.connection == Connection::Ssh && dir.contains(['"', '\'', '\\']) {
-        let fix = "systemd starts no binary whose path has a quote or a backslash";
-        at.problem(format!("`{dir}` cannot be a node's directory"), Some(fix.into()));
-        return None;
-    }
-    let below = |key: &str| match find(key) {
-        Some(found) => resolve(found),
-        None => Some(format!("{dir}/{key}")),
-    };
-    let zoo_cfg = match find("zoo_cfg") {
-        Some(found) => Some(resolve(found)?),
-        None => None,
-    };
-    Some(Paths { data: below("data")?, txlog: below("txlog")?, logs: below("logs")?, zoo_cfg, dir })
-}
-
-/// Normalizes a path lexically: no `.`, `..`, doubled or trailing slashes. Symlinks are not resolved.
-pub(crate) fn normal(path: &str) -> String {
-    let mut parts: Vec<&str> = Vec::new();
-    for part in path.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => {
-                parts.pop();
-            }
-            other => parts.push(other),
-        }
-    }
-    format!("/{}", parts.join("/"))
-}
-
-fn read_config(at: &At<'_>, into: &mut BTreeMap<String, String>) {
-    for (key, value) in at.entries() {
-        let own_word = RESERVED.iter().find(|(reserved, _)| *reserved == key).map(|(_, word)| *word);
-        let own_word = own_word.or_else(|| key.starts_with("server.").then_some("the list of nodes"));
-        if let Some(word) = own_word {
-            value.key_problem(format!("`{key}` is written by zkctl"), Some(format!("say it with `{word}`")));
-            continue;
-        }
-        let Some(text) = value.text() else { continue };
-        if text.contains(['\n', '\r'])
-            || key.chars().any(|c| c.is_whitespace() || matches!(c, '=' | ':' | '\\'))
-        {
-            value.problem("this does not fit on a line of zoo.cfg", None);
-            continue;
-        }
-        into.insert(key, text);
-    }
-}
-
 fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     let mut ssh = otherwise.clone();
     let Some(at) = at.filter(|at| at.expect_keys(SSH)) else { return ssh };
-    ssh.user = at.get("user").and_then(|at| at.text().filter(|user| valid_host(&at, user))).or(ssh.user);
+    if let Some(found) = at.get("user") {
+        let help = "write it as NAME, NAME@DOMAIN or DOMAIN\\NAME";
+        let fits = |user: &String| require(&found, is_user(user), format!("`{user}` is no login name"), help);
+        ssh.user = found.text().filter(fits).or(ssh.user);
+    }
     ssh.port = at.get("port").and_then(|at| at.port()).or(ssh.port);
     let file = |key: &str, otherwise: Option<PathBuf>| at.text_of(key).map(|p| local(base, &p)).or(otherwise);
     ssh.key = file("key", ssh.key);
     ssh.config = file("config", ssh.config);
     ssh.known_hosts = file("known_hosts", ssh.known_hosts);
-    missing_files(at, base);
-    let words = [("strict", HostKeys::Strict), ("accept-new", HostKeys::AcceptNew), ("off", HostKeys::Off)];
-    ssh.host_keys = at.word_of("host_keys", &words).unwrap_or(ssh.host_keys);
+    let words = [
+        ("strict", HostKeys::Strict),
+        ("accept-new", HostKeys::AcceptNew),
+        ("off", HostKeys::Off),
+        ("yes", HostKeys::Strict),
+    ];
+    let host_keys = at.word_of("host_keys", &words);
+    ssh.host_keys = host_keys.unwrap_or(ssh.host_keys);
+    missing_files(at, base, host_keys == Some(HostKeys::Strict));
     if let Some(found) = at.get("jump") {
-        let one = found.value.is_string();
-        let items = if one { vec![found] } else { found.items() };
-        let jumps = items.iter().filter_map(|item| item.text().filter(|jump| valid_jump(item, jump)));
-        ssh.jump = jumps.collect();
+        let items = if found.value.text().is_some() { vec![found.clone()] } else { found.items() };
+        let message =
+            format!("there are more than {JUMPS_MAX} jump hosts, which is the limit for an inventory");
+        require(&found, items.len() <= JUMPS_MAX, message, "list only those on the way to the host");
+        let jump = |item: &At<'_>| item.text().filter(|jump| valid_jump(item, jump));
+        ssh.jump = items.iter().take(JUMPS_MAX).filter_map(jump).collect();
     }
-    let words = [("sudo", Become::Sudo), ("none", Become::No)];
+    let words = [("sudo", Become::Sudo), ("none", Become::No), ("true", Become::Sudo), ("false", Become::No)];
     ssh.become_root = at.word_of("become", &words).unwrap_or(ssh.become_root);
     if let Some(found) = at.get("connect_timeout") {
         let seconds = found.number(1..=300, "number of seconds").and_then(|n| u16::try_from(n).ok());
@@ -450,8 +453,7 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
 
 /// Reports missing local files that ssh would silently ignore. The first connection may create `known_hosts`, unless host keys
 /// are strict.
-fn missing_files(at: &At<'_>, base: &Path) {
-    let strict = at.text_of("host_keys").is_some_and(|word| word == "strict");
+fn missing_files(at: &At<'_>, base: &Path, strict: bool) {
     for (key, needed) in [("key", true), ("config", true), ("known_hosts", strict)] {
         let Some(found) = at.get(key).filter(|_| needed) else { continue };
         if let Some(path) = found.text().map(|path| local(base, &path))
@@ -459,14 +461,6 @@ fn missing_files(at: &At<'_>, base: &Path) {
         {
             found.problem(format!("there is no file {}", path.display()), None);
         }
-    }
-}
-
-/// Resolves a path on the operator's machine: `~/` against the home directory, a relative one against the inventory's.
-pub(super) fn local(base: &Path, path: &str) -> PathBuf {
-    match (path.strip_prefix("~/"), std::env::var_os("HOME")) {
-        (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
-        _ => base.join(path),
     }
 }
 
@@ -514,7 +508,11 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
     }
     if let Some(found) = at.get("unit") {
         // Allow an instance of a template unit, such as zookeeper@1.service.
-        let unit = found.text().filter(|unit| valid_host(&found, &unit.replacen('@', "-", 1)));
+        let fits = |unit: &String| {
+            let is_unit = is_host(&unit.replacen('@', "-", 1));
+            require(&found, is_unit, format!("`{unit}` is no unit"), "write a name such as zookeeper.service")
+        };
+        let unit = found.text().filter(fits);
         let named = |unit: String| if unit.contains(".service") { unit } else { unit + ".service" };
         service.apache = unit.map(|unit| ApacheStart::Unit(named(unit))).or(service.apache);
     } else if let Some(found) = at.get("script") {

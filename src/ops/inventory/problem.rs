@@ -3,7 +3,14 @@
 use std::fmt;
 use std::ops::Range;
 
-use super::spans::line_and_column;
+use super::secrets::is_secret;
+use super::spans::{line_and_column, line_start};
+use zkctl_proto::text::raw_byte;
+
+/// Characters of a source line that are shown on each side of the position.
+const CONTEXT_MAX: usize = 120;
+/// Characters of a message, which may quote a value of any length.
+const MESSAGE_MAX: usize = 400;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InventoryProblem {
@@ -32,17 +39,50 @@ impl InventoryProblem {
         message: String,
         help: Option<String>,
     ) -> InventoryProblem {
-        let Some(span) = span else {
-            return InventoryProblem { file: file.into(), place: None, message, help, snippet: None };
-        };
-        let place = line_and_column(text, span.start);
-        let start = text[..span.start].rfind('\n').map_or(0, |n| n + 1);
-        let line = text[start..].lines().next().unwrap_or("").to_owned();
-        let before = text[start..span.start].chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
-        let shown = text[span].lines().next().unwrap_or("").chars().count().max(1);
-        let snippet = Some(Snippet { line, before, width: shown });
-        InventoryProblem { file: file.into(), place: Some(place), message, help, snippet }
+        let shown = |text: String| shortened(&text, MESSAGE_MAX);
+        InventoryProblem {
+            file: file.into(),
+            place: span.as_ref().map(|span| line_and_column(text, span.start)),
+            message: shown(message),
+            help: help.map(shown),
+            snippet: span.map(|span| Snippet::of(text, span)),
+        }
     }
+}
+
+impl Snippet {
+    fn of(text: &str, span: Range<usize>) -> Snippet {
+        let start = line_start(text, span.start);
+        let whole = text[start..].lines().next().unwrap_or("");
+        let secret = secret_in(whole);
+        let line = secret.map_or_else(|| whole.to_owned(), |at| format!("{} (hidden)", &whole[..at]));
+        let (at, width) = match (secret, span.start - start) {
+            (Some(secret), at) if at >= secret => (secret + 1, "(hidden)".len()),
+            (_, at) => (at.min(whole.len()), text[span].lines().next().unwrap_or("").chars().count()),
+        };
+        let from = line[..at].char_indices().rev().nth(CONTEXT_MAX).map_or(0, |(from, _)| from);
+        let (head, tail) = (shortened(&line[from..at], CONTEXT_MAX + 1), shortened(&line[at..], CONTEXT_MAX));
+        let before = head.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+        Snippet { width: width.min(tail.chars().count()).max(1), line: head + &tail, before }
+    }
+}
+
+/// The offset after the first key of a line whose value is a secret, and after its colon. The line may not be YAML.
+fn secret_in(line: &str) -> Option<usize> {
+    let mut start = 0;
+    line.match_indices([':', '=', '\u{ff1a}']).find_map(|(at, colon)| {
+        let key = line[start..at].trim_end().rsplit([' ', ',', '{', '/']).next().unwrap_or("");
+        let key = key.trim_matches(['"', '\'']);
+        start = at + colon.len();
+        (is_secret(key) || key == "reconfig_auth").then_some(start)
+    })
+}
+
+/// The first `most` characters of `text`, without any that a terminal would act on.
+fn shortened(text: &str, most: usize) -> String {
+    let printable =
+        |c: char| if c != '\t' && c.is_control() || raw_byte(c).is_some() { '\u{fffd}' } else { c };
+    text.chars().take(most).map(printable).chain(text.chars().nth(most).map(|_| '…')).collect()
 }
 
 impl fmt::Display for InventoryProblem {

@@ -3,11 +3,15 @@
 //! Only commands that render files resolve references. Values of known secret keys are never shown, even literal ones.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
+use super::earlier::Rereading;
 use super::ensemble::Ensemble;
+use super::paths::secret_file;
 pub use zkctl_proto::config::is_secret;
+use zkctl_proto::text::{Kind, Text, as_meant};
 
 /// Whether a value is a reference to a secret.
 pub(super) fn is_elsewhere(value: &str) -> bool {
@@ -38,14 +42,56 @@ pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     Ok(keys)
 }
 
-/// Like `text_at`, but the secret must be a single, non-empty line.
+/// Like `text_at`, but the secret must be a single line that is not empty. Blank lines around it do not count.
 fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
-    let Some(found) = text_at(value, base)? else { return Ok(None) };
-    let found = found.trim_end_matches(['\r', '\n']);
-    if found.is_empty() || found.contains(['\n', '\r']) {
-        return Err("the secret must be one line, and not empty".into());
+    let (place, found) = if let Some(path) = value.strip_prefix("file:") {
+        let path = secret_file(base, path);
+        let text = File::open(&path).and_then(|file| Kind::Secret.read(file));
+        let line = text.and_then(|text| text.one_line().map(visible));
+        (path.display().to_string(), line.map_err(|error| error.to_string()))
+    } else {
+        let Some(text) = text_at(value, base)? else { return Ok(None) };
+        let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+        let line = lines.next().unwrap_or_default().to_owned();
+        (
+            format!("`{value}`"),
+            lines.next().map_or(Ok(line), |_| Err("the secret must be one line".to_owned())),
+        )
+    };
+    match found {
+        Ok(secret) if secret.is_empty() => Err(format!("{place}: the secret is empty")),
+        Ok(secret) => Ok(Some(secret)),
+        Err(why) => Err(format!("{place}: {why}")),
     }
-    Ok(Some(found.to_owned()))
+}
+
+/// A secret as it looks: without invisible characters, and with ordinary spaces. Other characters stay, whatever they
+/// resemble.
+fn visible(line: &str) -> String {
+    let shown = |c: char| match as_meant(c.encode_utf8(&mut [0; 4])).as_str() {
+        _ if c.is_ascii() => Some(c),
+        "" => None,
+        " " => Some(' '),
+        _ => Some(c),
+    };
+    line.chars().filter_map(shown).collect()
+}
+
+/// The secret files that earlier releases read in another way: as UTF-8, with all but the last line breaks.
+pub(super) fn rereadings(ensemble: &Ensemble) -> Vec<Rereading> {
+    let base = ensemble.file.parent().unwrap_or(Path::new(""));
+    let settings: BTreeSet<_> = ensemble.nodes.iter().flat_map(|node| &node.config).collect();
+    let reread = |(key, value): (&String, &String)| {
+        let path = base.join(value.strip_prefix("file:")?);
+        // A pipe can be read only once.
+        let file = path.is_file().then(|| File::open(&path).ok())??;
+        let earlier = String::from_utf8(Kind::Secret.read_bytes(file).ok()?).ok()?;
+        let now = visible(Text::decode(earlier.as_bytes()).ok()?.one_line().ok()?);
+        let (earlier, file) =
+            (earlier.trim_end_matches(['\r', '\n']).to_owned(), Some(path.display().to_string()));
+        (now != earlier).then(|| Rereading::Secret { key: key.clone(), now, earlier, file })
+    };
+    settings.into_iter().filter_map(reread).collect()
 }
 
 /// Resolves a reference; `None` if `value` is not one. Paths are relative to `base`.
@@ -55,8 +101,9 @@ pub fn text_at(value: &str, base: &Path) -> Result<Option<String>, String> {
             std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
         }
         Some(("file", path)) => {
-            let path = base.join(path);
-            std::fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))
+            let path = secret_file(base, path);
+            let text = File::open(&path).and_then(|file| Kind::KeyStore.read(file));
+            text.map(Text::into_string).map_err(|e| format!("{}: {e}", path.display()))
         }
         Some(("cmd", command)) => output_of(command),
         _ => return Ok(None),

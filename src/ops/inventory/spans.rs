@@ -1,8 +1,11 @@
 //! Source positions of the values in a YAML text, which serde_yaml does not keep.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use saphyr_parser::{Event, Parser};
+use saphyr_parser::{Event, Parser, ScalarStyle};
+
+use super::limits::{DEPTH_MAX, Excess, VALUES_MAX};
 
 /// A YAML value with its byte range in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +27,13 @@ pub(super) struct Pair {
     pub(super) key: String,
     pub(super) key_span: Range<usize>,
     pub(super) value: Tree,
+}
+
+impl Pair {
+    /// From the key to the end of the value.
+    pub(super) fn span(&self) -> Range<usize> {
+        self.key_span.start..if self.value.span.is_empty() { self.key_span.end } else { self.value.span.end }
+    }
 }
 
 /// One component of the path to a nested value.
@@ -70,13 +80,11 @@ impl Tree {
             Kind::Scalar => {}
             Kind::Seq { items, .. } => items.iter().for_each(|item| out.extend(item.duplicates())),
             Kind::Map { pairs, .. } => {
-                for (i, pair) in pairs.iter().enumerate() {
-                    if let Some(first) = pairs[..i].iter().find(|p| p.key == pair.key) {
-                        out.push(Duplicate {
-                            key: pair.key.clone(),
-                            first: first.key_span.start,
-                            again: pair.key_span.clone(),
-                        });
+                let mut seen = BTreeMap::new();
+                for pair in pairs {
+                    let first = *seen.entry(&pair.key).or_insert(pair.key_span.start);
+                    if first != pair.key_span.start {
+                        out.push(Duplicate { key: pair.key.clone(), first, again: pair.key_span.clone() });
                     }
                     out.extend(pair.value.duplicates());
                 }
@@ -86,15 +94,28 @@ impl Tree {
     }
 }
 
-/// Line and column of a byte, counted from 1; columns count characters.
-pub(super) fn line_and_column(text: &str, at: usize) -> (usize, usize) {
-    let before = &text[..at.min(text.len())];
-    let start = before.rfind('\n').map_or(0, |n| n + 1);
-    (before.matches('\n').count() + 1, before[start..].chars().count() + 1)
+/// The offset of the line that holds byte `at`.
+pub(super) fn line_start(text: &str, at: usize) -> usize {
+    text[..at].rfind('\n').map_or(0, |n| n + 1)
 }
 
-/// Maximum nesting depth, far more than any inventory needs. `parse` returns `None` beyond it.
-const DEPTH_MAX: usize = 64;
+/// Line and column of a byte, counted from 1; columns count characters.
+pub(super) fn line_and_column(text: &str, at: usize) -> (usize, usize) {
+    let line = memchr::memchr_iter(b'\n', &text.as_bytes()[..at]).count() + 1;
+    (line, text[line_start(text, at)..at].chars().count() + 1)
+}
+
+/// The offset of the dash of a block list's item that starts at `at`. The dash may be on an earlier line.
+pub(super) fn dash_before(text: &str, mut at: usize) -> Option<usize> {
+    loop {
+        let start = line_start(text, at);
+        let content = text[start..at].trim_start();
+        if content.starts_with('-') {
+            return Some(at - content.len());
+        }
+        at = start.checked_sub(1)?;
+    }
+}
 
 /// A mapping or sequence whose end has not been read yet.
 struct Open {
@@ -105,37 +126,87 @@ struct Open {
     children: Vec<(String, Tree)>,
 }
 
-/// Parses a text; `None` if it is empty, is not valid YAML, or has several documents.
-pub(super) fn parse(text: &str) -> Option<Tree> {
+/// Parses the first document of a text; `None` if it is empty, or is not valid YAML. It stops at the first excess, before
+/// serde_yaml would load the whole text.
+pub(super) fn parse(text: &str) -> Result<Option<Tree>, Excess> {
     // The parser's positions count characters, not bytes.
-    let bytes: Vec<usize> = text.char_indices().map(|(at, _)| at).chain([text.len()]).collect();
+    let (mut bytes, mut rest) = (Vec::new(), text.char_indices());
+    let mut byte = |index: usize| {
+        bytes.extend(rest.by_ref().take((index + 1).saturating_sub(bytes.len())).map(|(at, _)| at));
+        bytes.get(index).copied().unwrap_or(text.len())
+    };
     let mut open: Vec<Open> = Vec::new();
-    let mut root = None;
+    let (mut root, mut values) = (None, 0);
     for event in Parser::new_from_str(text) {
-        let (event, span) = event.ok()?;
-        let span = *bytes.get(span.start.index())?..*bytes.get(span.end.index())?;
+        let (event, span) = match event {
+            Ok(event) => event,
+            Err(error) if error.info().contains("recursion limit") => return Err(Excess::Depth),
+            Err(_) => return Ok(None),
+        };
+        values += usize::from(!matches!(event, Event::SequenceEnd | Event::MappingEnd | Event::DocumentEnd));
+        if values > VALUES_MAX {
+            return Err(Excess::Values);
+        }
+        let start = byte(span.start.index());
+        let source = &text[start..byte(span.end.index()).max(start)];
+        let span = start..start + token_length(source, &event);
         let done = match event {
             Event::Scalar(word, ..) => (word.into_owned(), Tree { kind: Kind::Scalar, span }),
-            Event::Alias(_) => (String::new(), Tree { kind: Kind::Scalar, span }),
+            Event::Alias(_) => (text[span.clone()].to_owned(), Tree { kind: Kind::Scalar, span }),
             Event::SequenceStart(..) | Event::MappingStart(..) => {
-                let flow = text[span.clone()].trim_end().ends_with(['[', '{']);
+                let flow = content(source).starts_with(['[', '{']);
                 let is_map = matches!(event, Event::MappingStart(..));
-                open.push(Open { start: span.start, flow, is_map, children: Vec::new() });
+                open.push(Open { start, flow, is_map, children: Vec::new() });
                 if open.len() > DEPTH_MAX {
-                    return None;
+                    return Err(Excess::Depth);
                 }
                 continue;
             }
-            Event::SequenceEnd | Event::MappingEnd => (String::new(), open.pop()?.close(text, span.end)),
+            Event::SequenceEnd | Event::MappingEnd => match open.pop() {
+                Some(collection) => (String::new(), collection.close(text, span.end)),
+                None => return Ok(None),
+            },
             _ => continue,
         };
         match open.last_mut() {
             Some(parent) => parent.children.push(done),
-            None if root.is_none() => root = Some(done.1),
-            None => return None,
+            None => root = root.or(Some(done.1)),
         }
     }
-    root.filter(|tree| !tree.span.is_empty())
+    Ok(root.filter(|tree| !tree.span.is_empty()))
+}
+
+/// The source of a value after its anchor and tag.
+fn content(mut source: &str) -> &str {
+    loop {
+        source = source.trim_start();
+        let end = match source.chars().next() {
+            Some('&' | '!') => source.find(char::is_whitespace),
+            Some('#') => source.find('\n'),
+            _ => return source,
+        };
+        source = &source[end.unwrap_or(source.len())..];
+    }
+}
+
+/// The length of an event's source. After a quote or a bracket, the parser's span also takes in the comment on that line.
+fn token_length(source: &str, event: &Event<'_>) -> usize {
+    let (quote, escape) = match event {
+        Event::Scalar(_, ScalarStyle::SingleQuoted, ..) => (b'\'', b"''".as_slice()),
+        Event::Scalar(_, ScalarStyle::DoubleQuoted, ..) => (b'"', b"\\".as_slice()),
+        Event::SequenceEnd | Event::MappingEnd if source.starts_with([']', '}']) => return 1,
+        _ => return source.trim_end().len(),
+    };
+    let mut at = source.len() - content(source).len() + 1;
+    while let Some(rest) = source.as_bytes().get(at..).filter(|rest| !rest.is_empty()) {
+        if rest.starts_with(escape) {
+            at += 1;
+        } else if rest[0] == quote {
+            return at + 1;
+        }
+        at += 1;
+    }
+    source.len()
 }
 
 impl Open {
@@ -146,7 +217,7 @@ impl Open {
             _ if self.flow => self.start..end,
             // The parser starts an unindented list at its first item, not at the dash.
             Some((_, first)) if !self.is_map => {
-                text[..first.span.start].rfind('-').unwrap_or(self.start)..last
+                dash_before(text, first.span.start).unwrap_or(self.start)..last
             }
             _ => self.start..last,
         };
@@ -178,7 +249,7 @@ mod tests {
     }
 
     fn at<'a>(text: &'a str, path: &[Step]) -> &'a str {
-        let tree = parse(text).unwrap();
+        let tree = parse(text).unwrap().unwrap();
         &text[tree.at(path).unwrap().span.clone()]
     }
 
@@ -191,7 +262,7 @@ mod tests {
         assert_eq!(at(TEXT, &[key("nodes"), Step::Index(1), key("config"), key("a.b")]), "1");
         assert_eq!(at(TEXT, &[key("nodes"), Step::Index(0)]), "name: zk1\n  id: 1");
         assert_eq!(at(TEXT, &[key("end")]), "z");
-        let tree = parse(TEXT).unwrap();
+        let tree = parse(TEXT).unwrap().unwrap();
         let pair = tree.key_at(&[key("nodes"), Step::Index(1), key("name")]).unwrap();
         assert_eq!(line_and_column(TEXT, pair.key_span.start), (9, 7));
     }
@@ -199,7 +270,7 @@ mod tests {
     #[test]
     fn duplicates_are_seen() {
         let text = "a: 1\nb: {x: 1, x: 2}\na: 3\n";
-        let found = parse(text).unwrap().duplicates();
+        let found = parse(text).unwrap().unwrap().duplicates();
         let keys: Vec<&str> = found.iter().map(|d| d.key.as_str()).collect();
         assert_eq!(keys, ["x", "a"]);
         assert_eq!(line_and_column(text, found[1].again.start), (3, 1));
@@ -210,9 +281,15 @@ mod tests {
         let text = "a: &x 1\nb: *x\nc: !t one\n  two\nd:\n";
         let found = ["a", "b", "c", "d"].map(|k| at(text, &[key(k)]));
         assert_eq!(found, ["&x 1", "*x", "!t one\n  two", ""]);
-        for text in ["", "# nothing\n", "a: [\n", "a: 1\n---\nb: 2\n"] {
-            assert_eq!(parse(text), None, "{text:?}");
+        for text in ["", "# nothing\n", "a: [\n"] {
+            assert_eq!(parse(text), Ok(None), "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_comment_is_no_part_of_a_value() {
+        let text = "a: 'x''' # it's\nb: &b \"\\\"#\" # \"\nc: [ # [\n  1 ] # ]\n";
+        assert_eq!(["a", "b", "c"].map(|k| at(text, &[key(k)])), ["'x'''", "&b \"\\\"#\"", "[ # [\n  1 ]"]);
     }
 
     proptest::proptest! {
@@ -224,7 +301,7 @@ mod tests {
         #[test]
         fn what_it_reads_serde_yaml_reads_alike(keys in proptest::collection::btree_map("[a-z]{1,6}", "[a-z0-9]{1,6}", 1..6)) {
             let text: String = keys.iter().map(|(k, v)| format!("{k}: {v}\n")).collect();
-            let tree = parse(&text).unwrap();
+            let tree = parse(&text).unwrap().unwrap();
             for (k, v) in &keys {
                 let span = tree.at(&[Step::Key(k.clone())]).unwrap().span.clone();
                 proptest::prop_assert_eq!(&text[span], v.as_str());

@@ -1,5 +1,8 @@
 //! Tables over whole inventories: what they mean, what is refused and where, what edits do.
 
+mod comments;
+mod spellings;
+
 use std::path::Path;
 
 use super::*;
@@ -197,7 +200,7 @@ fn what_is_no_inventory_is_refused() {
     for (text, part) in [
         ("", "a mapping is expected"),
         ("- a\n", "a mapping is expected"),
-        ("a: [", "this is no YAML"),
+        ("a: [", "closing bracket is missing"),
         ("a: 1\na: 2\n", "said twice"),
         ("cluster: c\n", "there are no nodes"),
         ("cluster: c\nnodes: []\n", "there are no nodes"),
@@ -559,7 +562,7 @@ fn tls_stands_for_lines_of_zoo_cfg() {
 #[test]
 fn what_is_wrong_with_tls_is_told_where_it_stands() {
     for (tls, expected) in [
-        ("yes", "`yes` is not known here"),
+        ("maybe", "`maybe` is not known here"),
         ("", "`tls` says nothing"),
         ("{ clients: never }", "`never` is not known here"),
         ("{ authority: BEGIN }", "the CA key must not be in the inventory"),

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::ensemble::{Ensemble, Node, Paths};
-use super::parse::local;
+use super::paths::{local, secret_file};
 use super::secrets::is_elsewhere;
-use super::spans::Step;
 use super::walk::At;
-use serde_yaml::Value;
+use super::yaml::Value;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
@@ -71,8 +70,8 @@ impl Ensemble {
 }
 
 /// Parses `tls`, and adds the lines it stands for to the nodes' settings. `cluster` gives the default name of the CA file.
-pub(super) fn read(top: &At<'_>, cluster: &str, nodes: &mut [Node]) -> Option<Tls> {
-    let tls = said(top, cluster)?;
+pub(super) fn read(top: &At<'_>, cluster: &str, base: &Path, nodes: &mut [Node]) -> Option<Tls> {
+    let tls = said(top, cluster, base)?;
     let of_nodes = top.get("nodes").map(|nodes| nodes.items()).unwrap_or_default();
     let places = of_nodes.into_iter().chain(top.get("defaults")).chain([top.clone()]);
     places.filter_map(|at| at.get("config")).for_each(|config| refuse_lines(&config));
@@ -80,20 +79,24 @@ pub(super) fn read(top: &At<'_>, cluster: &str, nodes: &mut [Node]) -> Option<Tl
     Some(tls)
 }
 
-fn said(top: &At<'_>, cluster: &str) -> Option<Tls> {
-    if top.value.get("tls").is_some_and(Value::is_null) {
-        let at = At { path: vec![Step::Key("tls".into())], ..top.clone() };
+fn said(top: &At<'_>, cluster: &str, base: &Path) -> Option<Tls> {
+    let at = top.entry("tls")?;
+    if matches!(at.value, Value::Null(_)) {
         let help = "write `tls: auto`, `tls: { clients: required }` or `tls: { cert: ..., key: ..., ca: ... }`; without TLS, leave \
                     `tls` out";
         at.key_problem("`tls` says nothing", Some(help.into()));
+        return None;
     }
-    let at = top.get("tls")?;
-    let made = |authority: Option<String>| Certificates::Made {
-        authority: authority.unwrap_or_else(|| own_authority(cluster)),
+    let expanded = |place: String| match place.strip_prefix("file:").filter(|path| path.starts_with('~')) {
+        Some(path) => format!("file:{}", secret_file(base, path).display()),
+        None => place,
     };
-    if !at.value.is_mapping() {
-        at.word(&[("auto", ())])?;
-        return Some(Tls { certificates: made(None), clients_must: false });
+    let made = |authority: Option<String>| Certificates::Made {
+        authority: authority.map_or_else(|| own_authority(cluster), expanded),
+    };
+    if !matches!(at.value, Value::Map(_)) {
+        let is_on = at.word(&[("auto", true), ("true", true), ("false", false)])?;
+        return is_on.then(|| Tls { certificates: made(None), clients_must: false });
     }
     if !at.expect_keys(KEYS) {
         return None;

@@ -1,20 +1,71 @@
 //! Traverses a YAML value while tracking its path, so that each problem gets a source position.
 
 use std::cell::RefCell;
+use std::ops::{Range, RangeInclusive};
 
-use serde_yaml::Value;
-
+use super::earlier::Rereading;
+use super::limits::PROBLEMS_MAX;
 use super::problem::InventoryProblem;
 use super::spans::{Step, Tree};
+use super::yaml::{MERGE_KEY, Value};
 use zkctl_proto::config::nearest;
 
-/// The inventory being read, and the problems found so far.
+/// The inventory being read, and what has been found so far.
 pub(super) struct Document<'a> {
-    pub(super) file: &'a str,
     pub(super) text: &'a str,
     pub(super) tree: Option<Tree>,
-    pub(super) problems: RefCell<Vec<InventoryProblem>>,
-    pub(super) warnings: RefCell<Vec<InventoryProblem>>,
+    pub(super) problems: Findings,
+    pub(super) warnings: Findings,
+    pub(super) rereadings: RefCell<Vec<Rereading>>,
+}
+
+impl Document<'_> {
+    pub(super) fn note(&self, rereading: Rereading) {
+        self.rereadings.borrow_mut().push(rereading);
+    }
+}
+
+#[derive(PartialEq, Eq)]
+struct Finding {
+    span: Option<Range<usize>>,
+    message: String,
+    help: Option<String>,
+}
+
+/// Errors or warnings, each once: a problem with a shared setting is found for every node.
+#[derive(Default)]
+pub(super) struct Findings(RefCell<Vec<Finding>>);
+
+impl Findings {
+    pub(super) fn add(&self, span: Option<Range<usize>>, message: String, help: Option<String>) {
+        let finding = Finding { span, message, help };
+        if !self.is_full() && !self.0.borrow().contains(&finding) {
+            self.0.borrow_mut().push(finding);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.borrow().is_empty()
+    }
+
+    fn is_full(&self) -> bool {
+        self.0.borrow().len() > PROBLEMS_MAX
+    }
+
+    /// The findings in the order of the text.
+    pub(super) fn take(&self, file: &str, text: &str) -> Vec<InventoryProblem> {
+        let more = self.is_full().then(|| Finding {
+            span: None,
+            message: format!("only the first {PROBLEMS_MAX} problems are shown"),
+            help: None,
+        });
+        let mut all = self.0.take();
+        all.truncate(PROBLEMS_MAX);
+        all.sort_by_key(|finding| finding.span.as_ref().map(|span| span.start));
+        let problem =
+            |found: Finding| InventoryProblem::new(file, text, found.span, found.message, found.help);
+        all.into_iter().chain(more).map(problem).collect()
+    }
 }
 
 /// A YAML value and its path from the document root.
@@ -32,81 +83,123 @@ impl<'a> At<'a> {
         At { document: self.document, value, path }
     }
 
-    fn located_problem(&self, on_key: bool, message: String, help: Option<String>) -> InventoryProblem {
-        let document = self.document;
-        let span = document.tree.as_ref().and_then(|tree| {
-            let key = tree.key_at(&self.path).map(|p| p.key_span.clone());
-            let value = tree.at(&self.path).map(|t| t.span.clone()).filter(|s| !s.is_empty());
+    /// The position of this value or its key. What came by an alias or a merge has that of the nearest written parent.
+    fn span(&self, on_key: bool) -> Option<Range<usize>> {
+        let tree = self.document.tree.as_ref()?;
+        (0..=self.path.len()).rev().map(|length| &self.path[..length]).find_map(|path| {
+            let key = tree.key_at(path).map(|p| p.key_span.clone());
+            let value = tree.at(path).map(|t| t.span.clone()).filter(|s| !s.is_empty());
             if on_key { key.or(value) } else { value.or(key) }
-        });
-        InventoryProblem::new(document.file, document.text, span, message, help)
+        })
+    }
+
+    fn report(&self, into: &Findings, on_key: bool, message: String, help: Option<String>) {
+        if !into.is_full() {
+            into.add(self.span(on_key), message, help);
+        }
     }
 
     /// Reports an error at this value.
     pub(super) fn problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.problems.borrow_mut().push(self.located_problem(false, message.into(), help));
+        self.report(&self.document.problems, false, message.into(), help);
     }
 
     /// Reports an error at this value's key.
     pub(super) fn key_problem(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.problems.borrow_mut().push(self.located_problem(true, message.into(), help));
+        self.report(&self.document.problems, true, message.into(), help);
     }
 
     /// Reports a warning at this value.
     pub(super) fn warning(&self, message: impl Into<String>, help: Option<String>) {
-        self.document.warnings.borrow_mut().push(self.located_problem(false, message.into(), help));
+        self.report(&self.document.warnings, false, message.into(), help);
+    }
+
+    /// Reports a merge key that was not applied.
+    pub(super) fn merge_problem(&self) {
+        self.problem("only mappings can be merged", Some("write `<<: *NAME`, or `<<: [*ONE, *TWO]`".into()));
+    }
+
+    /// The value under a key, even if it is null.
+    pub(super) fn entry(&self, key: &str) -> Option<At<'a>> {
+        Some(self.child(Step::Key(key.into()), self.value.get(key)?))
     }
 
     /// The value under a key; `None` when absent or null.
     pub(super) fn get(&self, key: &str) -> Option<At<'a>> {
-        let value = self.value.get(key).filter(|v| !v.is_null())?;
-        Some(self.child(Step::Key(key.into()), value))
+        self.entry(key).filter(|at| !matches!(at.value, Value::Null(_)))
     }
 
-    /// Whether this is a mapping. Reports each key that is not in `known`.
+    /// Whether this is a mapping. Reports each key that is not in `known`. At the top, keys that start with `x-` or a dot
+    /// are free, to hold anchors.
     pub(super) fn expect_keys(&self, known: &[&str]) -> bool {
-        let Value::Mapping(mapping) = self.value else {
-            self.problem("a mapping is expected here", Some(format!("with the keys {}", known.join(", "))));
+        let Value::Map(entries) = self.value else {
+            let help = format!("write `key: value`, with the keys {}", known.join(", "));
+            self.problem("a mapping is expected here", Some(help));
             return false;
         };
-        for key in mapping.keys() {
-            let name = key.as_str().map_or_else(|| plain(key).unwrap_or_default(), str::to_owned);
-            if !known.contains(&name.as_str()) {
-                let help = nearest(&name, known.iter().copied())
+        let is_top = self.path.is_empty();
+        let is_free = |name: &str| is_top && (name.starts_with("x-") || name.starts_with('.'));
+        for (name, value) in
+            entries.iter().filter(|(name, _)| !known.contains(&name.as_str()) && !is_free(name))
+        {
+            let at = self.child(Step::Key(name.clone()), value);
+            if self.document.problems.is_full() {
+                break;
+            } else if name == MERGE_KEY {
+                at.merge_problem();
+            } else if name.contains([':', '=']) {
+                at.key_problem(
+                    "this is not `key: value`",
+                    Some("write a colon and a space after the key".into()),
+                );
+            } else {
+                let free = if is_top { "; one that only holds an anchor starts with `x-`" } else { "" };
+                let help = nearest(name, known.iter().copied())
                     .map(|k| format!("did you mean `{k}`?"))
-                    .unwrap_or_else(|| format!("known keys: {}", known.join(", ")));
-                let at = self.child(Step::Key(name.clone()), self.value);
+                    .unwrap_or_else(|| format!("known keys: {}{free}", known.join(", ")));
                 at.key_problem(format!("unknown key `{name}`"), Some(help));
             }
         }
         true
     }
 
-    /// The entries of a mapping, keys as text.
+    /// The entries of a mapping.
     pub(super) fn entries(&self) -> Vec<(String, At<'a>)> {
-        let Value::Mapping(mapping) = self.value else {
-            self.problem("a mapping is expected here", None);
+        let Value::Map(entries) = self.value else {
+            self.problem("a mapping is expected here", Some("write `key: value`, one on each line".into()));
             return Vec::new();
         };
-        let entry = |name: String, value| (name.clone(), self.child(Step::Key(name), value));
-        mapping.iter().filter_map(|(key, value)| Some(entry(plain(key)?, value))).collect()
+        entries.iter().map(|(key, value)| (key.clone(), self.child(Step::Key(key.clone()), value))).collect()
     }
 
     pub(super) fn items(&self) -> Vec<At<'a>> {
-        let Value::Sequence(items) = self.value else {
-            self.problem("a list is expected here", None);
+        let Value::List(items) = self.value else {
+            self.problem("a list is expected here", Some("start each item with a dash and a space".into()));
             return Vec::new();
         };
         items.iter().enumerate().map(|(i, value)| self.child(Step::Index(i), value)).collect()
     }
 
-    /// A scalar as text.
+    /// A scalar as it was typed.
     pub(super) fn text(&self) -> Option<String> {
-        let text = plain(self.value);
-        if text.is_none() {
-            self.problem("a plain value is expected here", None);
-        }
-        text
+        let (message, help) = match self.value {
+            Value::Scalar { text, .. } => return Some(text.clone()),
+            Value::Null(_) => {
+                ("this key has no value", "`~`, `null`, and text that starts with `#` or `&` need quotes")
+            }
+            _ => ("a plain value is expected here", "text that starts with `[` or `{` needs quotes"),
+        };
+        self.problem(message, Some(help.into()));
+        None
+    }
+
+    /// Whether this scalar is written in quotes.
+    pub(super) fn is_quoted(&self) -> bool {
+        self.document
+            .tree
+            .as_ref()
+            .and_then(|tree| tree.at(&self.path))
+            .is_some_and(|found| self.document.text[found.span.clone()].ends_with(['"', '\'']))
     }
 
     /// The scalar under a key as text, if present.
@@ -119,13 +212,19 @@ impl<'a> At<'a> {
         self.get(key)?.word(words)
     }
 
+    /// This scalar as a whole number, quoted or not: `2181`, `0x885`, `2181.0`, `200_000`.
+    pub(super) fn integer(&self) -> Option<i64> {
+        let text = self.value.resolved().or(self.value.text())?.trim();
+        let digits = text.strip_suffix(".0").unwrap_or(text);
+        digits.replace('_', "").parse().ok().filter(|_| !digits.starts_with('_'))
+    }
+
     /// An integer within `range`; anything else is reported as an invalid `what`.
-    pub(super) fn number(&self, range: std::ops::RangeInclusive<i64>, what: &str) -> Option<i64> {
-        let number = self.value.as_i64().filter(|n| range.contains(n));
+    pub(super) fn number(&self, range: RangeInclusive<i64>, what: &str) -> Option<i64> {
+        let number = self.integer().filter(|n| range.contains(n));
         if number.is_none() {
-            let found = plain(self.value).unwrap_or_else(|| "this".into());
             let help = format!("{what} is a number from {} to {}", range.start(), range.end());
-            self.problem(format!("`{found}` is no {what}"), Some(help));
+            self.problem(format!("`{}` is no {what}", self.value.text().unwrap_or("this")), Some(help));
         }
         number
     }
@@ -137,7 +236,7 @@ impl<'a> At<'a> {
     /// The value that `words` pairs with this scalar. An unknown word is reported with a suggestion.
     pub(super) fn word<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
         let found = self.text()?;
-        if let Some((_, value)) = words.iter().find(|(word, _)| *word == found) {
+        if let Some((_, value)) = words.iter().find(|(word, _)| same_word(word, &found)) {
             return Some(*value);
         }
         let known: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
@@ -150,12 +249,20 @@ impl<'a> At<'a> {
     }
 }
 
-/// A scalar formatted as it is written to zoo.cfg.
-pub(super) fn plain(value: &Value) -> Option<String> {
-    match value {
-        Value::String(s) => Some(s.clone()),
-        Value::Number(n) => Some(n.to_string()),
-        Value::Bool(b) => Some(b.to_string()),
+/// Compares words in any case and with any separator. All spellings of a boolean are one word.
+pub(super) fn same_word(one: &str, other: &str) -> bool {
+    let bare = |word: &str| match boolean(word) {
+        Some(on) => on.to_string(),
+        None => word.to_ascii_lowercase().replace(['-', '_', ' '], ""),
+    };
+    bare(one) == bare(other)
+}
+
+/// The booleans of YAML 1.1, in any case.
+pub(super) fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "yes" | "y" | "on" => Some(true),
+        "false" | "no" | "n" | "off" => Some(false),
         _ => None,
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod apache_archive;
 mod audit_log;
+pub(crate) mod earlier_readings;
 mod goal;
 
 use std::path::{Path, PathBuf};

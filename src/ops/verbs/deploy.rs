@@ -1,6 +1,7 @@
 //! `deploy`, and the part that all commands share which edit the inventory and then apply it.
 
 use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use crate::execute::{Executor, Planner};
 use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::{Failure, exit};
-use crate::inventory::{Inventory, refuse_second, remember, remember_nodes};
-use crate::job::{Context, Job, Outcome, archive, changed_since, goal, program, renderer};
+use crate::inventory::{Inventory, read_text, refuse_second, remember, remember_nodes};
+use crate::job::{Context, Job, Outcome, archive, changed_since, earlier_readings, goal, program, renderer};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
-use crate::plan::{Plan, Refusal};
+use crate::plan::{Plan, Refusal, refusals};
 
 /// Options of `deploy` and the commands built on it.
 #[derive(Clone, Debug, Default)]
@@ -113,6 +114,8 @@ async fn carry_out(
         return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed"));
     }
     let mut plan = plan_for(&goal, &views);
+    let reread = earlier_readings::obstacles(job, &deployment.inventory, &views).await;
+    plan.refusals.splice(..0, refusals(reread, exit::FAILED));
     if let Some(message) = refuse_second(&context.directory, &job.ensemble).filter(|_| plan.initialize) {
         plan.refusals.push(Refusal { exit: exit::FAILED, message });
     }
@@ -201,25 +204,28 @@ impl Deployment<'_> {
     }
 }
 
-/// Atomically replaces an inventory's text, unless the file has changed since `before` was read. Symlinks are kept.
+/// Atomically replaces an inventory's text, unless the file has changed since `before` was read. Symlinks, the
+/// encoding and the line ends are kept.
 fn replace_file(path: &Path, before: &str, text: &str) -> Result<(), Failure> {
     let failed = |e: std::io::Error| {
         Failure::new(exit::FAILED, format!("{} could not be written: {e}", path.display()))
     };
     let path = std::fs::canonicalize(path).map_err(failed)?;
-    let now = std::fs::read_to_string(&path).map_err(failed)?;
-    if now == text {
+    let now = read_text(&path).map_err(failed)?;
+    if now.as_str() == text {
         return Ok(());
     }
-    if now != before {
+    if now.as_str() != before {
         let what = format!("{} was changed by somebody else meanwhile; nothing was done", path.display());
         return Err(Failure::new(exit::FAILED, what).next("run the command again"));
     }
     let mut part = path.clone().into_os_string();
     part.push(".part");
     let mode = std::fs::metadata(&path).map_err(failed)?.permissions();
-    std::fs::write(&part, text).map_err(failed)?;
-    std::fs::set_permissions(&part, mode).map_err(failed)?;
+    // The text may hold secrets, so the permissions come first.
+    let mut file = std::fs::File::create(&part).map_err(failed)?;
+    file.set_permissions(mode).map_err(failed)?;
+    file.write_all(&now.rewrite(text)).map_err(failed)?;
     std::fs::rename(part, path).map_err(failed)
 }
 

@@ -9,8 +9,8 @@ use crate::execute::Planner;
 use crate::facts::{NodeView, acknowledges_writes, known_elsewhere};
 use crate::failure::{Failure, exit};
 use crate::inventory::{
-    Connection, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of, of_text,
-    remove_node, set_host, set_role,
+    Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
+    of_text, remove_node, set_host, set_joined, set_role,
 };
 use crate::job::{Context, Job, Outcome, no_such_node, stem};
 use crate::plan::Plan;
@@ -166,7 +166,7 @@ fn edit(
             let question =
                 format!("Add {} on {} to cluster {cluster} as {}?", new.name, new.host, of_role(*role));
             if let Some(node) = ensemble.node(&new.name) {
-                if node.host != new.host {
+                if !is_on(node, &new.host) {
                     let what = format!("{} exists already, on {}", node.name, node.host);
                     let next = format!("to move it: zkctl replace {} --host {}", node.name, new.host);
                     return Err(Failure::new(exit::USAGE, what).next(next));
@@ -204,7 +204,7 @@ fn edit(
         MemberChange::Replace { name, host, address, ports } => {
             let node = known(name)?;
             refuse_local(ensemble, name)?;
-            if node.host == *host {
+            if is_on(node, host) {
                 context.note(format!("{name} is on {host} in the inventory already"));
                 let question = format!("Go on with the new server of {name} on {host}?");
                 return Ok(InventoryEdit { verb: "replace", text: None, question });
@@ -215,6 +215,13 @@ fn edit(
             Ok(InventoryEdit { verb: "replace", text: Some(text), question })
         }
     }
+}
+
+/// Whether a node is on this host, which is written as for ssh.
+fn is_on(node: &Node, host: &str) -> bool {
+    Destination::parse(host).is_some_and(|Destination { host, port, .. }| {
+        host == node.host && port.is_none_or(|port| port == node.ssh.port.unwrap_or(22))
+    })
 }
 
 /// On one machine, the new server would have the old one's directory and ports.
@@ -258,7 +265,7 @@ fn new_node(ensemble: &Ensemble, wanted: &NewMember, role: Role) -> Result<NewNo
 /// The ports of a node that comes to this host. Unspecified ones follow those of the host's other nodes, if it has any.
 fn ports_on(ensemble: &Ensemble, host: &str, name: &str, named: Ports) -> Ports {
     let is_local = ensemble.connection == Connection::Local;
-    let there = ensemble.nodes.iter().filter(|node| node.name != name && (is_local || node.host == host));
+    let there = ensemble.nodes.iter().filter(|node| node.name != name && (is_local || is_on(node, host)));
     let Some(last) = there.map(|node| node.client_port).max().filter(|last| *last < 65_000) else {
         return named;
     };
@@ -296,9 +303,7 @@ fn with_new_time(
     if node.joined > known.joined {
         return Ok(None);
     }
-    let own_address = Some(node.address.as_str()).filter(|address| *address != node.host);
-    let to = (node.host.as_str(), own_address, [None; 3]);
-    let text = set_host(file, &inventory.text, base, &node.name, to, now(&inventory.ensemble));
+    let text = set_joined(file, &inventory.text, base, &node.name, now(&inventory.ensemble));
     text.map(Some).map_err(|e| Failure::new(exit::INVALID, e.to_string()))
 }
 

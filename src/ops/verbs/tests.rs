@@ -3,6 +3,7 @@
 mod apache;
 mod audit;
 mod connections;
+mod earlier_readings;
 mod lost;
 mod reconfig;
 
