@@ -37,7 +37,14 @@ pub(super) fn remove_files(dir: &Path, with_apache_logs: bool) -> Done<usize> {
     let mut left = 0;
     for path in entries(dir)? {
         let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        if is_server_file(&name) || is_configuration(&name) || (with_apache_logs && is_apache_log(&name)) {
+        if name == "version-2" && is_elsewhere(&path, dir) {
+            // The link or mount point is the operator's, and a new database belongs on that disk too.
+            remove_database(&path)?;
+            left += 1;
+        } else if is_server_file(&name)
+            || is_configuration(&name)
+            || (with_apache_logs && is_apache_log(&name))
+        {
             remove(&path)?;
         } else {
             left += 1;
@@ -46,6 +53,32 @@ pub(super) fn remove_files(dir: &Path, with_apache_logs: bool) -> Done<usize> {
     // This also fails for a mount point.
     let _ = fs::remove_dir(dir);
     Ok(left)
+}
+
+/// Whether an entry of `parent` is a link to a directory, or has another file system mounted on it.
+fn is_elsewhere(path: &Path, parent: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
+    path.is_dir() && (path.is_symlink() || device(path) != device(parent))
+}
+
+/// Removes the files of a database, and of those that `restore` has set aside, from a directory that may hold others.
+fn remove_database(dir: &Path) -> Done<()> {
+    for path in entries(dir)? {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let starts = [
+            "log.",
+            "snapshot.",
+            "zkctl.",
+            "version-2.before-restore-",
+            "acceptedEpoch",
+            "currentEpoch",
+            "updatingEpoch",
+        ];
+        if starts.iter().any(|start| name.starts_with(start)) {
+            remove(&path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Changes the owner of a node's directories and server files to `service.user`, if one is named and the agent is root. Returns
@@ -131,4 +164,24 @@ pub(super) fn open_up(path: &str, mode: u32) -> Done<bool> {
     let wanted = fs::Permissions::from_mode((is | mode) & 0o7777);
     at(path, "setting the mode of", fs::set_permissions(path, wanted))?;
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_database_on_another_disk_is_removed_and_its_link_stays() {
+        let place = crate::scratch::dir("linked-database");
+        for dir in ["data", "disk/version-2.before-restore-1"] {
+            fs::create_dir_all(place.join(dir)).unwrap();
+        }
+        for file in ["data/myid", "disk/log.1", "disk/currentEpoch", "disk/notes.txt"] {
+            fs::write(place.join(file), "").unwrap();
+        }
+        std::os::unix::fs::symlink("../disk", place.join("data/version-2")).unwrap();
+        assert_eq!(remove_files(&place.join("data"), true), Ok(1));
+        assert_eq!(entries(&place.join("data")), Ok(vec![place.join("data/version-2")]));
+        assert_eq!(entries(&place.join("disk")), Ok(vec![place.join("disk/notes.txt")]));
+    }
 }

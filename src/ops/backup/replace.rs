@@ -4,6 +4,8 @@
 //! host before the next begins: `BAR` keeps the server from starting, `SWAP` replaces the database, `ADMIT` lets the server
 //! start again. So a partly restored ensemble never serves, wherever the restore is interrupted and whatever starts servers
 //! then. Every step can be repeated.
+//!
+//! A `version-2` that is a link or a mount point stays: the files in it are replaced, and the old ones are kept on that disk.
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,10 +29,21 @@ ls "$1"/version-2* "$2"/version-2* 2>/dev/null
 exit 0
 "#;
 
-/// `$1` dataDir, `$2` the snapshot's name, `$3` its SHA-256, `$4` the epoch; the snapshot on standard input.
+/// The start of `COPY` and `SWAP`, with dataDir as `$1`. Sets `new`, the directory of the copy, on the disk of the database.
+const PLACES: &str = r#"
+is_elsewhere() { [ -L "$1" ] || mountpoint -q "$1" 2>/dev/null; }
+must_exist() {
+  if [ -L "$1" ] && ! [ -d "$1" ]; then echo "$1 is a link to $(readlink "$1"), which is not there; mount that disk" >&2; exit 66; fi
+}
+must_exist "$1/version-2"
+new="$1/zkctl.restore"
+if is_elsewhere "$1/version-2"; then new="$1/version-2/zkctl.restore"; fi
+"#;
+
+/// `$1` dataDir, `$2` the snapshot's name, `$3` its SHA-256, `$4` the epoch, `$5` dataLogDir; the snapshot on standard input.
 const COPY: &str = r#"
 umask 027
-new="$1/zkctl.restore"
+must_exist "$5/version-2"
 fail() { echo "$1" >&2; rm -rf "$new"; exit 65; }
 rm -rf "$new"
 mkdir "$new" || exit 73
@@ -58,7 +71,6 @@ echo "$2" >"$myid.part" && chmod 644 "$myid.part" && mv -f "$myid.part" "$myid" 
 /// stored member list is kept.
 const SWAP: &str = r#"
 set -e
-new="$1/zkctl.restore"
 [ -d "$new" ]
 for dir in "$1" "$2"; do
   used=$(readlink -f "$dir/version-2") || continue
@@ -67,12 +79,35 @@ for dir in "$1" "$2"; do
     exit 75
   fi
 done
-if [ -e "$1/version-2/zkctl.members" ]; then cp -p "$1/version-2/zkctl.members" "$new/"; fi
-if [ -d "$2/version-2" ] && ! [ "$1" -ef "$2" ] && ! rmdir "$2/version-2" 2>/dev/null; then
+# Moves the database in $1/version-2 into its subdirectory $2, and lets $1/$2 lead there.
+set_aside() {
+  for file in "$1"/version-2/log.* "$1"/version-2/snapshot.* "$1"/version-2/*Epoch* "$1"/version-2/zkctl.*; do
+    case $file in */zkctl.restore | */zkctl.members) continue ;; esac
+    [ -e "$file" ] || continue
+    if ! [ -d "$1/version-2/$2" ]; then
+      mkdir -m 750 "$1/version-2/$2"
+      chown --reference="$1/version-2" "$1/version-2/$2"
+      ln -sfn "version-2/$2" "$1/$2"
+    fi
+    mv "$file" "$1/version-2/$2/"
+  done
+}
+if [ "$1/version-2" -ef "$2/version-2" ]; then
+  :
+elif is_elsewhere "$2/version-2"; then
+  set_aside "$2" "$3"
+elif [ -d "$2/version-2" ] && ! rmdir "$2/version-2" 2>/dev/null; then
   mv "$2/version-2" "$2/$3"
 fi
-if [ -d "$1/version-2" ]; then mv "$1/version-2" "$1/$3"; fi
-mv "$new" "$1/version-2"
+if is_elsewhere "$1/version-2"; then
+  set_aside "$1" "$3"
+  mv "$new"/* "$1/version-2/"
+  rmdir "$new"
+else
+  if [ -e "$1/version-2/zkctl.members" ]; then cp -p "$1/version-2/zkctl.members" "$new/"; fi
+  if [ -d "$1/version-2" ]; then mv "$1/version-2" "$1/$3"; fi
+  mv "$new" "$1/version-2"
+fi
 if ! [ -d "$2/version-2" ]; then
   mkdir "$2/version-2"
   chmod --reference="$1/version-2" "$2/version-2"
@@ -109,9 +144,10 @@ pub fn epoch_after(known: Epoch) -> Option<Epoch> {
 /// Copies the new database beside the old one.
 pub fn copy(node: &Node, snapshot: &Path, sha256: &str, epoch: Epoch) -> Command {
     let name = snapshot.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let values = [node.paths.data.clone(), name, sha256.to_owned(), epoch.to_string()];
+    let values =
+        [node.paths.data.clone(), name, sha256.to_owned(), epoch.to_string(), node.paths.txlog.clone()];
     let long = Duration::from_secs(6 * 3600);
-    Command::script(COPY, values).input(Input::File(snapshot.to_owned())).timeout(long)
+    Command::script(&format!("{PLACES}{COPY}"), values).input(Input::File(snapshot.to_owned())).timeout(long)
 }
 
 /// Keeps a node's server from starting.
@@ -121,7 +157,7 @@ pub fn bar(node: &Node) -> Command {
 
 /// Moves the new database into place, and renames the old one to `aside`.
 pub fn swap(node: &Node, aside: &str) -> Command {
-    Command::script(SWAP, [node.paths.data.as_str(), &node.paths.txlog, aside])
+    Command::script(&format!("{PLACES}{SWAP}"), [node.paths.data.as_str(), &node.paths.txlog, aside])
 }
 
 /// Lets a node's server start again.
@@ -176,6 +212,7 @@ mod tests {
         let mut out = Vec::new();
         for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
             match path.is_dir() {
+                true if path.is_symlink() => {}
                 true => out.extend(files(&path)),
                 false => out.push((path.clone(), fs::read_to_string(&path).unwrap())),
             }
@@ -201,13 +238,40 @@ mod tests {
         assert!(dir.join("txlog/version-2.old/log.6").exists());
     }
 
+    #[test]
+    fn nothing_is_copied_while_the_disk_behind_a_link_is_missing() {
+        let dir = crate::scratch::dir("replace-unmounted");
+        for made in ["data", "txlog"] {
+            fs::create_dir_all(dir.join(made)).unwrap();
+        }
+        std::os::unix::fs::symlink("../disk", dir.join("txlog/version-2")).unwrap();
+        let new = dir.join("snapshot.1");
+        fs::write(&new, "").unwrap();
+        let refused = run_here(&copy(&node(&dir, "txlog"), &new, &sha256(&new).unwrap(), Epoch(1)));
+        assert!(!refused.is_ok() && refused.said().contains("mount that disk"), "{}", refused.said());
+    }
+
     /// Runs the real scripts. The whole sequence can be repeated after any of them.
     #[test]
     fn a_database_is_replaced_whatever_is_interrupted() {
-        for txlog in ["data", "txlog"] {
+        // The txn log directory, and the directories whose `version-2` is a link to another disk.
+        let layouts: [(&str, &[&str]); 5] = [
+            ("data", &[]),
+            ("txlog", &[]),
+            ("data", &["data"]),
+            ("txlog", &["txlog"]),
+            ("txlog", &["data", "txlog"]),
+        ];
+        for (txlog, linked) in layouts {
             for interrupted in 0..=4 {
                 let dir = crate::scratch::dir("replace-db");
                 let node = node(&dir, txlog);
+                for name in linked {
+                    fs::create_dir_all(dir.join(name)).unwrap();
+                    fs::create_dir_all(dir.join(format!("disk-{name}"))).unwrap();
+                    std::os::unix::fs::symlink(format!("../disk-{name}"), dir.join(name).join("version-2"))
+                        .unwrap();
+                }
                 for made in [&node.paths.data, &node.paths.txlog] {
                     fs::create_dir_all(Path::new(made).join("version-2")).unwrap();
                 }
@@ -238,8 +302,22 @@ mod tests {
                     (at("snapshot.1000500000001"), text("new")),
                     (at("zkctl.members"), text("decided")),
                 ];
-                assert_eq!(files(&dir.join("data/version-2")), expected, "{txlog} {interrupted}");
-                assert!(txlog == "data" || files(&dir.join("txlog/version-2")).is_empty());
+                let database = |name: &str| {
+                    let top = dir.join(name).join("version-2");
+                    files(&top)
+                        .into_iter()
+                        .filter(|(path, _)| path.parent() == Some(&top))
+                        .collect::<Vec<_>>()
+                };
+                assert_eq!(database("data"), expected, "{txlog} {linked:?} {interrupted}");
+                assert!(txlog == "data" || database("txlog").is_empty());
+                assert!(linked.iter().all(|name| dir.join(name).join("version-2").is_symlink()));
+                let aside = dir.join(txlog).join(if interrupted < 3 {
+                    "version-2.second"
+                } else {
+                    "version-2.first"
+                });
+                assert!(aside.join("log.6").exists(), "{txlog} {linked:?} {interrupted}");
                 let all = files(&dir);
                 let old = all.iter().filter(|(path, text)| text == "old" && path.is_file()).count();
                 assert_eq!(old, 2, "{txlog} {interrupted}: the old files are there: {all:?}");
