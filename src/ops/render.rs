@@ -12,10 +12,12 @@ use minijinja::value::{Serde, Value};
 use serde::Serialize;
 use thiserror::Error;
 
-use super::agent::protocol::NodeSpec;
+use super::agent::protocol::{NodeFacts, NodeSpec};
+use super::engine::JVM_OPTIONS;
 use super::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
+use super::jvm_settings;
 use super::template::environment;
-use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, names_members};
+use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, Properties, names_members, without};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +26,46 @@ pub struct Rendered {
     pub my_id: String,
     /// The systemd unit, for hosts that have systemd.
     pub unit: String,
-    /// The contents of `Apache::FILES` by name, if zkctl installs Apache ZooKeeper.
+    /// The files beside zoo.cfg for Apache ZooKeeper, by name: `Apache::FILES` if zkctl installs it, else the options of its JVM
+    /// if it needs any.
     pub apache: Vec<(&'static str, String)>,
+}
+
+impl Rendered {
+    /// Adapts the files of a foreign Apache ZooKeeper to what it has from its own start script or unit: a setting that its JVM has
+    /// already changes no file.
+    pub(crate) fn beside_own_flags(mut self, node: &Node, facts: Option<&NodeFacts>) -> Rendered {
+        let Some(facts) = facts.filter(|_| node.is_foreign()) else { return self };
+        let has_options = facts.apache_files.contains_key(JVM_OPTIONS);
+        if has_options {
+            self.apache = vec![(JVM_OPTIONS, jvm_settings::options_file(&node.config))];
+        }
+        let process = facts.process.as_ref().filter(|process| process.engine == node.engine);
+        let (Some(process), Some(found)) = (process, &facts.zoo_cfg) else { return self };
+        if !has_options && jvm_settings::lacking(&node.config, &process.jvm_settings).is_empty() {
+            self.apache.clear();
+        }
+        let lines = Properties::parse("zoo.cfg", found).unwrap_or_default();
+        // Apache ZooKeeper reads zoo.cfg as Latin-1, so a path in UTF-8 names another directory than it seems to.
+        let is_read_as = |key: &str, path: &str| {
+            let read =
+                lines.get(key).or(lines.get("dataDir")).map(|entry| jvm_settings::misread(&entry.value));
+            !path.is_ascii() && read.is_some_and(|read| read.trim_end_matches('/') == path)
+        };
+        let stays = |key: &str| match jvm_settings::is_jvm_only(key) {
+            _ if key == "dataDir" => is_read_as(key, &node.paths.data),
+            _ if key == "dataLogDir" => is_read_as(key, &node.paths.txlog),
+            true => self.apache.is_empty(),
+            false => {
+                let is_there = |value: &String| jvm_settings::has(&process.jvm_settings, key, value);
+                lines.get(key).is_none() && node.config.get(key).is_some_and(is_there)
+            }
+        };
+        let kept = lines.entries.iter().filter(|entry| stays(&entry.key));
+        let kept: String =
+            kept.map(|entry| format!("{}={}\n", escape(&entry.key), escape(&entry.value))).collect();
+        Rendered { zoo_cfg: kept + &without(&self.zoo_cfg, stays), ..self }
+    }
 }
 
 /// Why a file could not be rendered.
@@ -97,16 +137,22 @@ impl Renderer {
     /// Warnings about settings that the server ignores or may misread, without duplicates.
     pub fn warnings(&self, ensemble: &Ensemble) -> Vec<String> {
         let mut out: Vec<String> = Vec::new();
-        for node in ensemble.nodes.iter().filter(|node| node.engine.profile().reads_zkctl_settings) {
+        for node in &ensemble.nodes {
+            let is_ours = node.engine.profile().reads_zkctl_settings;
+            out.extend(jvm_settings::fips_warning(&node.config).filter(|_| !is_ours));
             let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
             let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
             let Ok((config, warnings)) = draft.finish(MyId::Text(&files.my_id), None) else { continue };
-            if !config.unused.is_empty() {
+            if is_ours && !config.unused.is_empty() {
                 let keys = config.unused.join(", ");
                 out.push(format!("config: without effect, since zkctl does not have what they tune: {keys}"));
             }
             // A warning without a key concerns the members, which the inventory's validation has checked.
-            for warning in warnings.into_iter().filter(|warning| warning.key.is_some()) {
+            let warnings = warnings.into_iter().filter(|warning| warning.key.is_some());
+            // Of the others, only those about a value that Apache ZooKeeper ignores too apply to it.
+            for warning in
+                warnings.filter(|warning| is_ours || warning.reason.contains("has no effect: only"))
+            {
                 out.push(Problem { file: "config".into(), line: None, ..warning }.to_string());
             }
         }
@@ -149,7 +195,16 @@ impl Renderer {
         };
         let apache = Apache::FILES.into_iter().zip(APACHE).filter(|_| node.needs_java());
         let apache = apache.map(|(file, (template, _))| Ok((file, one(template)?)));
-        let apache = apache.collect::<Result<_, RenderError>>()?;
+        let mut apache = apache.collect::<Result<Vec<_>, RenderError>>()?;
+        // These lines are not in the template, so that they also reach the java.env of an operator's own template.
+        let jvm_lines = jvm_settings::java_env_lines(&node.config);
+        match apache.first_mut() {
+            Some((_, java_env)) => java_env.push_str(&jvm_lines),
+            None if node.is_foreign() && !jvm_lines.is_empty() => {
+                apache.push((JVM_OPTIONS, jvm_settings::options_file(&node.config)));
+            }
+            None => {}
+        }
         let rendered = Rendered { zoo_cfg: one(ZOO_CFG)?, my_id: one(MY_ID)?, unit: one(UNIT)?, apache };
         if node.engine.profile().reads_zkctl_settings {
             read_back(node, members, &rendered)?;
@@ -418,6 +473,44 @@ mod tests {
                 && rendered(PROD, "zk1").unit.contains("MemoryDenyWriteExecute")
         );
         assert!(rendered(PROD, "zk1").apache.is_empty());
+    }
+
+    #[test]
+    fn settings_that_apache_reads_only_from_the_jvm_are_in_java_env() {
+        let text = "cluster: c\nengine: apache\napache: {archive: a.tar.gz}\nnodes: [{name: a, id: 1, host: h}]\n\
+            config: {jute.maxbuffer: 4194304, snapCount: 7, readonlymode.enabled: true}\n";
+        let flags =
+            "\nSERVER_JVMFLAGS=\"$SERVER_JVMFLAGS -Djute.maxbuffer=4194304 -Dreadonlymode.enabled=true\"\n";
+        let java_env = &rendered(text, "a").apache[0].1;
+        assert!(java_env.ends_with(flags), "{java_env}");
+    }
+
+    #[test]
+    fn a_foreign_server_gets_only_the_settings_that_its_jvm_lacks() {
+        use crate::agent::protocol::ProcessFacts;
+        // `config`; then the lines of zoo.cfg, and whether the JVM gets options.
+        for (config, lines, gets_options) in [
+            ("jute.maxbuffer: 5, snapCount: 7", "readonlymode.enabled=true", false),
+            ("snapCount: 8", "readonlymode.enabled=true snapCount=8", false),
+            ("jute.maxbuffer: 6", "jute.maxbuffer=6", true),
+            ("readonlymode.enabled: true", "readonlymode.enabled=true", true),
+        ] {
+            let text = format!(
+                "cluster: c\nengine: apache\nservice: {{unit: z.service}}\npaths: {{zoo_cfg: /z/zoo.cfg}}\n\
+                 config: {{{config}}}\nnodes: [{{name: a, id: 1, host: h}}]\n"
+            );
+            let node = &ensemble(&text).nodes[0];
+            let jvm_settings =
+                jvm_settings::of_command(["-Djute.maxbuffer=5", "-Dzookeeper.snapCount=7"].into_iter());
+            let process = Some(ProcessFacts { engine: node.engine, jvm_settings, ..ProcessFacts::example() });
+            let zoo_cfg = Some("readonlymode.enabled = true\n".to_owned());
+            let facts = NodeFacts { process, zoo_cfg, ..NodeFacts::default() };
+            let files = rendered(&text, "a").beside_own_flags(node, Some(&facts));
+            let is_ours =
+                |line: &&str| ["jute", "snapCount", "readonly"].iter().any(|key| line.starts_with(key));
+            let found = files.zoo_cfg.lines().filter(is_ours).collect::<Vec<_>>().join(" ");
+            assert_eq!((found.as_str(), !files.apache.is_empty()), (lines, gets_options), "{config}");
+        }
     }
 
     #[test]

@@ -330,6 +330,12 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
     world.zkctl("status").expect(0);
     world.on("zk3", "systemctl is-active zkctl-prod-zk3; ! systemctl is-active zookeeper");
 
+    // The unit knows nothing of this setting, which Apache ZooKeeper reads only from its JVM.
+    let inventory = std::fs::read_to_string(world.path("inventories/prod.yaml")).unwrap();
+    world.write(
+        "inventories/prod.yaml",
+        &inventory.replace("\nconfig:\n", "\nconfig:\n  jute.maxbuffer: 4194304\n"),
+    );
     world.zkctl("migrate --to apache --yes").expect(0).says("healthy");
     assert!(units(&world).iter().all(|state| state.starts_with("enabled\n")));
     world.on("zk1", "! ls /var/lib/zookeeper/version-2 | grep zkctl");
@@ -338,6 +344,10 @@ fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
     until_serving(&world, &ALL);
     world.on("zk3", "systemctl is-active zookeeper; [ ! -e /etc/systemd/system/zkctl-prod-zk3.service ]");
     world.zkctl("status").expect(0).says("Apache");
+    world.on(
+        "zk3",
+        "grep -qa Djute.maxbuffer=4194304 /proc/$(systemctl show --value -p MainPID zookeeper)/environ",
+    );
 
     // For good. What `apt-get remove` takes away is not needed any more.
     world.zkctl("migrate --to zkctl --yes").expect(0).says("healthy");

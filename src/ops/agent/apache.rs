@@ -11,7 +11,8 @@ use flate2::read::GzDecoder;
 
 use super::protocol::{NodeSpec, ProcessFacts};
 use super::state::{State, Unit, settings_sha256, sha256};
-use super::{process, units};
+use super::{process, read_config, units};
+use crate::engine::JVM_OPTIONS;
 use crate::inventory::{Apache, Engine};
 use crate::jvm_settings;
 use zkctl_proto::config::{
@@ -35,8 +36,8 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
     let mut pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     let is_main = |word: &[u8]| MAIN.iter().any(|main| main.as_bytes() == word);
     let pid = pids.find(|pid| process::file_after(*pid, is_main).is_some_and(|file| file == zoo_cfg))?;
-    let text = fs::read_to_string(&zoo_cfg).unwrap_or_default();
-    let dynamic = dynamic_file(&text).and_then(|file| Some((file.clone(), fs::read_to_string(file).ok()?)));
+    let text = read_config(&zoo_cfg).unwrap_or_default();
+    let dynamic = dynamic_file(&text).and_then(|file| Some((file.clone(), read_config(file).ok()?)));
     let units = [unit(node), Some(units::of_node(node)).filter(|unit| !unit.name.is_empty())];
     let unit = units.into_iter().flatten().find(|unit| is_in_unit(pid, unit));
     let mut state = State {
@@ -64,8 +65,8 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
     let written = |file: &Path| fs::metadata(file).and_then(|meta| meta.modified()).ok().map(known);
     let by_server = dynamic_file(&text).and_then(|file| written(Path::new(&file)));
     // The files that zkctl writes beside zoo.cfg are read at startup too.
-    let others = Apache::FILES.iter().map(|name| PathBuf::from(format!("{}/conf/{name}", node.dir)));
-    let others = others.filter(|_| node.zoo_cfg.is_none()).filter_map(|file| written(&file));
+    let others: &[&str] = if node.zoo_cfg.is_none() { &Apache::FILES } else { &[JVM_OPTIONS] };
+    let others = others.iter().filter_map(|name| written(Path::new(&format!("{}/conf/{name}", node.dir))));
     let has_read_others =
         others.max().is_none_or(|at| started.is_some_and(|started| has_read(started, at, None)));
     if has_read_others
@@ -97,7 +98,7 @@ pub fn allows_reconfig(zoo_cfg: &str) -> bool {
 /// The members in the dynamic file of a stopped server.
 pub(super) fn last_members(zoo_cfg: &str) -> Option<String> {
     let file = dynamic_file(zoo_cfg)?;
-    let text = fs::read_to_string(&file).ok()?;
+    let text = read_config(&file).ok()?;
     Some(members_in(&file, &text))
 }
 
@@ -126,9 +127,11 @@ pub fn process_facts(
     }
 }
 
-/// The settings on the command line of a process.
+/// The settings on the command line and in the environment of a process.
 pub(super) fn jvm_settings(pid: i32) -> Vec<(String, String)> {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let line = ["cmdline", "environ"]
+        .map(|file| fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default())
+        .concat();
     jvm_settings::of_command(String::from_utf8_lossy(&line).split('\0'))
 }
 

@@ -12,9 +12,9 @@ use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, java, process, units};
+use super::{Mode, apache, java, process, read_config, units};
 use crate::clock::unix_seconds;
-use crate::engine::ARCHIVE;
+use crate::engine::{ARCHIVE, JVM_OPTIONS};
 use crate::inventory::Apache;
 use crate::pem::{certificates_in, seconds_left};
 use zkctl_proto::config::Tls;
@@ -99,7 +99,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     });
     let of_account = || account_of(node).err().map(|NoAccount { what, fix }| (what, fix.to_owned()));
     let (problem, problem_fix) = of_server.or_else(of_account).unzip();
-    let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
+    let zoo_cfg = read_config(node.zoo_cfg()).ok();
     let is_foreign = node.is_foreign();
     // zkctl did not write the unit of a foreign server, so there is nothing to compare it with.
     let unit = fs::read_to_string(unit_file(node)).ok().filter(|_| !is_foreign);
@@ -113,11 +113,12 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         releases: releases_in(Path::new(&format!("{}/releases", node.dir))),
         apache_files: Apache::FILES
             .iter()
+            .chain(&[JVM_OPTIONS])
             .filter_map(|name| {
                 Some(((*name).to_owned(), fs::read_to_string(format!("{}/conf/{name}", node.dir)).ok()?))
             })
             .collect(),
-        my_id: fs::read_to_string(format!("{}/myid", node.data)).ok(),
+        my_id: read_config(format!("{}/myid", node.data)).ok(),
         certificate_left_s: certificate.as_deref().and_then(|pem| seconds_left(pem, unix_seconds())),
         certificate,
         certificate_problem: pem.as_ref().and_then(|pem| check_identity(pem, authority.as_deref()?).err()),

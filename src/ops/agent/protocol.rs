@@ -91,7 +91,9 @@ impl NodeSpec {
         };
         let NodeSpec { dir, data, txlog, logs, user, .. } = self;
         let (zoo_cfg, state_file) = (self.zoo_cfg(), self.state_file());
-        Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user: user.as_deref() }
+        let (user, is_adopted) = (user.as_deref(), self.zoo_cfg.is_some());
+        let foreign_unit = self.apache.as_ref().and_then(ApacheStart::unit);
+        Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user, is_adopted, foreign_unit }
     }
 
     /// Like `of`, with the peer address, which the host needs to detect port conflicts.
@@ -218,7 +220,7 @@ pub struct NodeFacts {
     /// The completely installed releases.
     pub releases: Vec<String>,
     pub zoo_cfg: Option<String>,
-    /// The contents of `Apache::FILES`, by name.
+    /// The contents of `Apache::FILES`, and of the JVM options of a foreign server, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub apache_files: BTreeMap<String, String>,
     /// The certificate chain that zkctl deployed, as PEM.
@@ -240,7 +242,8 @@ pub struct NodeFacts {
     /// `tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_identity: Option<(String, String)>,
-    /// Problems with files that settings name, each with its fix. Filled in on the operator's side (`named_files`).
+    /// Problems with files that settings name, or with a change of engine, each with its fix. Filled in on the operator's side
+    /// (`named_files`, `migration`).
     #[serde(skip)]
     pub named_files: Vec<(String, String)>,
     pub my_id: Option<String>,
@@ -325,7 +328,7 @@ pub struct ProcessFacts {
     pub unit: Option<String>,
     #[serde(default)]
     pub engine: Engine,
-    /// ZooKeeper settings on the JVM's command line.
+    /// ZooKeeper settings on the JVM's command line and in its environment.
     #[serde(default)]
     pub jvm_settings: Vec<(String, String)>,
 }

@@ -45,7 +45,7 @@ pub(super) static PROFILE: Profile = Profile {
 };
 
 /// Markers that zkctl's server leaves in an incomplete database, which the leader's must replace.
-const INCOMPLETE: [&str; 3] = [UNTRUSTED, "zkctl.installing", "zkctl.replacing"];
+pub(crate) const INCOMPLETE: [&str; 3] = [UNTRUSTED, "zkctl.installing", "zkctl.replacing"];
 /// Prefixes of files that zkctl's server has set aside. They are no markers, and are kept.
 const SET_ASIDE: [&str; 2] = ["zkctl.damaged.", "zkctl.replaced."];
 /// The variable from which zkServer.sh takes JVM flags.
@@ -54,6 +54,35 @@ const JVM_FLAGS: &str = "SERVER_JVMFLAGS";
 /// The file that keeps the JVM flags from a stop to the next start.
 fn saved_flags(node: &Layout<'_>) -> String {
     format!("{}/run/jvm-settings", node.dir)
+}
+
+/// The name of the file in a node's `conf` with the JVM options of a foreign installation (`jvm_settings::options_file`).
+pub(crate) const JVM_OPTIONS: &str = "zkctl-jvm.env";
+
+fn jvm_options(node: &Layout<'_>) -> Option<String> {
+    Some(format!("{}/conf/{JVM_OPTIONS}", node.dir))
+        .filter(|file| node.is_adopted && Path::new(file).is_file())
+}
+
+/// `$0` zkServer.sh, `$1` zoo.cfg, `$2` the file of `jvm_options` or nothing.
+const START: &str = r#"
+if [ -n "$2" ]; then own=$_JAVA_OPTIONS; . "$2"; export _JAVA_OPTIONS="$own $_JAVA_OPTIONS"; fi
+exec "$0" start "$1"
+"#;
+
+/// Lets a foreign unit read the file of `jvm_options`, also at boot. The unit still starts once that file is gone.
+fn add_drop_in(unit: &str, options: &str) -> Result<(), String> {
+    let dir = format!("/etc/systemd/system/{unit}.d");
+    let text = format!("# Written by zkctl.\n[Service]\nEnvironmentFile=-{}\n", options.replace('%', "%%"));
+    let written = fs::create_dir_all(&dir).and_then(|()| fs::write(format!("{dir}/zkctl.conf"), text));
+    written.map_err(|error| format!("writing {dir}/zkctl.conf: {error}"))?;
+    match Command::new("systemctl").arg("daemon-reload").output() {
+        Ok(output) if output.status.success() => Ok(()),
+        Ok(output) => {
+            Err(format!("systemctl daemon-reload: {}", String::from_utf8_lossy(&output.stderr).trim()))
+        }
+        Err(error) => Err(format!("systemctl daemon-reload: {error}")),
+    }
 }
 
 struct Apache;
@@ -71,13 +100,16 @@ impl Driver for Apache {
             return Err(format!("there is no file {script}"));
         }
         let mut command = Command::new("bash");
-        command.args(["-l", "-c", r#"exec "$0" start "$1""#, script, &node.zoo_cfg]);
+        command.args(["-l", "-c", START, script, &node.zoo_cfg]).args(jvm_options(node));
         // A login shell reads the profile in HOME, and the script names its output file after the user.
         if let Some(user) = node.user.and_then(uzers::get_user_by_name) {
             command.env("HOME", user.home_dir()).env("USER", user.name()).env("LOGNAME", user.name());
         }
         command.env("ZOO_LOG_DIR", node.logs).process_group(0);
-        command.envs(fs::read_to_string(saved_flags(node)).map(|settings| (JVM_FLAGS, settings)));
+        // The java.env of zkctl's own installation is complete; saved flags would bring back what was removed from it.
+        if node.is_adopted {
+            command.envs(fs::read_to_string(saved_flags(node)).map(|settings| (JVM_FLAGS, settings)));
+        }
         Ok(command)
     }
 
@@ -109,6 +141,9 @@ impl Driver for Apache {
 
     /// Removes the markers of zkctl's server, which are wrong once Apache ZooKeeper has written to the database.
     fn before_start(&self, node: &Layout<'_>) -> Result<(), String> {
+        if let (Some(unit), Some(options)) = (node.foreign_unit, jvm_options(node)) {
+            add_drop_in(unit, &options)?;
+        }
         for dir in [node.data, node.txlog] {
             for entry in fs::read_dir(format!("{dir}/version-2")).into_iter().flatten().flatten() {
                 let name = entry.file_name().to_string_lossy().into_owned();
@@ -130,13 +165,14 @@ impl Driver for Apache {
     fn before_signal(&self, node: &Layout<'_>, pid: i32) -> Result<(), String> {
         let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let environment = String::from_utf8_lossy(&environment);
-        let Some(settings) =
-            environment.split('\0').find_map(|line| line.strip_prefix(JVM_FLAGS)?.strip_prefix('='))
-        else {
+        let flags =
+            |name: &str| environment.split('\0').find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+        let flags = [flags(JVM_FLAGS), flags("JVMFLAGS")];
+        let words: Vec<&str> = flags.into_iter().flatten().flat_map(str::split_ascii_whitespace).collect();
+        if words.is_empty() || !node.is_adopted {
             return Ok(());
-        };
+        }
         // The script prepends its own flags at each start: drop the duplicates.
-        let words: Vec<&str> = settings.split_ascii_whitespace().collect();
         let last = |(i, word): &(usize, &&str)| !words[i + 1..].contains(*word);
         let words: Vec<&str> = words.iter().enumerate().filter(last).map(|(_, word)| *word).collect();
         let path = saved_flags(node);

@@ -13,6 +13,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub use apache::{APACHE_RELEASE, ARCHIVE};
+pub(crate) use apache::{INCOMPLETE, JVM_OPTIONS};
+
+/// The comment above the JVM properties in a java.env that `deploy` writes.
+pub(crate) const JAVA_ENV_HEADING: &str = "# Settings that Apache ZooKeeper does not read from zoo.cfg.";
 
 /// The server implementation that a node runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +114,10 @@ pub(crate) struct Layout<'a> {
     /// Path of zkServer.sh; `None` for a foreign installation whose inventory names no script.
     pub(crate) script: Option<String>,
     pub(crate) user: Option<&'a str>,
+    /// Whether the node has an installation that zkctl did not make, whichever engine runs now.
+    pub(crate) is_adopted: bool,
+    /// The systemd unit of that installation.
+    pub(crate) foreign_unit: Option<&'a str>,
 }
 
 /// What is done on a host to run an engine's server.

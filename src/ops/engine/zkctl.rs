@@ -1,8 +1,10 @@
 //! zkctl's own server, `zkctl serve`.
 
+use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
+use super::JAVA_ENV_HEADING;
 use super::{Driver, Installation, Layout, Profile};
 
 pub(super) static PROFILE: Profile = Profile {
@@ -39,6 +41,16 @@ impl Driver for Zkctl {
     fn unit_command(&self, node: &Layout<'_>, unit: &str, user_unit: bool) -> Vec<String> {
         let flags = ["--unit", unit].into_iter().chain(user_unit.then_some("--user-unit"));
         serve(node).into_iter().chain(flags.map(str::to_owned)).collect()
+    }
+
+    /// Removes a java.env that `deploy` wrote for Apache ZooKeeper. `zkServer.sh start` would take outdated settings from it.
+    fn before_start(&self, node: &Layout<'_>) -> Result<(), String> {
+        let file = format!("{}/conf/java.env", node.dir);
+        if fs::read_to_string(&file).is_ok_and(|text| text.contains(JAVA_ENV_HEADING)) {
+            // The server's own user may not do this; its settings in zoo.cfg win anyway.
+            let _ = fs::remove_file(file);
+        }
+        Ok(())
     }
 
     fn detached_command(&self, node: &Layout<'_>) -> Result<Command, String> {

@@ -18,7 +18,8 @@ use crate::agent::{
     FIND_JAVA, Java, State, apache_process_facts, members_in, process_facts, socket_address, srvr_answer,
 };
 use crate::engine::Installation;
-use crate::jvm_settings;
+use crate::jvm_settings::{self, JVM_WORDS};
+use zkctl_proto::config::text_of;
 
 /// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
 /// sessions, `$6` where to look for Java, or `no`; then nine values per node: name, directory, data, txlog, user, unit,
@@ -52,7 +53,7 @@ apache() {
     # When a file was written that is dated in the future is not known.
     [ "$age" -ge 0 ] || age=$((up + 9))
     echo "apache ${at#/proc/} $up $age $(grep -q "/$2\$" "$at/cgroup" && echo "$2")"
-    echo "command $(encode "$line")"
+    echo "command $(jvm_words "${at#/proc/}")"
   done
 }
 # Opens a session and closes it. Opening one is a write.
@@ -146,7 +147,7 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let within = Duration::from_millis(request.timeout_ms);
     let limit = within * 3 + Duration::from_secs(2);
-    let command = Command::script(&format!("{FIND_JAVA}{SCRIPT}"), values).timeout(limit);
+    let command = Command::script(&format!("{FIND_JAVA}{JVM_WORDS}{SCRIPT}"), values).timeout(limit);
     let output = remote.run(command).await.map_err(|e| e.to_string())?;
     if output.code == Some(TIMED_OUT) {
         let seconds = limit.as_secs();
@@ -159,6 +160,9 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let text = String::from_utf8(output.stdout).map_err(|_| "the facts are not text")?;
     let mut host = read(&text, &request.nodes)?;
+    if host.agent.as_ref().is_some_and(|agent| *agent != own.path_below(base)) {
+        read_jvm_settings(remote, &mut host).await?;
+    }
     // An upgrade of zkctl's servers brings a new agent, one of Apache ZooKeeper does not; and an older agent does not report
     // certificates. In both cases only the operator's own release counts as an agent.
     if request.certificates
@@ -167,6 +171,19 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
         host.agent = host.agent.filter(|_| host.programs.contains(&own.release));
     }
     Ok(host)
+}
+
+/// Reads the settings of the host's JVMs without the agent. One of an earlier release reports only some of them.
+async fn read_jvm_settings(remote: &Remote, host: &mut HostFacts) -> Result<(), String> {
+    let processes = host.nodes.iter_mut().filter_map(|node| node.process.as_mut());
+    for process in processes.filter(|process| process.engine.profile().runs_on_jvm) {
+        let script = format!("{JVM_WORDS}echo \"command $(jvm_words \"$1\")\"");
+        let output = remote.run(Command::script(&script, [process.pid.to_string()])).await;
+        let said = output.map_err(|e| e.to_string())?.into_text()?;
+        let words = said.rsplit_once("command ").and_then(|(_, words)| decode(words));
+        process.jvm_settings = jvm_settings::of_command(words.unwrap_or_default().split('\0'));
+    }
+    Ok(())
 }
 
 fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
@@ -209,7 +226,7 @@ fn read_plain(text: &str, nodes: &[NodeSpec]) -> HostFacts {
 }
 
 fn decode(value: &str) -> Option<String> {
-    String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()
+    STANDARD.decode(value.trim()).ok().map(text_of)
 }
 
 /// State for parsing the script's lines about one node.

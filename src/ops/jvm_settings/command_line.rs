@@ -1,0 +1,132 @@
+//! Reads settings from a JVM's command line and environment, and writes the files that put them there.
+
+use std::collections::BTreeMap;
+
+use super::{FIPS_MODE, JAAS, Place, Setting, place_of, plain};
+use crate::engine::JAVA_ENV_HEADING;
+
+/// A shell function. `jvm_words PID` prints the input of `of_command`, separated by NUL bytes, as base64.
+pub(crate) const JVM_WORDS: &str = r#"
+jvm_words() {
+  { cat "/proc/$1/cmdline"; grep -azE '^(JAVA_TOOL_OPTIONS|JDK_JAVA_OPTIONS|_JAVA_OPTIONS)=' "/proc/$1/environ"; } 2>/dev/null |
+    base64 | tr -d '\n'
+}
+"#;
+
+/// Extracts the settings of a JVM, under their keys in zoo.cfg. `words` are its arguments, and may include entries of its
+/// environment. Properties that Apache ZooKeeper does not read under that name are dropped.
+pub(crate) fn of_command<'a>(words: impl Iterator<Item = &'a str>) -> Vec<Setting> {
+    let words: Vec<&str> = words.collect();
+    let variable = |name: &str| {
+        let value = words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
+        split_options(value.unwrap_or_default())
+    };
+    let arguments = words.iter().map(|word| (*word).to_owned()).collect();
+    // In the JVM's order: the last one wins.
+    let options =
+        [variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), arguments, variable("_JAVA_OPTIONS")];
+    let mut settings = BTreeMap::new();
+    for (name, value) in options.iter().flatten().filter_map(|word| word.strip_prefix("-D")?.split_once('='))
+    {
+        let key = name.strip_prefix("zookeeper.").unwrap_or(name);
+        let is_read = match place_of(key) {
+            Place::Either | Place::Both => key != name,
+            Place::Jvm => key == name,
+            Place::Anywhere => key != name || !settings.contains_key(key),
+            Place::File | Place::Launcher => false,
+        };
+        if is_read {
+            settings.insert(key.to_owned(), plain(key, value).to_owned());
+        }
+    }
+    settings.into_iter().collect()
+}
+
+/// Splits the value of an options variable as the JVM does: at white space outside quotes, without escapes.
+fn split_options(text: &str) -> Vec<String> {
+    let (mut out, mut word, mut quote) = (Vec::new(), String::new(), None);
+    for c in text.chars() {
+        match quote {
+            Some(open) if c == open => quote = None,
+            None if c == '"' || c == '\'' => quote = Some(c),
+            None if c.is_ascii_whitespace() => out.push(std::mem::take(&mut word)),
+            _ => word.push(c),
+        }
+    }
+    out.push(word);
+    out
+}
+
+/// The JVM flags for the settings of `config` that zoo.cfg cannot give to Apache ZooKeeper.
+fn flags(config: &BTreeMap<String, String>) -> Vec<String> {
+    let flag = |(key, value): (&String, &String)| match place_of(key) {
+        Place::Jvm => Some(format!("-D{key}={}", value.trim())),
+        Place::Both => Some(format!("-Dzookeeper.{key}={}", value.trim())),
+        _ => None,
+    };
+    let digest_md5 = blocks_digest_md5(config) && !has_own_certificates(config);
+    config
+        .iter()
+        .filter_map(flag)
+        .chain(digest_md5.then(|| format!("-Dzookeeper.{FIPS_MODE}=false")))
+        .collect()
+}
+
+/// Whether SASL is configured, and FIPS mode left at its default. From 3.9 on that is `true`, and forbids DIGEST-MD5.
+fn blocks_digest_md5(config: &BTreeMap<String, String>) -> bool {
+    config.contains_key(JAAS) && !config.contains_key(FIPS_MODE)
+}
+
+/// Whether a server has certificates that are not of the `tls` section. They may name no hosts, which only FIPS mode tolerates.
+fn has_own_certificates(config: &BTreeMap<String, String>) -> bool {
+    config
+        .iter()
+        .any(|(key, path)| key.ends_with("keyStore.location") && !path.ends_with("/conf/tls/node.pem"))
+}
+
+/// A warning, if Apache ZooKeeper may need `fips-mode=false` and zkctl cannot safely add it.
+pub(crate) fn fips_warning(config: &BTreeMap<String, String>) -> Option<String> {
+    let text = "config: Apache ZooKeeper 3.9 refuses SASL with passwords unless `fips-mode: false` is set, which also makes it check \
+                the host names in certificates; write `fips-mode: false` or `true`";
+    (blocks_digest_md5(config) && has_own_certificates(config)).then(|| text.to_owned())
+}
+
+/// Whether a flag passes a shell's word splitting and the JVM's unchanged.
+fn is_plain(flag: &str) -> bool {
+    flag.chars().all(|c| c.is_alphanumeric() || "-_.=/:,+@%#".contains(c))
+}
+
+/// The assignment of these flags to `_JAVA_OPTIONS`, for a shell or for systemd.
+fn java_options(flags: &[String]) -> String {
+    let quoted = |flag: &String| match is_plain(flag) {
+        true => flag.clone(),
+        false => format!("\"{}\"", flag.replace('"', r#""'"'""#)),
+    };
+    let words: Vec<String> = flags.iter().map(quoted).collect();
+    format!("_JAVA_OPTIONS='{}'\n", words.join(" ").replace('\'', r"'\''"))
+}
+
+/// The lines that end the java.env of an Apache ZooKeeper that zkctl installs. Empty if zoo.cfg is enough.
+pub(crate) fn java_env_lines(config: &BTreeMap<String, String>) -> String {
+    // zkServer.sh splits SERVER_JVMFLAGS at blanks, and expands patterns in it.
+    let (plain, others): (Vec<String>, Vec<String>) =
+        flags(config).into_iter().partition(|flag| is_plain(flag));
+    let mut out = String::new();
+    if !plain.is_empty() {
+        out += &format!("SERVER_JVMFLAGS=\"$SERVER_JVMFLAGS {}\"\n", plain.join(" "));
+    }
+    if !others.is_empty() {
+        out += &format!("export {}", java_options(&others));
+    }
+    if out.is_empty() { out } else { format!("\n{JAVA_ENV_HEADING}\n{out}") }
+}
+
+/// The environment file of an Apache ZooKeeper that zkctl did not install. The JVM itself reads `_JAVA_OPTIONS`, after its
+/// arguments, so this works with any start script or unit.
+pub(crate) fn options_file(config: &BTreeMap<String, String>) -> String {
+    format!(
+        "# Settings that Apache ZooKeeper does not read from zoo.cfg, written by zkctl from its inventory.\n\
+         # zkctl and the server's systemd unit use this file. Where anything else runs zkServer.sh, add these flags to its java.env.\n{}",
+        java_options(&flags(config))
+    )
+}

@@ -1,0 +1,188 @@
+//! Where each engine reads a setting, and what that means for a server that changes its engine.
+//!
+//! zkctl's server reads every setting from zoo.cfg. Apache ZooKeeper turns a line `KEY=VALUE` that its parser does not know into
+//! the system property `zookeeper.KEY`, so most settings can be given in either place. `PLACES` lists the exceptions.
+
+mod command_line;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+pub(crate) use command_line::{JVM_WORDS, fips_warning, java_env_lines, of_command, options_file};
+
+use super::inventory::secrets;
+use zkctl_proto::config::{Draft, MyId, Properties, ServerConfig, names_members, without};
+
+/// The property that names the JAAS file, which lists the SASL users.
+const JAAS: &str = "java.security.auth.login.config";
+const FIPS_MODE: &str = "fips-mode";
+const WHITELIST: &str = "4lw.commands.whitelist";
+
+/// A key of zoo.cfg with its value.
+pub(crate) type Setting = (String, String);
+
+/// Where Apache ZooKeeper reads a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Place {
+    /// zoo.cfg, or else `-Dzookeeper.KEY`.
+    Either,
+    /// Like `Either`, or else `-DKEY`.
+    Anywhere,
+    /// Only `-DKEY`.
+    Jvm,
+    /// One part of the server reads zoo.cfg, and another only `-Dzookeeper.KEY`.
+    Both,
+    /// Only zoo.cfg. zkctl's parser knows further such keys, and ignores them as properties too.
+    File,
+    /// `-Dzookeeper.KEY` configures logging or JMX, and is no setting of the server.
+    Launcher,
+}
+
+/// The settings that are not `Place::Either`, from the sources of Apache ZooKeeper 3.5 to 3.9. A name that ends with a dot stands
+/// for all keys that begin with it.
+const PLACES: &[(&str, Place)] = &[
+    ("com.sun.net.ssl.checkRevocation", Place::Jvm),
+    ("follower.nodelay", Place::Jvm),
+    ("fsync.warningthresholdms", Place::Anywhere),
+    (JAAS, Place::Jvm),
+    ("java.security.krb5.", Place::Jvm),
+    ("jdk.tls.", Place::Jvm),
+    ("jmx.", Place::Launcher),
+    ("jute.maxbuffer", Place::Jvm),
+    ("jvm.pause.", Place::File),
+    ("leader.nodelay", Place::Jvm),
+    ("log.", Place::Launcher),
+    ("metricsProvider.", Place::File),
+    ("multiAddress.enabled", Place::Both),
+    ("quorum.auth.", Place::File),
+    ("quorum.cnxn.threads.size", Place::File),
+    ("readonlymode.enabled", Place::Jvm),
+    ("root.", Place::Launcher),
+    ("sun.security.jgss.native", Place::Jvm),
+    ("znode.container.", Place::Jvm),
+];
+
+fn place_of(key: &str) -> Place {
+    let matches = |name: &str| if name.ends_with('.') { key.starts_with(name) } else { key == name };
+    PLACES.iter().find(|(name, _)| matches(name)).map_or(Place::Either, |(_, place)| *place)
+}
+
+/// Whether a line of zoo.cfg with this key has no effect on Apache ZooKeeper.
+pub(crate) fn is_jvm_only(key: &str) -> bool {
+    place_of(key) == Place::Jvm
+}
+
+/// A value as the inventory has it. The JVM also takes the JAAS file as a URL, and after a second `=`.
+pub(crate) fn plain<'a>(key: &str, value: &'a str) -> &'a str {
+    if key != JAAS {
+        return value;
+    }
+    let value = value.strip_prefix('=').unwrap_or(value);
+    let path = value.strip_prefix("file://").or_else(|| value.strip_prefix("file:"));
+    path.filter(|path| path.starts_with('/') && !path.contains('%')).unwrap_or(value)
+}
+
+/// What Apache ZooKeeper reads where its zoo.cfg has this text in UTF-8.
+pub(crate) fn misread(text: &str) -> String {
+    text.bytes().map(char::from).collect()
+}
+
+/// Whether a JVM that was started with `settings` has this value.
+pub(crate) fn has(settings: &[Setting], key: &str, value: &str) -> bool {
+    settings.iter().any(|(own_key, own)| own_key == key && own == plain(key, value.trim()))
+}
+
+/// The keys of an inventory's `config` that only the JVM's command line can set, and that `settings` lacks.
+pub(crate) fn lacking<'a>(config: &'a BTreeMap<String, String>, settings: &[Setting]) -> Vec<&'a str> {
+    let lacks = config.iter().filter(|(key, value)| is_jvm_only(key) && !has(settings, key, value));
+    lacks.map(|(key, _)| key.as_str()).collect()
+}
+
+/// The settings that an Apache server has from its JVM only, and that matter to zkctl's server.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Hidden {
+    /// Those that zkctl's server has too.
+    pub(crate) portable: Vec<Setting>,
+    /// Those of features that zkctl lacks, each described.
+    pub(crate) unsupported: Vec<String>,
+}
+
+/// Sorts the `settings` of a JVM that neither its zoo.cfg nor the inventory's `config` overrides. Default values are dropped, and
+/// so are settings that tune what zkctl does not have.
+pub(crate) fn hidden(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<String, String>) -> Hidden {
+    let is_dropped = |key: &str| {
+        is_jvm_only(key) || names_members(key) || matches!(key, "standaloneEnabled" | "dynamicConfigFile")
+    };
+    let file = format!("dataDir=/d\nclientPort=2181\n{}", without(zoo_cfg, is_dropped));
+    let lines = Properties::parse("zoo.cfg", &file).unwrap_or_default();
+    // Earlier releases of `import` wrote the default whitelist, whatever the JVM had.
+    let is_stated =
+        |key: &str| config.get(key).is_some_and(|value| (key, value.as_str()) != (WHITELIST, "srvr"));
+    let (none, all) = (effect(&file, &[]), effect(&file, settings));
+    let mut out = Hidden::default();
+    for setting in settings.iter().filter(|(key, _)| lines.get(key).is_none() && !is_stated(key)) {
+        let (key, value) = setting;
+        let alone = std::slice::from_ref(setting);
+        let others: Vec<Setting> = settings.iter().filter(|other| *other != setting).cloned().collect();
+        if let Some(reason) = missing_feature(alone) {
+            out.unsupported.push(format!("-Dzookeeper.{key}={}: {reason}", shown(key, value)));
+        } else if config.get(key) != Some(value)
+            && (all.is_none() || effect(&file, alone) != none || effect(&file, &others) != all)
+        {
+            out.portable.push(setting.clone());
+        }
+    }
+    out
+}
+
+/// What zkctl's server makes of a zoo.cfg and properties; `None` if it refuses them.
+fn effect(zoo_cfg: &str, settings: &[Setting]) -> Option<ServerConfig> {
+    let (mut config, _) = Draft::read("zoo.cfg", zoo_cfg, settings).finish(MyId::Unchecked, None).ok()?;
+    config.properties.retain(|key, _| key == FIPS_MODE);
+    Some(ServerConfig { unused: Vec::new(), ..config })
+}
+
+/// The parser's warning, if a setting belongs to a feature that zkctl lacks.
+fn missing_feature(setting: &[Setting]) -> Option<String> {
+    let draft = Draft::read("zoo.cfg", "dataDir=/d\nclientPort=2181\n", setting);
+    let (_, warnings) = draft.finish(MyId::Unchecked, None).ok()?;
+    warnings.into_iter().map(|warning| warning.reason).find(|reason| reason.contains("no such feature"))
+}
+
+fn shown<'a>(key: &str, value: &'a str) -> &'a str {
+    if secrets::is_secret(key) { "..." } else { value }
+}
+
+/// Settings as a message shows them, without secrets.
+pub(crate) fn listed(settings: &[Setting]) -> String {
+    let lines: Vec<String> =
+        settings.iter().map(|(key, value)| format!("{key}: {}", shown(key, value))).collect();
+    lines.join(", ")
+}
+
+/// The JVM settings that would be lost if zkctl took over with this zoo.cfg and inventory `config`, as (problem, fix).
+pub(crate) fn missed(
+    settings: &[Setting],
+    zoo_cfg: &str,
+    config: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    if settings.is_empty() {
+        return Vec::new();
+    }
+    let Hidden { portable, unsupported } = hidden(settings, zoo_cfg, config);
+    let fix = "let Apache's servers run; or write it below `config:` in the inventory to do without it";
+    let refusal = |what| (format!("Apache's server was started with {what}"), fix.to_owned());
+    let mut out: Vec<_> = unsupported.into_iter().map(refusal).collect();
+    if !portable.is_empty() {
+        let what = format!(
+            "Apache's server has settings from its command line that are not in the inventory, and zkctl's would not have them: {}",
+            listed(&portable)
+        );
+        out.push((
+            what,
+            "`zkctl migrate --to zkctl` carries them over; or write them below `config:`".into(),
+        ));
+    }
+    out
+}
