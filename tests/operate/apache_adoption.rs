@@ -1,21 +1,26 @@
 //! zkctl finds, operates and migrates an Apache ZooKeeper ensemble that was set up by hand from Debian's package.
 
 use std::fs;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::apache_settings::{authenticates_bob, holds_a_large_znode, jaas_file};
 use super::writer::write_all_the_time;
 use harness::project::Project;
-use harness::wait::block_on;
+use harness::wait::{block_on, until};
 
 const SCRIPT: &str = "/usr/share/zookeeper/bin/zkServer.sh";
+const SMALL: &str = "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
+/// Settings that the servers have only on their command lines.
+const FLAGS: &str =
+    "-Djute.maxbuffer=4194304 -Dzookeeper.DigestAuthenticationProvider.superDigest=super:c2VjcmV0";
 
 /// Three servers, each with its zoo.cfg and myid, started by Apache's script; and an inventory that names them.
 pub(super) fn manual_ensemble(name: &str) -> Project {
-    let small = "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
-    manual_ensemble_with(name, small)
+    manual_ensemble_with(name, SMALL)
 }
 
 /// With these settings of the JVM.
@@ -72,6 +77,42 @@ fn files(project: &Project, below: &str) -> Vec<String> {
     String::from_utf8(found.stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
+/// The file in which `migrate` keeps the secret of `FLAGS`.
+const SECRET: &str = "local.DigestAuthenticationProvider.superDigest";
+
+/// One byte of the first txn in zk3's newest log is wrong for a moment.
+fn refuses_a_corrupt_log(project: &Project) {
+    const AT: u64 = 16 + 12;
+    let (log, first) = until("zk3 has logged a txn", || {
+        let zxid = |path: &String| u64::from_str_radix(path.rsplit('.').next().unwrap(), 16).unwrap();
+        let newest = files(project, "zk3/*/version-2/log.*").into_iter().max_by_key(zxid)?;
+        let log = fs::File::options().read(true).write(true).open(project.path.join(newest)).ok()?;
+        let mut first = [0; 32];
+        log.read_exact_at(&mut first, AT).ok().filter(|()| first != [0; 32])?;
+        Some((log, first[0]))
+    });
+    log.write_all_at(&[!first], AT).unwrap();
+    let said = project.expect("migrate --to zkctl zk3 --yes", 8);
+    log.write_all_at(&[first], AT).unwrap();
+    assert!(
+        said.contains("zk3: a server could not load its database") && said.contains("checksum"),
+        "{said}"
+    );
+    assert!(!project.path.join("inventories").join(SECRET).exists(), "a refusal leaves no file");
+}
+
+fn carried_the_flags(project: &Project, said: &str) {
+    let text = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
+    assert!(said.contains("`config` gets jute.maxbuffer: 4194304") && text.contains(SECRET), "{said}{text}");
+    assert!(!said.contains("c2VjcmV0") && !text.contains("c2VjcmV0"), "{said}{text}");
+    let secret = fs::metadata(project.path.join("inventories").join(SECRET)).unwrap();
+    assert_eq!(secret.permissions().mode() & 0o777, 0o600);
+    let settings = fs::read_to_string(zoo_cfg(project, 3)).unwrap();
+    assert!(
+        settings.contains("superDigest=super:c2VjcmV0\n") && settings.contains("\njute.maxbuffer=4194304\n")
+    );
+}
+
 /// Nothing of Apache's is used any more: its files can go, as `apt-get remove` takes them.
 fn finishes_the_migration(project: &Project) {
     let said = project.expect("migrate --finish --yes", 0);
@@ -95,7 +136,7 @@ fn finishes_the_migration(project: &Project) {
 /// The same sessions and the same znodes, through every exchange.
 #[test]
 fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
-    let project = manual_ensemble("engines");
+    let project = manual_ensemble_with("engines", &format!("{SMALL} {FLAGS}"));
     project.wait_until_healthy();
     // Copied from a host whose clock was ahead.
     let tomorrow = std::time::SystemTime::now() + Duration::from_secs(86_400);
@@ -116,12 +157,21 @@ fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
     let before = fs::read_to_string(zoo_cfg(&project, 1)).unwrap();
     let inventory = project.path.join("inventories/local.yaml");
     let text = fs::read_to_string(&inventory).unwrap();
-    fs::write(&inventory, text.replace("purgeInterval: 0", "purgeInterval: 24")).unwrap();
+    let jaas = jaas_file(&project);
+    let more = format!("purgeInterval: 24, java.security.auth.login.config: {jaas}");
+    fs::write(&inventory, text.replace("purgeInterval: 0", &more)).unwrap();
     project.expect("deploy --yes", 0);
     let after = fs::read_to_string(zoo_cfg(&project, 1)).unwrap();
-    assert_eq!(after, before + "autopurge.purgeInterval=24\n");
+    assert_eq!(
+        after,
+        format!("{before}autopurge.purgeInterval=24\njava.security.auth.login.config={jaas}\n")
+    );
+    authenticates_bob(project.ports[0]);
+    holds_a_large_znode(project.ports[0]);
 
+    refuses_a_corrupt_log(&project);
     let said = project.expect("migrate --to zkctl zk3 --yes", 0);
+    carried_the_flags(&project, &said);
     assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 1, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);
     assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3, "{said}");
@@ -142,7 +192,8 @@ fn an_ensemble_of_apache_is_operated_and_exchanged_while_clients_write() {
     let said = project.expect("migrate --to apache --yes", 0);
     assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 0, "{said}");
     assert_eq!(files(&project, "*/version-2/zkctl.*"), [""; 0], "Apache's server gets no marks of zkctl");
-    assert_eq!(fs::read_to_string(zoo_cfg(&project, 1)).unwrap(), after);
+    assert!(fs::read_to_string(zoo_cfg(&project, 1)).unwrap().starts_with(&after));
+    holds_a_large_znode(project.ports[0]);
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     eprintln!("{} writes, the longest took {:?}", written.count, written.longest);

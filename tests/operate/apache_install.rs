@@ -5,10 +5,12 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::apache_settings::{authenticates_bob, deletes_containers_soon, holds_a_large_znode, jaas_file};
 use super::writer::write_all_the_time;
 use harness::apache;
 use harness::project::Project;
-use harness::wait::block_on;
+use harness::wait::{DEADLINE, block_on, until};
+use zkctl::client::four_letter_word;
 
 const OLD: &str = "apache-zookeeper-3.8.0-bin.tar.gz";
 const NEW: &str = "apache-zookeeper-3.9.6-bin.tar.gz";
@@ -25,7 +27,12 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
         fs::write(&file, format!("{head}{more}")).unwrap();
     };
     let text = fs::read_to_string(&file).unwrap();
-    let text = text.replace("nodes:", "engine: apache\nconfig: { admin.enableServer: false }\nnodes:");
+    let config = format!(
+        "config:\n  admin.enableServer: false\n  jute.maxbuffer: 4194304\n  readonlymode.enabled: true\n  \
+         znode.container.checkIntervalMs: 200\n  java.security.auth.login.config: {}\n",
+        jaas_file(&project)
+    );
+    let text = text.replace("nodes:", &format!("engine: apache\n{config}nodes:"));
     fs::write(&file, text).unwrap();
 
     apache(OLD, ", java: /nowhere");
@@ -55,6 +62,9 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     let script = project.path.join(".zkctl/local/zk1/bin/zkServer.sh");
     let status = Command::new(script).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&status.stdout).contains("Mode: "), "{status:?}");
+    authenticates_bob(project.ports[0]);
+    holds_a_large_znode(project.ports[0]);
+    deletes_containers_soon(project.ports[0]);
 
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
@@ -69,6 +79,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     );
     let said = project.expect("upgrade --yes", 0);
     assert_eq!(said.matches("Apache 3.9.6").count(), 3, "{said}");
+    authenticates_bob(project.ports[0]);
     // Each release logs through its own library.
     assert!(project.expect("logs zk1 -n 1000", 0).contains("Server environment:zookeeper.version=3.9.6"));
     let said = project.expect("rollback --yes", 0);
@@ -76,11 +87,23 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     let said = project.expect("migrate --to zkctl --yes", 0);
     assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3, "{said}");
     assert!(project.expect("rollback --yes", 1).contains("no node has a release from before"));
+    project.edit("jute.maxbuffer: 4194304", "# the default limit");
+    let before = fs::read_to_string(&file).unwrap();
+    let said = project.expect("migrate --to apache zk3 --yes", 8);
+    assert!(said.contains("`Unreasonable length`; write `jute.maxbuffer: 3145728`"), "{said}");
+    assert_eq!(fs::read_to_string(&file).unwrap(), before);
+    project.edit("# the default limit", "jute.maxbuffer: 4194304");
     let said = project.expect("migrate --to apache zk3 --yes", 0);
+    holds_a_large_znode(project.ports[2]);
     assert_eq!(said.matches("Apache 3.9.6").count(), 1, "{said}");
     assert!(project.expect("deploy", 0).contains("nothing to change"));
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     eprintln!("{} writes, the longest took {:?}", written.count, written.longest);
     assert!(written.count > 100);
+    project.expect("stop zk1 zk2 --force --yes", 0);
+    until("Apache ZooKeeper serves reads without a quorum", || {
+        let answer = block_on(four_letter_word("127.0.0.1", project.ports[2], None, "isro", DEADLINE));
+        answer.is_ok_and(|answer| answer == "ro")
+    });
 }

@@ -16,6 +16,10 @@ The servers are replaced in a rolling restart, the leader last, on the same data
 directories, ports and zoo.cfg. Sessions survive. You can stop after any node
 and continue, or revert, later: an ensemble of both kinds works.
 
+Before the first step it checks that the other server can start on each node:
+settings, certificates and database. Settings on the command line of Apache's
+JVM are written into the inventory.
+
 --finish gives zkctl's servers a zoo.cfg of their own, so that Apache ZooKeeper
 can be removed, and new sessions get passwords that cannot be predicted.")]
 pub(super) struct Migrate {

@@ -49,6 +49,11 @@ struct Listing {
 }
 
 impl Listing {
+    async fn of(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Listing, String> {
+        let command = Command::script(LIST, [&node.paths.data, &node.paths.txlog]);
+        Ok(Listing::read(&fleet.run(ensemble, node, command).await?.into_text()?))
+    }
+
     fn read(text: &str) -> Listing {
         let mut out = Listing::default();
         for line in text.lines() {
@@ -89,8 +94,7 @@ pub async fn fetch(
     (stage, skipped): (&Path, usize),
     tell: impl Fn(String),
 ) -> Result<Fetched, String> {
-    let command = Command::script(LIST, [&node.paths.data, &node.paths.txlog]);
-    let listing = Listing::read(&fleet.run(ensemble, node, command).await?.into_text()?);
+    let listing = Listing::of(fleet, ensemble, node).await?;
     let wanted = needed(&listing.files, skipped);
     let Some(snapshot) = wanted.first().copied() else { return Ok(Fetched::NoSnapshot) };
     let dir = stage.join("version-2");
@@ -134,7 +138,13 @@ fn clear(dir: &Path, snapshot: &str) -> io::Result<()> {
     Ok(())
 }
 
-async fn copy(
+/// The snapshots and txn logs of a node.
+pub(crate) async fn list(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Vec<Listed>, String> {
+    Ok(Listing::of(fleet, ensemble, node).await?.files)
+}
+
+/// Copies one of them to this machine.
+pub(crate) async fn copy(
     fleet: &Fleet,
     ensemble: &Ensemble,
     node: &Node,

@@ -1,13 +1,18 @@
 //! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart. After
 //! `--finish`, Apache ZooKeeper can be removed from the hosts.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use super::session_key::{self, KeyRollout, edited};
+use crate::engine::JVM_OPTIONS;
+use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
-use crate::inventory::{Engine, Inventory, Node, forget_apache, set_engine};
-use crate::job::{Context, Job, Outcome, chosen};
+use crate::inventory::{ApacheStart, Engine, Inventory, Node, forget_apache, set_engine};
+use crate::job::{Context, Job, Outcome, chosen, read, renderer};
+use crate::migration::carry::{self, Carried};
+use crate::plan::{Obstacle, refusals};
+use crate::{jvm_settings, migration};
 
 /// The data directory of Debian's package.
 const DEBIAN: &str = "/var/lib/zookeeper";
@@ -23,59 +28,161 @@ pub async fn migrate(
     context.warn(&inventory.warnings);
     let nodes = chosen(&inventory.ensemble, names)?;
     refuse(&nodes, engine)?;
+    let others_stay = !names.is_empty();
+    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     if engine == Engine::Apache && nodes.iter().any(session_key::has_key) {
+        if !session_key::is_disabled(&inventory) {
+            prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
+        }
         let steps = KeyRollout { context, options, path: &path };
         if let Some(outcome) = session_key::disable_key(&steps, &inventory).await? {
             return Ok(outcome);
         }
     }
-    let others_stay = !names.is_empty();
-    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let before = inventory.text.clone();
-    let inventory = match others_stay {
-        true => with_running_engines(context, &path, inventory, &names).await?,
-        false => inventory,
-    };
-    let inventory = if nodes.iter().all(|node| node.engine == engine) {
+    let job = Job::new(context, inventory.ensemble.clone());
+    let views = if others_stay || engine == Engine::Zkctl { job.facts().await } else { Vec::new() };
+    job.fleet.close().await;
+    let mut inventory = with_running_engines(&path, inventory, &views, &names)?;
+    let mut secret_files = SecretFiles { inventory: &path, made: Vec::new() };
+    if engine == Engine::Zkctl {
+        for carried in carry::settings(&inventory.ensemble, &views, &names) {
+            let value = secret_files.value_of(&carried, options)?;
+            let write = |file: &str, text: &str, base: &Path| {
+                carried.write((file, text, base), &inventory.ensemble, &value)
+            };
+            inventory = edited(&path, &inventory, write)?;
+            let whose = carried.node.map(|name| format!(" of {name}")).unwrap_or_default();
+            let setting = jvm_settings::listed(&[carried.setting]);
+            context
+                .note(format!("from the command line of Apache ZooKeeper, `config`{whose} gets {setting}"));
+        }
+    }
+    if nodes.iter().all(|node| node.engine == engine) {
         let verb = if names.len() == 1 { "is" } else { "are" };
         let text = format!("{} {verb} to run {} already", names.join(", "), engine.profile().title);
         context.note(text);
-        inventory
     } else {
-        edited(&path, &inventory, |file, text, base| set_engine(file, text, base, &names, engine))?
-    };
-    let is_new = inventory.text != before;
-    if engine == Engine::Zkctl && nodes.iter().any(|node| node.engine == Engine::Apache) {
-        let text = "JMX ends with Apache's servers. The admin server goes on if zoo.cfg has `admin.*` lines, the metrics for Prometheus if it names their provider";
-        context.note(text);
+        inventory = with_engine(&path, &inventory, &names, engine)?;
     }
+    let is_new = inventory.text != before;
+    report_limits(context, &nodes, engine, &views);
     let (cluster, title) = (&inventory.ensemble.name, engine.profile().title);
     let question = format!("Let {} of cluster {cluster} run {title}?", names.join(", "));
     let deployment = Deployment {
         before: is_new.then_some(before),
         question: Some(question),
-        ..Deployment::new("migrate", path, inventory)
+        ..Deployment::new("migrate", path.clone(), inventory)
     };
     converge(context, options, deployment).await
 }
 
+/// Tells what the migration of these nodes cannot take along.
+fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[NodeView]) {
+    let moving = || nodes.iter().filter(|node| node.engine != engine);
+    if engine == Engine::Apache {
+        let has_script = |node: &&Node| matches!(node.service.apache, Some(ApacheStart::Script(_)));
+        let flags = |node: &Node| node.config.keys().any(|key| jvm_settings::is_jvm_only(key));
+        if moving().filter(has_script).any(flags) {
+            context.note(format!(
+                "zkctl gives Apache ZooKeeper the JVM flags in {JVM_OPTIONS}; where anything else runs zkServer.sh, such as a boot \
+                 script, add them to its java.env"
+            ));
+        }
+        return;
+    }
+    if moving().next().is_some() {
+        let text = "JMX ends with Apache's servers. The admin server goes on if zoo.cfg has `admin.*` lines, the metrics for Prometheus if it names their provider";
+        context.note(text);
+    }
+    let is_stopped = |node: &&Node| {
+        views.iter().any(|view| view.node.name == node.name && view.is_deployed() && !view.is_running())
+    };
+    for node in moving().filter(is_stopped) {
+        context.warning(format!(
+            "{} does not run, so the flags of its JVM are not known; if it has settings of its own there, start it first",
+            node.name
+        ));
+    }
+}
+
+fn with_engine(
+    path: &Path,
+    inventory: &Inventory,
+    names: &[&str],
+    engine: Engine,
+) -> Result<Inventory, Failure> {
+    edited(path, inventory, |file, text, base| set_engine(file, text, base, names, engine))
+}
+
+/// Refuses now what would be refused only after the restarts that disable the session key.
+async fn prove_early(
+    context: &Context,
+    options: &ConvergeOptions,
+    wanted: &Inventory,
+) -> Result<(), Failure> {
+    let mut ensemble = wanted.ensemble.clone();
+    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?;
+    let job = Job::new(context, ensemble);
+    let mut views = job.facts().await;
+    migration::prove(&job, &renderer, &mut views).await;
+    job.fleet.close().await;
+    let obstacles = views.iter().flat_map(|view| {
+        let issues = view.facts.iter().flat_map(|facts| &facts.named_files);
+        issues.map(|(what, fix)| Obstacle::new(&view.node.name, what.clone(), fix))
+    });
+    Failure::refused(&refusals(obstacles, exit::PREFLIGHT)).map_or(Ok(()), Err)
+}
+
+/// The files beside an inventory that were made for carried secrets. Those that it does not name in the end are removed.
+struct SecretFiles<'a> {
+    inventory: &'a Path,
+    made: Vec<PathBuf>,
+}
+
+impl SecretFiles<'_> {
+    /// The inventory's value for a setting: the value itself, or a reference to the file that keeps a secret.
+    fn value_of(&mut self, carried: &Carried, options: &ConvergeOptions) -> Result<String, Failure> {
+        // A dry run writes neither the file nor the inventory.
+        let file =
+            carried.secret_file(self.inventory).filter(|_| !options.dry_run && !carried.setting.1.is_empty());
+        let Some(file) = file else { return Ok(carry::literal(&carried.setting.1)) };
+        let is_new = carried.save(&file).map_err(|error| {
+            let what = format!("{} could not be written: {error}", file.display());
+            Failure::new(exit::FAILED, what).state("nothing was changed")
+        })?;
+        self.made.extend(is_new.then(|| file.clone()));
+        Ok(reference(&file))
+    }
+}
+
+fn reference(file: &Path) -> String {
+    format!("file:{}", file.file_name().unwrap_or_default().to_string_lossy())
+}
+
+impl Drop for SecretFiles<'_> {
+    fn drop(&mut self) {
+        for file in &self.made {
+            let is_named = |node: &Node| node.config.values().any(|value| *value == reference(file));
+            if read(self.inventory).is_ok_and(|now| !now.ensemble.nodes.iter().any(is_named)) {
+                let _ = std::fs::remove_file(file);
+            }
+        }
+    }
+}
+
 /// The inventory with every other node set to the engine that it runs. An interrupted migration of all nodes has already
 /// written the new engine for each.
-async fn with_running_engines(
-    context: &Context,
+fn with_running_engines(
     path: &Path,
     mut inventory: Inventory,
+    views: &[NodeView],
     names: &[&str],
 ) -> Result<Inventory, Failure> {
-    let job = Job::new(context, inventory.ensemble.clone());
-    let views = job.facts().await;
-    job.fleet.close().await;
     for view in views.iter().filter(|view| view.in_inventory && !names.contains(&view.node.name.as_str())) {
         let runs = view.process().map(|process| process.engine);
         if let Some(engine) = runs.filter(|engine| *engine != view.node.engine) {
-            let name = [view.node.name.as_str()];
-            inventory =
-                edited(path, &inventory, |file, text, base| set_engine(file, text, base, &name, engine))?;
+            inventory = with_engine(path, &inventory, &[&view.node.name], engine)?;
         }
     }
     Ok(inventory)

@@ -81,6 +81,11 @@ fn says(inventory: &Inventory, key: &str, value: &str) -> bool {
     inventory.ensemble.nodes.iter().all(|node| node.config.get(key).is_some_and(|own| own == value))
 }
 
+/// Whether the inventory gives new sessions the passwords of Apache ZooKeeper, though it has a key.
+pub(super) fn is_disabled(inventory: &Inventory) -> bool {
+    says(inventory, KEY_FROM, "never")
+}
+
 /// Makes new sessions use passwords derived from the key. `new` is the inventory to deploy with it.
 pub(super) async fn enable_key(
     steps: &KeyRollout<'_>,
@@ -135,7 +140,7 @@ pub(super) async fn disable_key(
     steps: &KeyRollout<'_>,
     inventory: &Inventory,
 ) -> Result<Option<Outcome>, Failure> {
-    let is_last = says(inventory, KEY_FROM, "never");
+    let is_last = is_disabled(inventory);
     if !is_last {
         steps.context.note("sessions have passwords that Apache's servers refuse. First new sessions get others: every server restarts twice");
     }

@@ -1,0 +1,148 @@
+//! What a node needs before it changes its engine: the settings of its JVM, and proof that the other engine can start there.
+//!
+//! The proof reads the node's files over ssh, and changes nothing on the host. So it needs no agent, and runs before consent.
+
+pub(crate) mod carry;
+mod database;
+pub(crate) mod host_files;
+pub(crate) mod named_files;
+
+use crate::agent::configuration;
+use crate::agent::protocol::{NodeFacts, NodeSpec};
+use crate::engine::{Engine, INCOMPLETE};
+use crate::event::Event;
+use crate::facts::NodeView;
+use crate::inventory::{Node, secrets};
+use crate::job::Job;
+use crate::render::Renderer;
+use crate::transport::Target;
+use host_files::HostFiles;
+use zkctl_proto::config::{ServerConfig, without};
+
+/// A problem, and its fix.
+pub(crate) type Issue = (String, String);
+
+/// Examines every node that is about to change its engine, and adds to its facts what would keep the new server from starting.
+/// The planner refuses such a node.
+pub(crate) async fn prove(job: &Job<'_>, renderer: &Renderer, views: &mut [NodeView]) {
+    for view in views.iter_mut().filter(|view| changes_engine(view)) {
+        let Some(config) = future_config(job, renderer, view) else { continue };
+        let (node, title) = (view.node.name.clone(), view.node.engine.profile().title);
+        let text = format!("checking that {title} can start there");
+        job.context.reporter.report(&Event::Working { node: node.clone(), text });
+        let mut issues = of_settings(&view.node, &config);
+        match of_files(job, view, &config).await {
+            Ok(found) => issues.extend(found),
+            Err(why) => {
+                issues.push((format!("its files could not be read: {why}"), "run the command again".into()))
+            }
+        }
+        issues.extend(database::issue(job, view, &config).await);
+        job.context.reporter.report(&Event::Done { node, text: String::new() });
+        if let Ok(facts) = &mut view.facts {
+            facts.named_files.extend(issues);
+        }
+    }
+}
+
+/// Whether the node's server is, or last was, of another engine than the inventory names.
+fn changes_engine(view: &NodeView) -> bool {
+    let present = |facts: &NodeFacts| {
+        let deployed = || Some(NodeSpec::from_node_file(facts.node_file.as_deref()?)?.engine);
+        let adopted = || (view.node.paths.zoo_cfg.is_some() && facts.has_data).then_some(Engine::Apache);
+        facts.process.as_ref().map(|process| process.engine).or_else(deployed).or_else(adopted)
+    };
+    view.in_inventory && view.facts.as_ref().ok().and_then(present).is_some_and(|now| now != view.node.engine)
+}
+
+/// The settings of the new server. Passwords that the inventory leaves out stay in a zoo.cfg that zkctl did not write.
+fn future_config(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<ServerConfig> {
+    let rendered = renderer.render(&job.ensemble, &view.node, &job.ensemble.members()).ok()?;
+    let kept = view.zoo_cfg().filter(|_| view.node.paths.zoo_cfg.is_some()).unwrap_or_default();
+    let kept = without(kept, |key| !secrets::is_secret(key) || key.starts_with("zkctl."));
+    configuration(Some(&format!("{kept}\n{}", rendered.zoo_cfg)))
+}
+
+/// Settings that zkctl's server takes and Apache ZooKeeper does not. Rendering finds those of the other direction.
+fn of_settings(node: &Node, config: &ServerConfig) -> Vec<Issue> {
+    let mut out = Vec::new();
+    if node.engine.profile().reads_zkctl_settings {
+        return out;
+    }
+    let has_netty = node.config.get("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
+    if (config.secure_client.is_some() || config.tls.client_port_accepts) && !has_netty {
+        out.push((
+            "clients may use TLS, which Apache ZooKeeper offers only with Netty".into(),
+            "add `serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory` below `config:`"
+                .into(),
+        ));
+    }
+    if let Some(value) =
+        node.config.get("autopurge.purgeInterval").filter(|n| n.trim().parse::<i32>().is_err())
+    {
+        out.push((
+            format!(
+                "autopurge.purgeInterval is `{value}`, and Apache ZooKeeper up to 3.9 takes no unit there"
+            ),
+            "write a number of hours".into(),
+        ));
+    }
+    out
+}
+
+/// Problems with the files that the settings name, and marks of an incomplete database. Fails if the host does not answer.
+async fn of_files(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Result<Vec<Issue>, String> {
+    let node = &view.node;
+    let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
+    let mut out = Vec::new();
+    // A missing file has been reported already.
+    if view.facts.as_ref().is_ok_and(|facts| facts.named_files.is_empty()) {
+        // Certificates of the `tls` section are checked, and if necessary issued, where they are deployed.
+        let is_pending = job.ensemble.tls.is_some()
+            && (node.engine.profile().reads_zkctl_settings
+                || files.read(&node.paths.certificate()).await?.is_err());
+        if !is_pending {
+            out.extend(named_files::of_stores(&mut files, node.engine, config, &node.address).await?);
+        }
+        out.extend(named_files::of_jaas(&mut files, node.engine, config, node.needs_archive()).await?);
+    }
+    for mark in INCOMPLETE.iter().filter(|_| !node.engine.profile().reads_zkctl_settings) {
+        let path = format!("{}/version-2/{mark}", node.paths.data);
+        if files.read(&path).await?.is_ok() {
+            let what = format!(
+                "{path} says that its database is incomplete, and Apache ZooKeeper would vote with it"
+            );
+            out.push((what, "let zkctl's server run until it serves, then try again".into()));
+        }
+    }
+    Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn settings_that_apache_does_not_start_with_are_named() {
+        let tls = "secureClientPort: 2281, ssl.keyStore.location: /k.pem, ssl.trustStore.location: /t.pem";
+        for (config, expected) in [
+            ("autopurge.purgeInterval: 2", ""),
+            ("autopurge.purgeInterval: 30m", "takes no unit"),
+            (tls, "only with Netty"),
+            (&format!("{tls}, serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory"), ""),
+        ] {
+            let text = format!(
+                "cluster: c\nengine: apache\napache: {{ archive: a.tar.gz }}\nconfig: {{ {config} }}\n\
+                 nodes: [{{ name: a, id: 1, host: h }}]\n"
+            );
+            let (ensemble, _) = crate::inventory::parse("f", &text, Path::new("/")).unwrap();
+            let node = &ensemble.nodes[0];
+            let files = Renderer::new(None).unwrap().render(&ensemble, node, &ensemble.members()).unwrap();
+            let issues = of_settings(node, &configuration(Some(&files.zoo_cfg)).unwrap());
+            assert_eq!(issues.len(), usize::from(!expected.is_empty()), "{config}: {issues:?}");
+            assert!(issues.iter().all(|(what, _)| what.contains(expected)), "{issues:?}");
+        }
+    }
+}

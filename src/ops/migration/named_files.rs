@@ -1,0 +1,166 @@
+//! Checks the contents of a node's key stores and JAAS file for the engine that is to read them.
+
+use super::Issue;
+use super::host_files::HostFiles;
+use crate::clock::unix_seconds;
+use crate::engine::Engine;
+use zkctl_proto::config::{Jaas, ServerConfig, StoreKind, TlsSettings, text_of};
+use zkctl_proto::time::rfc3339;
+use zkctl_security::{ReadFile, Secrets, certificates, member_name_problem};
+
+/// Why an engine could not use the stores of a server that its peers reach at `address`.
+pub(crate) async fn of_stores(
+    files: &mut HostFiles<'_>,
+    engine: Engine,
+    config: &ServerConfig,
+    address: &str,
+) -> Result<Vec<Issue>, String> {
+    let tls = &config.tls;
+    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
+    let mut out = Vec::new();
+    for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
+        if is_used {
+            out.extend(files.with(|read| of_store(engine, settings, read).err()).await?);
+        }
+    }
+    out.dedup();
+    if engine.profile().reads_zkctl_settings && tls.accepts_servers() {
+        let own = files.with(|read| certificates(&tls.servers, read)).await?;
+        let problem = own.ok().and_then(|(pem, _)| member_name_problem(tls, &pem, &[address.to_owned()]));
+        out.extend(problem.map(|what| (what, String::new())));
+    }
+    Ok(out)
+}
+
+fn of_store(engine: Engine, settings: &TlsSettings, read: ReadFile<'_>) -> Result<(), Issue> {
+    let (store, title) = (&settings.key_store, engine.profile().title);
+    let unusable = |why| (format!("{title} could not use its certificates: {why}"), String::new());
+    let secrets = Secrets::load(settings, read).map_err(unusable)?;
+    if let Some(valid) = secrets.valid.filter(|valid| valid.end <= unix_seconds()) {
+        let what = format!("the certificate in {} expired at {}", store.location, rfc3339(valid.end));
+        return Err((what, "renew it first".into()));
+    }
+    if engine.profile().runs_on_jvm && store.kind() == Some(StoreKind::Pem) {
+        let pem = text_of(read(&store.location).map_err(unusable)?);
+        if ["BEGIN RSA PRIVATE KEY", "BEGIN EC PRIVATE KEY"].iter().any(|label| pem.contains(label)) {
+            let what = format!(
+                "the key in {} is not in PKCS #8 format, the only one that {title} reads",
+                store.location
+            );
+            return Err((what, "convert it with `openssl pkcs8 -topk8 -nocrypt`".into()));
+        }
+    }
+    Ok(())
+}
+
+/// Why an engine could not use the JAAS file. `has_only_own_jars`: an Apache ZooKeeper has only the classes of its archive.
+pub(crate) async fn of_jaas(
+    files: &mut HostFiles<'_>,
+    engine: Engine,
+    config: &ServerConfig,
+    has_only_own_jars: bool,
+) -> Result<Option<Issue>, String> {
+    let Some(file) = &config.logins.jaas_file else { return Ok(None) };
+    let checked = files.read(file).await?.and_then(|bytes| match engine.profile().runs_on_jvm {
+        true => for_java(file, bytes, config, has_only_own_jars),
+        false => for_zkctl(file, &text_of(bytes), config),
+    });
+    let title = engine.profile().title;
+    Ok(checked.err().map(|why| (format!("{title} could not use its JAAS file: {why}"), String::new())))
+}
+
+/// The sections of the JAAS file that a server reads, each with whether it must exist.
+fn sections(config: &ServerConfig) -> Vec<(&str, bool)> {
+    let (logins, peers) = (&config.logins, &config.logins.peers);
+    let is_required = logins.jaas_section.is_some() || logins.schemes.iter().any(|scheme| scheme == "sasl");
+    let mut out = vec![(logins.jaas_section.as_deref().unwrap_or("Server"), is_required)];
+    if peers.enabled {
+        out.push((peers.users_section.as_deref().unwrap_or("QuorumServer"), true));
+        out.push((peers.own_section.as_deref().unwrap_or("QuorumLearner"), peers.logs_in));
+    }
+    out
+}
+
+fn for_zkctl(file: &str, text: &str, config: &ServerConfig) -> Result<(), String> {
+    let jaas = Jaas::parse(file, text).map_err(|problem| problem.to_string())?;
+    for (name, is_required) in sections(config) {
+        if jaas.section(name).map_err(|problem| problem.to_string())?.is_none() && is_required {
+            return Err(format!("{file} has no section {name}; add it"));
+        }
+    }
+    Ok(())
+}
+
+/// Finds what zkctl's server reads and Java does not.
+fn for_java(
+    file: &str,
+    bytes: Vec<u8>,
+    config: &ServerConfig,
+    has_only_own_jars: bool,
+) -> Result<(), String> {
+    let marks: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    if marks.iter().any(|mark| bytes.starts_with(mark)) {
+        return Err(format!("{file} begins with a byte order mark; save it as UTF-8 without one"));
+    }
+    let text = text_of(bytes);
+    let needs_kafka = |(name, _): &(&str, bool)| {
+        let mut entries = text.split('}').filter_map(|entry| entry.split_once('{'));
+        entries.any(|(head, body)| {
+            head.split([' ', '\t', '\r', '\n', ';']).rfind(|word| !word.is_empty()) == Some(name)
+                && body.contains("org.apache.kafka.")
+        })
+    };
+    match sections(config).into_iter().find(needs_kafka).filter(|_| has_only_own_jars) {
+        Some((name, _)) => Err(format!(
+            "section {name} of {file} names a class of Kafka, which is not in the archive; name \
+             org.apache.zookeeper.server.auth.DigestLoginModule instead"
+        )),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::configuration;
+    use crate::certificates::authority::{Authority, Holder};
+    use zkctl_proto::config::Store;
+
+    #[test]
+    fn jaas_files_that_only_one_engine_reads_are_named() {
+        let config = |more: &str| configuration(Some(&format!("dataDir=/d\nclientPort=1\n{more}"))).unwrap();
+        let file =
+            |section: &str, module: &str| format!("{section} {{ {module} required user_bob=\"tulip\"; }};\n");
+        let good = file("Server", "org.apache.zookeeper.server.auth.DigestLoginModule");
+        let kafka = |section| file(section, "org.apache.kafka.common.security.plain.PlainLoginModule");
+        assert_eq!(for_zkctl("f", &good, &config("")), Ok(()));
+        assert!(
+            for_zkctl("f", &good, &config("sasl.serverconfig=Zk")).unwrap_err().contains("no section Zk")
+        );
+        let kerberos = file("Server", "com.sun.security.auth.module.Krb5LoginModule");
+        assert!(for_zkctl("f", &kerberos, &config("")).unwrap_err().contains("Kerberos"));
+        for (text, is_archive, expected) in [
+            (kafka("KafkaServer") + &good, true, None),
+            (kafka("Server"), false, None),
+            (kafka("Server"), true, Some("a class of Kafka")),
+            (format!("\u{feff}{good}"), false, Some("byte order mark")),
+        ] {
+            let found = for_java("f", text.clone().into_bytes(), &config(""), is_archive).err();
+            assert_eq!(found.is_some(), expected.is_some(), "{text}: {found:?}");
+            assert!(found.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
+        }
+    }
+
+    #[test]
+    fn expired_and_broken_stores_are_named() {
+        let now = unix_seconds();
+        let (authority, _) = Authority::create("c", now).unwrap();
+        let issued = |at| authority.issue(Holder::Server("a", &["h".into()]), at).unwrap();
+        let key_store = Store { location: "/k.pem".into(), ..Store::default() };
+        let settings = TlsSettings { key_store, ..TlsSettings::default() };
+        let check = |pem: String| of_store(Engine::Zkctl, &settings, &|_| Ok(pem.clone().into_bytes()));
+        assert_eq!(check(issued(now)), Ok(()));
+        assert!(check(issued(now - 400 * 86_400)).unwrap_err().0.contains("/k.pem expired at"));
+        assert!(check(authority.certificate().into()).unwrap_err().0.contains("holds no private key"));
+    }
+}
