@@ -65,6 +65,19 @@ fn an_apache_ensemble_is_imported_from_one_host() {
     let text = world.read("inventories/mixed.yaml");
     assert!(text.contains("{ name: zk2, id: 2, host: 192.168.10.127, engine: zkctl }"), "{text}");
     done.says("would change nothing either");
+    names_a_shared_certificate(&world);
+}
+
+/// Gives zk3 a certificate that names no host. Its server need not restart: the files are read.
+fn names_a_shared_certificate(world: &SshHosts) {
+    let script = r#"cd /data/server/zk3/conf && printf '# caf\351\n' >>zoo.cfg
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=shared -keyout key.pem -out ca.pem 2>&1
+cat ca.pem >>key.pem
+printf 'portUnification=true\nssl.quorum.keyStore.location=%s/key.pem\nssl.quorum.trustStore.location=%s/ca.pem\n' "$PWD" "$PWD" >>zoo.cfg"#;
+    world.on("zk3", script);
+    let setting = "set ssl.quorum.hostnameVerification=false";
+    world.zkctl("import 192.168.10.126 -i inventories/shared.yaml").expect(0).says("CN=shared").says(setting);
+    world.zkctl("migrate --to zkctl zk3 -i inventories/shared.yaml --yes").expect(8).says(setting);
 }
 
 #[test]
@@ -86,6 +99,18 @@ fn what_zkctl_has_deployed_is_imported_as_it_was() {
         .says("it exists, and says something else");
     assert_eq!(world.read("inventories/lost.yaml"), "cluster: mine\n");
     world.zkctl("stop --yes").expect(0);
+    // While no server runs, TLS is enabled in one step.
+    let plain = world.read("inventories/prod.yaml");
+    for (name, tls) in [("auto", "tls: auto\n"), ("required", "tls: { clients: required }\n")] {
+        world.write("inventories/prod.yaml", &format!("{plain}\n{tls}"));
+        world.zkctl("deploy inventories/prod.yaml --yes").expect(0);
+        let file = format!("inventories/{name}.yaml");
+        world.zkctl(&format!("import 192.168.10.127 --user root -i {file}")).expect(0);
+        let text = world.read(&file);
+        assert!(text.contains(tls) && !text.contains("ssl"), "{text}");
+        world.zkctl(&format!("deploy {file} --dry-run --exit-code")).expect(0).says("nothing to change");
+        world.zkctl("stop --yes").expect(0);
+    }
     world
         .zkctl("import 192.168.10.127")
         .expect(1)

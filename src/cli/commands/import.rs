@@ -121,11 +121,13 @@ fn nodes(members: &[Found]) -> String {
                 let mode = match &server.answer {
                     Answer::Serving(srvr) => srvr.mode.to_string(),
                     Answer::NotServing => "no leader".into(),
+                    _ if server.config.client.is_none() => "only TLS".into(),
                     _ => "no answer".into(),
                 };
                 let engine = if server.process.is_apache() { "Apache " } else { "" };
                 let version = version(server).map_or("?".into(), |version| format!("{engine}{version}"));
-                let port = server.config.client.as_ref().map_or("-".into(), |client| client.port.to_string());
+                let client = server.config.client.as_ref().or(server.config.secure_client.as_ref());
+                let port = client.map_or("-".into(), |client| client.port.to_string());
                 [name, id, host, mode, version, port, server.zoo_cfg.clone()]
             }
         };

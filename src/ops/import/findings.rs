@@ -8,6 +8,7 @@ use super::{Imported, Server, member_lines, most_frequent};
 use crate::agent::Srvr;
 use crate::agent::protocol::Answer;
 use crate::engine::Engine;
+use crate::jvm_settings;
 use zkctl_proto::config::{DEFAULTS, Problem};
 
 /// The severity of a finding, most severe first.
@@ -31,7 +32,7 @@ pub struct Finding {
 
 use Weight::{Advice, Danger};
 
-type Issue = (Weight, String, String);
+pub(super) type Issue = (Weight, String, String);
 
 /// An open-file limit below this is reported: each client needs a descriptor.
 const FILES_MIN: u64 = 10_000;
@@ -46,6 +47,11 @@ const CLOCK_SKEW_S: u64 = 2;
 
 /// All findings, merged across nodes, most severe first.
 pub fn findings(imported: &Imported) -> Vec<Finding> {
+    findings_with(imported, Vec::new())
+}
+
+/// Like `findings`, with further ones about the named nodes.
+pub(super) fn findings_with(imported: &Imported, more: Vec<(String, Issue)>) -> Vec<Finding> {
     let mut out: Vec<Finding> = Vec::new();
     let mut add = |node: Option<&str>, (weight, what, fix): Issue| {
         let nodes: Vec<String> = node.map(str::to_owned).into_iter().collect();
@@ -61,6 +67,7 @@ pub fn findings(imported: &Imported) -> Vec<Finding> {
     for (node, found) in unequal(imported) {
         add(Some(node), found);
     }
+    more.into_iter().for_each(|(node, found)| add(Some(&node), found));
     of_all(imported).into_iter().for_each(|one| add(None, one));
     out.sort_by_key(|finding| finding.weight);
     out
@@ -95,11 +102,20 @@ fn of_settings(server: &Server) -> Vec<Issue> {
         out.push(found(Advice, "everybody may use every four-letter word (4lw.commands.whitelist=*)", fix));
     }
     let defines = super::defines(&server.process);
-    let hidden = defines.iter().filter(|(key, _)| !server.settings.contains_key(key));
-    let hidden: Vec<&str> = hidden.map(|(key, _)| key.as_str()).collect();
-    if !hidden.is_empty() {
-        let what = format!("settings are on the JVM's command line only: {}", hidden.join(", "));
-        out.push(found(Advice, what, "write them into `config:` in the inventory, where they can be seen"));
+    let ignored = server.settings.iter().filter(|(key, _)| server.ignores(key));
+    for (key, _) in ignored.filter(|(key, value)| !jvm_settings::has(&defines, key, value)) {
+        let what = format!(
+            "{key} in zoo.cfg has no effect: Apache ZooKeeper reads it only from the JVM's command line"
+        );
+        out.push(found(
+            Advice,
+            what,
+            "to use that value, write it below `config:` in the inventory, then `zkctl deploy`",
+        ));
+    }
+    for what in server.hidden().unsupported {
+        let fix = "zkctl can operate this server, and `zkctl migrate` refuses to replace it";
+        out.push(found(Advice, format!("the server was started with {what}"), fix));
     }
     out
 }
@@ -154,7 +170,8 @@ fn of_process(server: &Server) -> Vec<Issue> {
     }
     if server.answer == Answer::NotServing {
         out.push(found(Danger, "the server runs and has no leader", "`zkctl status` says more"));
-    } else if !matches!(server.answer, Answer::Serving(_)) {
+    } else if !matches!(server.answer, Answer::Serving(_)) && server.config.client.is_some() {
+        // A port that requires TLS is not asked.
         let what =
             format!("nothing answers on port {}, where clients should connect", super::client_port(server));
         out.push(found(Danger, what, "compare clientPort with what your clients use; its log may say more"));
@@ -286,6 +303,7 @@ mod tests {
             ("forceSync=no\n", Danger, "b", "before they are on disk"),
             ("4lw.commands.whitelist=*\n", Advice, "b", "every four-letter word"),
             ("4lw.commands.whitelist=stat, rouk\n", Advice, "b", "`rouk` is no four-letter word"),
+            ("jute.maxbuffer=9\n", Advice, "b", "jute.maxbuffer in zoo.cfg has no effect"),
             ("syncLimit=9\n", Advice, "b", "syncLimit=9; most have tickTime=2000, initLimit=10, syncLimit=5"),
             ("server.3=10.0.0.8:2182:2183\n", Danger, "b", "3=10.0.0.8:participant; most have 1=10.0.0.1"),
             ("server.1=localhost:2182:2183\n", Advice, "b", "`localhost` is this machine only"),

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::inventory::{Engine, normal};
+use crate::jvm_settings::{JVM_WORDS, misread};
 use crate::transport::Command;
 use zkctl_proto::config::text_of;
 
@@ -34,7 +35,7 @@ for file in $(grep -lazE '^org[.]apache[.]zookeeper[.]server[.].*Main$|^serv[e]$
   stat=$(sed 's/.*) //' "$at/stat" 2>/dev/null) || continue
   found=yes
   echo "process $pid"
-  text command "$file"
+  echo "command $(jvm_words "$pid")"
   echo "user $(stat -c %U "$at")"
   cwd=$(readlink "$at/cwd") && echo "cwd $cwd"
   echo "started $((boot + $(echo "$stat" | cut -d ' ' -f 20) / 100))"
@@ -98,7 +99,7 @@ echo end
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Process {
     pub pid: i32,
-    /// Binary and arguments.
+    /// Binary and arguments, and then the variables of its environment that hold JVM options.
     pub command: Vec<String>,
     pub user: String,
     /// The working directory; empty if the ssh user may not read it.
@@ -185,7 +186,7 @@ pub struct Wanted {
 
 /// Asks which servers run on a host.
 pub fn servers() -> Command {
-    Command::script(SERVERS, [""; 0]).timeout(ASK)
+    Command::script(&format!("{JVM_WORDS}{SERVERS}"), [""; 0]).timeout(ASK)
 }
 
 /// Asks for the files of servers.
@@ -207,6 +208,16 @@ pub fn files(wanted: &[Wanted]) -> Command {
 
 fn decoded(value: &str) -> Option<String> {
     BASE64.decode(value).ok().map(text_of)
+}
+
+/// The text of an Apache server's zoo.cfg, with the paths of its data as it has read them: as Latin-1, even if they are UTF-8.
+fn with_paths_of_java(bytes: Vec<u8>) -> String {
+    let is_utf8 = std::str::from_utf8(&bytes).is_ok();
+    let is_path = |line: &str| {
+        ["dataDir", "dataLogDir", "dynamicConfigFile"].iter().any(|key| line.trim_start().starts_with(key))
+    };
+    let read = |line: &str| if is_utf8 && is_path(line) { misread(line) } else { line.to_owned() };
+    text_of(bytes).split_inclusive('\n').map(read).collect()
 }
 
 /// Splits each output line into its first word and the rest. `None` if the `end` line is missing.
@@ -295,6 +306,7 @@ impl Process {
                 self.user_unit = word == "user_unit";
             }
             "systemd" => self.systemd = true,
+            "zoo_cfg" if self.is_apache() => self.zoo_cfg = BASE64.decode(value).ok().map(with_paths_of_java),
             "zoo_cfg" => self.zoo_cfg = decoded(value),
             "changed" => self.changed = value.parse().unwrap_or(0),
             _ => {}
@@ -440,6 +452,14 @@ pub(super) mod tests {
         let expected =
             ["/opt/zk/bin/zkServer.sh", "/etc/bin/zkServer.sh", "/usr/share/zookeeper/bin/zkServer.sh"];
         assert_eq!(process.scripts(), expected);
+    }
+
+    #[test]
+    fn the_paths_of_an_apache_server_are_those_that_java_has_read() {
+        let zoo_cfg = "# donn\u{e9}es\ndataDir=/donn\u{e9}es\n";
+        let read = |command: &str| process(command, zoo_cfg).zoo_cfg.unwrap();
+        assert_eq!(read(&format!("java {MAIN} zoo.cfg")), "# donn\u{e9}es\ndataDir=/donn\u{c3}\u{a9}es\n");
+        assert_eq!(read("zkctl serve zoo.cfg"), zoo_cfg);
     }
 
     #[test]

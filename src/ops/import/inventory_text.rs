@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Found, Imported, Server, client_port};
+use crate::inventory::tls::own_authority;
 use crate::inventory::{ApacheStart, quoted, secrets};
+use crate::jvm_settings;
+use crate::migration::carry::literal;
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
 use zkctl_proto::ids::Sid;
 
@@ -36,6 +39,17 @@ struct Node<'a> {
 
 /// Writes the inventory. `file` is the path under which it will be saved.
 pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> String {
+    text_with(imported, cluster, file, login, false)
+}
+
+/// Like `text`. `has_own_authority`: zkctl has issued the certificates of all servers.
+pub(super) fn text_with(
+    imported: &Imported,
+    cluster: &str,
+    file: &str,
+    login: &Login,
+    has_own_authority: bool,
+) -> String {
     let mut nodes: Vec<Node<'_>> = imported.members.iter().map(Node::of).collect();
     let is_apache = imported.servers().any(|(_, server)| server.process.is_apache());
     let mut out = format!(
@@ -52,6 +66,13 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
         out.push_str("# `super:PASSWORD` (DigestAuthenticationProvider.superDigest has the digest of it):\n");
         out.push_str("# reconfig_auth: file:super.auth\n");
     }
+    if let Some(tls) = has_own_authority.then(|| take_tls(&mut nodes)).flatten() {
+        let place = own_authority(cluster).replace("file:", "");
+        out.push_str(&format!(
+            "# To issue and renew certificates, zkctl needs the CA key: copy {place} beside this file.\n"
+        ));
+        line(&mut out, 0, &format!("tls: {tls}"), "");
+    }
     section(&mut out, "", "ssh", &ssh(imported, login));
     for (key, part) in [("service", Part::Service), ("paths", Part::Paths), ("defaults", Part::Ports)] {
         section(&mut out, "", key, &shared(&mut nodes, part));
@@ -65,9 +86,43 @@ pub fn text(imported: &Imported, cluster: &str, file: &str, login: &Login) -> St
     out
 }
 
+/// Removes the lines that a `tls` section stands for from the nodes' settings, and returns that section's value. `None` if some
+/// server has other lines, as it does while TLS is being enabled.
+fn take_tls(nodes: &mut [Node<'_>]) -> Option<&'static str> {
+    let is_required =
+        nodes.iter().flat_map(|node| &node.found.server).all(|server| server.config.client.is_none());
+    let mut rest = Vec::new();
+    for node in nodes.iter() {
+        let mut config = node.config.clone();
+        if let Ok(server) = &node.found.server {
+            let file = |name: &str| Some(format!("{}/conf/tls/{name}.pem", server.own_dir()?));
+            let when = |is_there: bool, value: String| is_there.then_some(value);
+            for (key, expected) in [
+                ("ssl.keyStore.location", file("node")),
+                ("ssl.quorum.keyStore.location", file("node")),
+                ("ssl.trustStore.location", file("ca")),
+                ("ssl.quorum.trustStore.location", file("ca")),
+                ("sslQuorum", Some("true".into())),
+                ("portUnification", None),
+                ("client.portUnification", when(!is_required, "true".into())),
+                ("secureClientPort", when(is_required, client_port(server).to_string())),
+            ] {
+                (config.remove(key) == expected).then_some(())?;
+            }
+            let optional = (!is_required).then_some(&("ssl.clientAuth", "want"));
+            let implied = || server.process.engine().profile().tls_settings.iter().chain(optional);
+            config.retain(|key, value| !implied().any(|line| *line == (key.as_str(), value.as_str())));
+        }
+        rest.push(config);
+    }
+    nodes.iter_mut().zip(rest).for_each(|(node, config)| node.config = config);
+    Some(if is_required { "{ clients: required }" } else { "auto" })
+}
+
 /// Whether a reconfig must be requested by an authenticated client.
 fn needs_reconfig_auth(server: &Server) -> bool {
-    let says = |key: &str, value: &str| server.settings.get(key).is_some_and(|found| found.trim() == value);
+    let settings = in_effect(server);
+    let says = |key: &str, value: &str| settings.get(key).is_some_and(|found| found.trim() == value);
     !server.process.engine().profile().takes_admin_commands
         && says("reconfigEnabled", "true")
         && !says("skipACL", "yes")
@@ -85,7 +140,7 @@ fn ssh(imported: &Imported, login: &Login) -> Map {
 
 /// Whether the inventory holds secrets, so that only its owner may read the file.
 pub fn has_secrets(imported: &Imported) -> bool {
-    imported.servers().any(|(_, server)| server.settings.keys().any(|key| secrets::is_secret(key)))
+    imported.servers().any(|(_, server)| in_effect(server).keys().any(|key| secrets::is_secret(key)))
 }
 
 fn line(out: &mut String, depth: usize, text: &str, comment: &str) {
@@ -106,7 +161,7 @@ fn section(out: &mut String, comment: &str, name: &str, values: &Map) {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/{}-_.".contains(c);
         let is_path = value.starts_with('/') && value.chars().all(is_plain);
         let text = if is_path { value.clone() } else { scalar(value) };
-        line(out, 1, &format!("{key}: {text}"), remark(key, value));
+        line(out, 1, &format!("{}: {text}", key_text(key)), remark(key, value));
     }
 }
 
@@ -128,11 +183,30 @@ fn remark(key: &str, value: &str) -> &'static str {
 /// A value as a YAML scalar that parses back to the same text.
 fn scalar(value: &str) -> String {
     let is_number = value.len() < 18 && value.parse::<u64>().is_ok_and(|number| number.to_string() == value);
-    if is_number || ["true", "false"].contains(&value) { value.to_owned() } else { quoted(value) }
+    if is_number || ["true", "false"].contains(&value) {
+        return value.to_owned();
+    }
+    // YAML forbids some characters and takes others for line ends, and invisible ones are lost when the file is edited.
+    let escaped = |c: char| match c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric() {
+        true => c.to_string(),
+        false => format!("\\U{:08x}", u32::from(c)),
+    };
+    quoted(value).chars().map(escaped).collect()
+}
+
+/// A key of a mapping, in quotes if YAML needs them.
+fn key_text(key: &str) -> String {
+    let is_word = key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    if is_word && key.contains('.') && key.ends_with(char::is_alphabetic) {
+        key.to_owned()
+    } else {
+        scalar(key)
+    }
 }
 
 fn map(values: &Map) -> String {
-    let values: Vec<String> = values.iter().map(|(key, value)| format!("{key}: {}", scalar(value))).collect();
+    let values: Vec<String> =
+        values.iter().map(|(key, value)| format!("{}: {}", key_text(key), scalar(value))).collect();
     format!("{{ {} }}", values.join(", "))
 }
 
@@ -245,7 +319,7 @@ impl<'a> Node<'a> {
             if is_mixed && !server.process.is_apache() {
                 words.push(("engine", "zkctl".into()));
             }
-            let bind = server.config.client.as_ref().and_then(|client| client.address.as_deref());
+            let bind = server.client().and_then(|client| client.address.as_deref());
             words.extend(bind.map(|bind| ("bind", quoted(bind))));
             let joined = server.config.zkctl.joined.get(&member.sid);
             words.extend(joined.map(|joined| ("joined", joined.to_string())));
@@ -274,7 +348,7 @@ impl<'a> Node<'a> {
 
 /// The node's `paths`, without those that are `deploy`'s defaults.
 fn paths(name: &str, server: &Server) -> Map {
-    let own = server.process.own_dir();
+    let own = server.own_dir();
     let base = own.map_or(Some(BASE), |dir| dir.strip_suffix(name)?.strip_suffix('/'));
     let mut out = Map::new();
     match (base, own) {
@@ -329,6 +403,13 @@ fn service(server: &Server) -> Map {
     out
 }
 
+/// The settings that a server runs with: the lines of zoo.cfg that it reads, and those of its command line.
+fn in_effect(server: &Server) -> Map {
+    let lines = server.settings.iter().filter(|(key, _)| !server.ignores(key));
+    let lines = lines.map(|(key, value)| (key.clone(), jvm_settings::plain(key, value).to_owned()));
+    lines.chain(server.hidden().portable).collect()
+}
+
 /// The node's `config`. Settings for which an inventory has other defaults than ZooKeeper are always written.
 fn config(server: &Server, sid: Sid) -> Map {
     let own_words =
@@ -336,8 +417,11 @@ fn config(server: &Server, sid: Sid) -> Map {
     let is_own_word = |key: &str| {
         own_words.contains(&key) || key.starts_with("server.") || key.starts_with("zkctl.joined.")
     };
-    let mut out: Map = server.settings.clone();
-    out.retain(|key, _| !is_own_word(key));
+    let mut out = in_effect(server);
+    // Without another client port, this address is the node's `bind`.
+    let is_bind = |key: &str| key == "secureClientPortAddress" && server.config.client.is_none();
+    out.retain(|key, _| !is_own_word(key) && !is_bind(key));
+    out.values_mut().for_each(|value| *value = literal(value));
     let mut defaults = vec![
         ("tickTime", DEFAULTS.tick_ms.to_string()),
         ("autopurge.purgeInterval", "0".into()),
@@ -446,6 +530,64 @@ nodes:
         parse("f", &with.replace("# reconfig_auth", "reconfig_auth"), Path::new("/")).unwrap();
         assert!(!text("").contains("reconfig_auth"));
         assert!(!text("reconfigEnabled=true\nskipACL=yes\n").contains("reconfig_auth"));
+    }
+
+    #[test]
+    fn values_read_back_as_the_same_text() {
+        let values = [
+            "4711e2",
+            "1.50",
+            "0x1F",
+            "007",
+            "+49",
+            "True",
+            "no",
+            "~",
+            "null",
+            "a: b #c",
+            "*",
+            "[x]",
+            "{name}",
+            "/a,b",
+            "\"it's\"",
+            "a\u{a0}b\u{85}c\u{7f}\u{2028}d",
+            "donn\u{e9}es",
+            "file:/x",
+            "env:HOME",
+            "cmd:echo it's",
+        ];
+        let keys: Vec<String> =
+            (0..values.len()).map(|i| format!("k{i}")).chain(["1.50".into(), "a,b".into()]).collect();
+        let settings: Map =
+            keys.into_iter().zip(values.iter().cycle().map(|value| (*value).to_owned())).collect();
+        // With another server that lacks them, they are written in flow style.
+        for others in [vec![], vec![host(2, "y", vec![apache(2, THREE)])]] {
+            let mut server = apache(1, THREE);
+            server.settings.extend(settings.clone());
+            let asked: Vec<Asked> = [host(1, "x", vec![server])].into_iter().chain(others).collect();
+            let text = written(&asked, &Login::default());
+            let (mut ensemble, _) =
+                parse("f", &text, Path::new("/")).unwrap_or_else(|e| panic!("{e:?}\n{text}"));
+            secrets::look_up(&mut ensemble).unwrap();
+            for (key, value) in &settings {
+                assert_eq!(ensemble.nodes[0].config.get(key), Some(value), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_inventory_has_the_settings_that_are_in_effect() {
+        let mut server =
+            apache(1, &format!("{THREE}jute.maxbuffer=5\nreadonlymode.enabled=true\nsnapCount=7\n"));
+        let flags =
+            "-Djute.maxbuffer=4194304 -Dzookeeper.snapCount=8 -Dzookeeper.4lw.commands.whitelist=mntr";
+        server.process.command.splice(1..1, flags.split(' ').map(str::to_owned));
+        let config = config(&server, Sid(1));
+        let keys = ["jute.maxbuffer", "readonlymode.enabled", "snapCount", "4lw.commands.whitelist"];
+        assert_eq!(
+            keys.map(|key| config.get(key).map(String::as_str)),
+            [Some("4194304"), None, Some("7"), Some("mntr")]
+        );
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! unchanged.
 
 mod findings;
+mod host_checks;
 mod host_scripts;
 mod inventory_text;
 mod run;
@@ -19,8 +20,8 @@ use super::agent::srvr_answer;
 use super::facts::{ClusterFile, Contact};
 use super::jvm_settings;
 use zkctl_proto::config::{
-    Draft, DynamicFile, Member, MemberList, MyId, PeerAddress, Problem, Properties, Role, ServerConfig,
-    is_loopback,
+    ClientAddress, Draft, DynamicFile, Entry, Member, MemberList, MyId, PeerAddress, Problem, Properties,
+    Role, ServerConfig, is_loopback,
 };
 use zkctl_proto::ids::Sid;
 
@@ -44,6 +45,23 @@ fn defines(process: &Process) -> Vec<(String, String)> {
     jvm_settings::of_command(process.command.iter().map(String::as_str))
 }
 
+/// A zoo.cfg with the lines that its server does not read made into comments.
+fn effective(process: &Process, zoo_cfg: &str) -> String {
+    let entries = Properties::parse("", zoo_cfg).unwrap_or_default().entries;
+    let is_ignored = |entry: &&Entry| process.is_apache() && jvm_settings::is_jvm_only(&entry.key);
+    let ignored: BTreeSet<usize> = entries.iter().filter(is_ignored).map(|entry| entry.line).collect();
+    let lines = zoo_cfg.split_inclusive('\n').zip(1..);
+    lines.flat_map(|(line, number)| [if ignored.contains(&number) { "#" } else { "" }, line]).collect()
+}
+
+/// The directory that zkctl gave a node. An Apache server with a zoo.cfg of its own shows it only by a certificate of `tls`.
+fn own_dir<'a>(process: &'a Process, zoo_cfg: &str, key_store: Option<&'a str>) -> Option<&'a str> {
+    let of_tls = || key_store?.strip_suffix("/conf/tls/node.pem").filter(|_| process.is_apache());
+    process.own_dir().or_else(|| of_tls().filter(|dir| zoo_cfg != format!("{dir}/conf/zoo.cfg")))
+}
+
+const KEY_STORE: &str = "ssl.quorum.keyStore.location";
+
 /// The files to read for a server process. Fails if its zoo.cfg is unreadable or names no dataDir.
 pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     let pid = process.pid;
@@ -51,7 +69,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
         format!("cannot be read as {login}; run it again with --sudo, or with --user {}", process.user);
     let path = process.zoo_cfg_path().ok_or_else(|| format!("the zoo.cfg of process {pid} {unreadable}"))?;
     let text = process.zoo_cfg.as_deref().ok_or_else(|| format!("{path} {unreadable}"))?;
-    let draft = Draft::read(&path, text, &defines(process));
+    let draft = Draft::read(&path, &effective(process, text), &defines(process));
     let settings = Properties::parse(&path, text).map_err(|error| error.to_string())?;
     let value = |key: &str| settings.get(key).map(|entry| entry.value.clone());
     let data = draft.data_dir().ok_or_else(|| format!("{path} does not say where its data are"))?.to_owned();
@@ -62,7 +80,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
         unit: process.unit.clone(),
         bind: value("clientPortAddress").filter(|address| address != "0.0.0.0"),
         client_port: value("clientPort").and_then(|port| port.parse().ok()),
-        own_dir: process.own_dir().map(str::to_owned),
+        own_dir: own_dir(process, &path, value(KEY_STORE).as_deref()).map(str::to_owned),
         scripts: if process.engine().profile().may_be_foreign { process.scripts() } else { Vec::new() },
         zoo_cfg: path,
     })
@@ -76,7 +94,7 @@ impl Server {
             return Err(format!("{path} cannot be read; run it again with --sudo, or with --user {user}"));
         }
         let text = process.zoo_cfg.clone().unwrap_or_default();
-        let draft = Draft::read(&wanted.zoo_cfg, &text, &defines(&process));
+        let draft = Draft::read(&wanted.zoo_cfg, &effective(&process, &text), &defines(&process));
         let dynamic = wanted.dynamic.as_deref().zip(files.dynamic.as_deref());
         let dynamic = dynamic.map(|(file, text)| DynamicFile { file, text });
         let my_id = files.my_id.as_deref().map_or(MyId::Missing, MyId::Text);
@@ -108,6 +126,26 @@ impl Server {
     fn sid(&self) -> Option<Sid> {
         let alone = || self.config.members.members.first().map_or(Some(Sid(1)), |member| Some(member.sid));
         self.config.my_sid.or_else(|| if self.config.is_standalone() { alone() } else { None })
+    }
+
+    fn own_dir(&self) -> Option<&str> {
+        own_dir(&self.process, &self.zoo_cfg, self.settings.get(KEY_STORE).map(String::as_str))
+    }
+
+    /// The client port; the one for TLS if there is no other.
+    fn client(&self) -> Option<&ClientAddress> {
+        self.config.client.as_ref().or(self.config.secure_client.as_ref())
+    }
+
+    /// The settings that it has from its command line only.
+    fn hidden(&self) -> jvm_settings::Hidden {
+        let zoo_cfg = self.process.zoo_cfg.as_deref().unwrap_or_default();
+        jvm_settings::hidden(&defines(&self.process), zoo_cfg, &BTreeMap::new())
+    }
+
+    /// Whether the server ignores this key in zoo.cfg.
+    fn ignores(&self, key: &str) -> bool {
+        self.process.is_apache() && jvm_settings::is_jvm_only(key)
     }
 
     /// The cluster file, if `deploy` set the server up.
@@ -186,7 +224,7 @@ impl Imported {
 }
 
 fn client_port(server: &Server) -> u16 {
-    server.config.client.as_ref().map_or(0, |client| client.port)
+    server.client().map_or(0, |client| client.port)
 }
 
 /// A server and its host.

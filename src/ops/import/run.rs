@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
+use super::findings::findings_with;
+use super::inventory_text::text_with;
 use super::{
-    Asked, Finding, Imported, Login, Seen, Server, assemble, files, findings, read_files, read_servers,
-    servers, text, wanted,
+    Asked, Finding, Imported, Login, Seen, Server, assemble, files, host_checks, read_files, read_servers,
+    servers, wanted,
 };
 use crate::event::Event;
 use crate::failure::{Failure, exit};
@@ -64,12 +66,19 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     let imported = found.ok_or_else(|| nothing_found(&asked, options))?;
     let cluster = options.name.clone().or(imported.name.clone()).unwrap_or_else(|| "zookeeper".into());
     let file = options.file.clone().unwrap_or_else(|| format!("inventories/{cluster}.yaml").into());
-    let text = text(&imported, &cluster, &file.display().to_string(), &options.login);
+    let checked = host_checks::check(&fleet, &imported, |host| target(host, &options.login)).await;
+    let text = text_with(
+        &imported,
+        &cluster,
+        &file.display().to_string(),
+        &options.login,
+        checked.has_own_authority,
+    );
     working("comparing the inventory with the hosts".into());
     let plan = plan(context, &fleet, &file, &text).await;
     fleet.close().await;
     context.reporter.report(&Event::Done { node: "import".into(), text: String::new() });
-    let findings = findings(&imported);
+    let findings = findings_with(&imported, checked.issues);
     Ok(Import { cluster, imported, findings, file, text, plan: plan? })
 }
 
@@ -90,12 +99,15 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
     Ok(converge(&goal(&job, renderer, program(None)?, AllowedChanges::default(), &views), &views))
 }
 
+fn target(host: &str, login: &Login) -> Target {
+    let become_root = if login.sudo { Become::Sudo } else { Become::No };
+    Target::Ssh(host.to_owned(), Ssh { user: login.user.clone(), become_root, ..Ssh::default() })
+}
+
 async fn ask_all(fleet: &Arc<Fleet>, hosts: &[String], login: &Login) -> Vec<Asked> {
     let mut tasks = JoinSet::new();
     for (place, host) in hosts.iter().cloned().enumerate() {
-        let become_root = if login.sudo { Become::Sudo } else { Become::No };
-        let ssh = Ssh { user: login.user.clone(), become_root, ..Ssh::default() };
-        let (fleet, target) = (Arc::clone(fleet), Target::Ssh(host.clone(), ssh));
+        let (fleet, target) = (Arc::clone(fleet), target(&host, login));
         tasks.spawn(async move {
             let answer = ask(&fleet, &target).await;
             (place, Asked { host, answer })

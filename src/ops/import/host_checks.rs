@@ -1,0 +1,60 @@
+//! What `import` learns from the files that a server's settings name: who issued its certificate, and whether zkctl's server
+//! could use them.
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::{Found, Imported, Server, Weight};
+use crate::engine::Engine;
+use crate::migration::Issue;
+use crate::migration::host_files::HostFiles;
+use crate::migration::named_files::{of_jaas, of_stores};
+use crate::transport::{Fleet, Target};
+
+#[derive(Debug, Default)]
+pub(super) struct Checked {
+    /// Whether all known servers have certificates of `tls: auto`.
+    pub(super) has_own_authority: bool,
+    /// Findings, each with its node.
+    pub(super) issues: Vec<(String, super::findings::Issue)>,
+}
+
+pub(super) async fn check(fleet: &Fleet, imported: &Imported, target: impl Fn(&str) -> Target) -> Checked {
+    let mut out = Checked { has_own_authority: true, issues: Vec::new() };
+    for (found, server) in imported.servers() {
+        let mut files = HostFiles::new(fleet, target(&found.host));
+        out.has_own_authority &= has_own_authority(&mut files, server).await;
+        let unread = |why| {
+            vec![(format!("its certificates and JAAS file could not be read: {why}"), "import again".into())]
+        };
+        for (what, fix) in obstacles(&mut files, found, server).await.unwrap_or_else(unread) {
+            let what = format!("before `zkctl migrate --to zkctl`: {what}");
+            out.issues.push((found.name.clone(), (Weight::Advice, what, fix)));
+        }
+    }
+    out
+}
+
+/// Whether the server trusts a CA that zkctl has created for its cluster.
+async fn has_own_authority(files: &mut HostFiles<'_>, server: &Server) -> bool {
+    let (Some(dir), Some(cluster)) = (server.own_dir(), server.deployed()) else { return false };
+    let path = format!("{dir}/conf/tls/ca.pem");
+    if server.config.tls.servers.trust_store.location != path {
+        return false;
+    }
+    let Ok(Ok(pem)) = files.read(&path).await else { return false };
+    let subject = CertificateDer::from_pem_slice(&pem).ok().and_then(|ca| zkctl_security::subject(&ca));
+    subject.is_some_and(|subject| {
+        subject.split(',').any(|part| part == format!("CN={} authority", cluster.name))
+    })
+}
+
+/// What would keep zkctl's server from replacing an Apache server.
+async fn obstacles(files: &mut HostFiles<'_>, found: &Found, server: &Server) -> Result<Vec<Issue>, String> {
+    if !server.process.is_apache() {
+        return Ok(Vec::new());
+    }
+    let mut out = of_stores(files, Engine::Zkctl, &server.config, &found.member.address().host).await?;
+    out.extend(of_jaas(files, Engine::Zkctl, &server.config, false).await?);
+    Ok(out)
+}
