@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::connection::{Handshake, Identity, Refusal, framed, handshake};
 use super::error::ClientError;
 use super::port::mismatch;
+use super::sasl::{Sasl, SaslError};
 use super::servers::name;
 use super::session::Options;
 use super::stream::Stream;
@@ -147,6 +148,8 @@ pub(super) struct Driver {
     pub(super) xid: i32,
     /// Bodies of accepted `auth` requests, repeated on each new connection.
     pub(super) identities: Vec<Vec<u8>>,
+    /// How each connection is authenticated, if by SASL.
+    pub(super) sasl: Option<Sasl>,
     pub(super) watches: SharedWatches,
     /// A mismatch of TLS mode, which no retry can fix, and how many servers have shown it.
     mismatch: Option<(&'static str, usize)>,
@@ -169,6 +172,7 @@ impl Driver {
             granted_ms: 0,
             xid: 0,
             identities: Vec::new(),
+            sasl: None,
             watches,
             mismatch: None,
         }
@@ -190,13 +194,17 @@ impl Driver {
             let server_name = name(server);
             self.next = self.next.wrapping_add(1);
             match handshake(server, &self.identity, &self.options).await {
-                Ok(Handshake::Attached(stream, response)) => {
+                Ok(Handshake::Attached(mut stream, response)) => {
                     self.mismatch = None;
                     self.identity.session = response.session;
                     self.identity.password = response.password;
                     self.granted_ms = response.timeout_ms;
                     let read_only = response.read_only == Some(true);
                     self.identity.has_written |= !read_only;
+                    if !self.authenticate(&mut stream, &server_name).await {
+                        sleep(self.options.retry).await;
+                        continue;
+                    }
                     self.link.send_replace(Link::Connected { server: server_name.clone(), read_only });
                     self.report(Event::Connected {
                         server: server_name,
@@ -226,6 +234,26 @@ impl Driver {
                 }
             };
             sleep(self.options.retry).await;
+        }
+    }
+
+    /// Authenticates a new connection by SASL, if that is configured. Returns false if the connection was lost meanwhile. After a
+    /// refusal it never returns: another attempt would send the same password.
+    async fn authenticate(&self, stream: &mut Stream, server: &str) -> bool {
+        let Some(sasl) = &self.sasl else { return true };
+        let within = self.options.session;
+        match timeout(within, sasl.authenticate(stream)).await.unwrap_or(Err(SaslError::Lost)) {
+            Ok(()) => true,
+            Err(SaslError::Lost) => {
+                self.link
+                    .send_replace(Link::Connecting(format!("{server}: the connection was lost during SASL")));
+                false
+            }
+            Err(SaslError::Refused(why)) => {
+                self.report(Event::AuthFailed { scheme: "sasl".into() });
+                self.link.send_replace(Link::Refused(format!("{server}: SASL authentication failed: {why}")));
+                std::future::pending().await
+            }
         }
     }
 

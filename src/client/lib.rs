@@ -1,4 +1,4 @@
-//! An async ZooKeeper client: sessions, operations, watches, four-letter words. It does not support SASL.
+//! An async ZooKeeper client: sessions, operations, watches, four-letter words.
 //!
 //! Requests are pipelined over one connection. When the connection is lost, the client connects to the next server, and
 //! restores session, identities and watches there. Requests that were in flight fail with `ConnectionLoss`: the client
@@ -13,6 +13,7 @@ mod error;
 mod operations;
 mod path;
 mod port;
+mod sasl;
 mod servers;
 mod session;
 #[doc(hidden)]
@@ -27,6 +28,8 @@ pub use driver::{Event, Link};
 pub use error::ClientError;
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
 pub use port::{mismatch, takes_only_tls};
+#[doc(hidden)]
+pub use sasl::Sasl;
 pub use servers::ServerList;
 pub use session::{Client, Events, Options};
 pub use stream::Tls;

@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::driver::{Answer, Driver, Event, Link, Operation, QUEUE, Request};
 use super::error::ClientError;
+use super::sasl::Sasl;
 use super::servers::ServerList;
 use super::stream::Tls;
 use super::watches::{Effect, SharedWatches};
@@ -81,12 +82,17 @@ impl Client {
     /// Returns at once and connects in the background. This client reports events, and opens a new session when one has
     /// expired. Calls wait until there is a connection. Reads are repeated if the connection is lost.
     pub fn open(list: ServerList, options: Options) -> (Client, Events) {
+        Client::open_as(list, options, None)
+    }
+
+    /// Like `open`. With `sasl`, each connection is authenticated before its first request.
+    pub(super) fn open_as(list: ServerList, options: Options, sasl: Option<Sasl>) -> (Client, Events) {
         let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
         let (report, events) = mpsc::unbounded_channel();
         let watches = SharedWatches::default();
         let connection_wait = Some(options.open);
         let mut driver = Driver::new(list.servers, options, state, watches.clone());
-        driver.events = Some(report);
+        (driver.events, driver.sasl) = (Some(report), sasl);
         let (requests, queue) = mpsc::channel(QUEUE);
         tokio::spawn(driver.run(None, queue));
         let chroot = list.chroot.as_str().into();

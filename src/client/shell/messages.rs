@@ -251,6 +251,11 @@ pub(super) fn closed() -> String {
     watcher("Closed", "None", "null", -1)
 }
 
+/// The event that Apache ZooKeeper prints after a SASL authentication.
+pub(super) fn sasl_authenticated() -> String {
+    watcher("SaslAuthenticated", "None", "null", -1)
+}
+
 /// Describes a session event for people; `None` for a watch event.
 pub(super) fn session_event(event: &Event) -> Option<String> {
     Some(match event {

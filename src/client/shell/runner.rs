@@ -12,7 +12,7 @@ use super::execute::execute;
 use super::failure::{Failure, exit};
 use super::reply::{Reply, as_json};
 use super::{messages, words};
-use crate::{Client, ClientError, Event, Events, Link, Options, ServerList, four_letter_word};
+use crate::{Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, four_letter_word};
 use zkctl_proto::wire::words::{Mode, ReportError, ServerReport};
 
 /// How many lines `history` shows before the newest, as Apache ZooKeeper does.
@@ -61,6 +61,7 @@ pub enum Output<'a> {
 pub struct Shell {
     list: ServerList,
     options: Options,
+    sasl: Option<Sasl>,
     /// The client that completion asks too; `None` after `close`.
     client: watch::Sender<Option<Client>>,
     events: Events,
@@ -87,11 +88,23 @@ impl Shell {
         version: &'static str,
         print: fn(Output<'_>) -> bool,
     ) -> Shell {
-        let (client, events) = Client::open(list.clone(), options.clone());
+        Shell::open_as(list, (options, None), style, version, print)
+    }
+
+    /// Like `open`, with SASL authentication if that is given.
+    pub fn open_as(
+        list: ServerList,
+        (options, sasl): (Options, Option<Sasl>),
+        style: OutputStyle,
+        version: &'static str,
+        print: fn(Output<'_>) -> bool,
+    ) -> Shell {
+        let (client, events) = Client::open_as(list.clone(), options.clone(), sasl.clone());
         Shell {
             server: list.to_string(),
             list,
             options,
+            sasl,
             client: watch::Sender::new(Some(client)),
             events,
             lines: Vec::new(),
@@ -151,6 +164,9 @@ impl Shell {
 
     fn describe(&self, event: &Event) -> Option<String> {
         let session = match (self.style, event) {
+            (OutputStyle::Apache, Event::Connected { .. }) if self.sasl.is_some() => {
+                messages::apache_session_event(event).map(|text| text + &messages::sasl_authenticated())
+            }
             (OutputStyle::Apache, _) => messages::apache_session_event(event),
             // Programs need to know of lost connections only.
             (OutputStyle::Plain | OutputStyle::Json, Event::Connected { .. }) => None,
@@ -294,7 +310,7 @@ impl Shell {
         if let Some(list) = list {
             self.list = list;
         }
-        let (client, events) = Client::open(self.list.clone(), self.options.clone());
+        let (client, events) = Client::open_as(self.list.clone(), self.options.clone(), self.sasl.clone());
         self.server = self.list.to_string();
         self.events = events;
         let _ = client.connected(self.options.connect).await;
