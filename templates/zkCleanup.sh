@@ -11,32 +11,16 @@ while [ -L "$ZOOBIN" ]; do
     *) ZOOBIN="$(dirname "$ZOOBIN")/$link" ;;
   esac
 done
-ZOOBINDIR="$(cd "$(dirname "$ZOOBIN")" && pwd)"
-ZKCTL="$ZOOBINDIR/zkctl"
-
-if [ -z "$ZOOCFGDIR" ]; then
-  # The node's directory is where `bin` was reached from, not where its link leads to.
-  here="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd -L)"
-  for dir in "${here%/*}/conf" "$ZOOBINDIR/../conf" "$ZOOBINDIR/../../conf" /etc/zookeeper; do
-    if [ -e "$dir" ]; then
-      ZOOCFGDIR="$dir"
-      break
-    fi
-  done
-  ZOOCFGDIR="${ZOOCFGDIR:-${here%/*}/conf}"
-fi
-if [ -f "$ZOOCFGDIR/zookeeper-env.sh" ]; then
-  . "$ZOOCFGDIR/zookeeper-env.sh"
-fi
-ZOOCFG="$ZOOCFGDIR/${ZOOCFG:-zoo.cfg}"
+ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
+. "$(dirname "$ZOOBIN")/zkEnv.sh"
 
 usage() {
-  {
-    echo "Usage:"
-    echo "$0 [dataLogDir [snapDir]] -n count"
-    printf '\tdataLogDir, snapDir -- those of %s unless given\n' "$ZOOCFG"
-    printf '\tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3\n'
-  } >&2
+  [ $# -eq 0 ] || echo "$1" >&2
+  echo "Usage:"
+  echo "PurgeTxnLog dataLogDir [snapDir] -n count"
+  printf '\tdataLogDir -- path to the txn log directory\n'
+  printf '\tsnapDir -- path to the snapshot directory\n'
+  printf '\tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3\n'
   exit 1
 }
 
@@ -53,8 +37,15 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[[ "$count" =~ ^[0-9]+$ ]] && [ "$count" -ge 3 ] && [ ${#dirs[@]} -le 2 ] || usage
+[ -n "$count" ] && [ ${#dirs[@]} -le 2 ] || usage
+for dir in "${dirs[@]}"; do
+  [[ "$dir" = /* ]] || dir="$PWD/$dir"
+  [ -e "$dir" ] || usage "Path '$dir' does not exist. "
+done
+[[ "$count" =~ ^[+-]?[0-9]{1,10}$ ]] && [ "$count" -le 2147483647 ] || usage "'$count' can not be parsed to integer."
+[ "$count" -ge 3 ] || usage "count should be greater than or equal to 3"
 if [ ${#dirs[@]} -eq 0 ]; then
-  exec "$ZKCTL" purge -c "$ZOOCFG" -n "$count"
+  "$ZKCTL" purge --config="$ZOOCFG" -n "$count" || exit 1
+else
+  "$ZKCTL" purge -n "$count" -- "${dirs[@]}" || exit 1
 fi
-exec "$ZKCTL" purge -n "$count" -- "${dirs[@]}"

@@ -11,23 +11,7 @@ while [ -L "$ZOOBIN" ]; do
     *) ZOOBIN="$(dirname "$ZOOBIN")/$link" ;;
   esac
 done
-ZOOBINDIR="$(cd "$(dirname "$ZOOBIN")" && pwd)"
-ZKCTL="$ZOOBINDIR/zkctl"
+ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
+. "$(dirname "$ZOOBIN")/zkEnv.sh"
 
-if [ -z "$ZOOCFGDIR" ]; then
-  # The node's directory is where `bin` was reached from, not where its link leads to.
-  here="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd -L)"
-  for dir in "${here%/*}/conf" "$ZOOBINDIR/../conf" "$ZOOBINDIR/../../conf" /etc/zookeeper; do
-    if [ -e "$dir" ]; then
-      ZOOCFGDIR="$dir"
-      break
-    fi
-  done
-  ZOOCFGDIR="${ZOOCFGDIR:-${here%/*}/conf}"
-fi
-if [ -f "$ZOOCFGDIR/zookeeper-env.sh" ]; then
-  . "$ZOOCFGDIR/zookeeper-env.sh"
-fi
-ZOOCFG="$ZOOCFGDIR/${ZOOCFG:-zoo.cfg}"
-
-exec "$ZKCTL" host cli --config "$ZOOCFG" -- "$@"
+ZKCTL_JVM_FLAGS="$(zk_jvm_flags "$CLIENT_JVMFLAGS")" exec "$ZKCTL" host cli --config="$ZOOCFG" -- "$@"

@@ -11,76 +11,64 @@ while [ -L "$ZOOBIN" ]; do
     *) ZOOBIN="$(dirname "$ZOOBIN")/$link" ;;
   esac
 done
-ZOOBINDIR="$(cd "$(dirname "$ZOOBIN")" && pwd)"
-ZKCTL="$ZOOBINDIR/zkctl"
+ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
+. "$(dirname "$ZOOBIN")/zkEnv.sh"
 
-if [ $# -gt 1 ] && [ "--config" = "$1" ]; then
-  shift
-  ZOOCFGDIR="$1"
-  shift
-fi
-if [ -z "$ZOOCFGDIR" ]; then
-  # The node's directory is where `bin` was reached from, not where its link leads to.
-  here="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd -L)"
-  for dir in "${here%/*}/conf" "$ZOOBINDIR/../conf" "$ZOOBINDIR/../../conf" /etc/zookeeper; do
-    if [ -e "$dir" ]; then
-      ZOOCFGDIR="$dir"
-      break
-    fi
-  done
-  ZOOCFGDIR="${ZOOCFGDIR:-${here%/*}/conf}"
-fi
-if [ -f "$ZOOCFGDIR/zookeeper-env.sh" ]; then
-  . "$ZOOCFGDIR/zookeeper-env.sh"
-fi
-if [ -f "$ZOOCFGDIR/java.env" ]; then
-  . "$ZOOCFGDIR/java.env"
-fi
-# Settings of the server that were given to the JVM.
-settings=()
-for flag in $SERVER_JVMFLAGS $JVMFLAGS; do
-  case "$flag" in
-    -Dzookeeper.log* | -Dzookeeper.root.logger* | -Dzookeeper.console* | -Dzookeeper.jmx*) ;;
-    -Dzookeeper.*=* | -Djute.*=* | -Dznode.*=* | -Dreadonlymode.*=*) settings+=("$flag") ;;
-  esac
-done
-ZOOCFG="$ZOOCFGDIR/${ZOOCFG:-zoo.cfg}"
 if [ -n "$2" ]; then
   case "$2" in
     */*) ZOOCFG="$2" ;;
     *) ZOOCFG="$ZOOCFGDIR/$2" ;;
   esac
 fi
-if [ -z "$JMXDISABLE" ] || [ "$JMXDISABLE" = 'false' ]; then
-  # There is no JVM; the line stays because scripts look for it.
-  echo "ZooKeeper JMX enabled by default" >&2
-else
-  echo "JMX disabled by user request" >&2
-fi
-echo "Using config: $ZOOCFG" >&2
 
+banner() {
+  if [ -z "$JMXDISABLE" ] || [ "$JMXDISABLE" = 'false' ]; then
+    # There is no JVM; the lines stay because scripts look for them.
+    echo "ZooKeeper JMX enabled by default"
+    if [ -n "$JMXPORT" ]; then
+      echo "ZooKeeper remote JMX Port set to $JMXPORT"
+      echo "ZooKeeper remote JMX authenticate set to ${JMXAUTH:-false}"
+      echo "ZooKeeper remote JMX ssl set to ${JMXSSL:-false}"
+      echo "ZooKeeper remote JMX log4j set to ${JMXLOG4J:-true}"
+      [ -z "$JMXHOSTNAME" ] || echo "ZooKeeper remote JMX Hostname set to $JMXHOSTNAME"
+      echo "zkctl: there is no JMX, so JMXPORT is not opened; the metrics are in mntr and at metricsProvider.httpPort"
+    fi
+  else
+    echo "JMX disabled by user request"
+  fi
+  echo "Using config: $ZOOCFG"
+} >&2
+
+# Runs the command $1 with the JVM flags $2. They go through the environment, since they may hold passwords.
 host() {
-  # Where the deployed server logs is known to zkctl; the environment may say otherwise.
-  "$ZKCTL" host drop-in "$1" --config "$ZOOCFG" ${ZOO_LOG_DIR:+--log-dir "$ZOO_LOG_DIR"}
+  ZKCTL_JVM_FLAGS="$2" $run "$ZKCTL" host drop-in "$1" --config="$ZOOCFG" --home="$ZOOKEEPER_PREFIX" \
+    --out-file="zookeeper-$USER-server-$HOSTNAME.out" ${ZOO_LOG_DIR:+--log-dir="$ZOO_LOG_DIR"} \
+    ${ZOO_LOG_FILE:+--log-file="$ZOO_LOG_FILE"} ${ZOOPIDFILE:+--pid-file="$ZOOPIDFILE"}
 }
 
+banner
+run=
+autocreate=
+if [ -n "$ZOO_DATADIR_AUTOCREATE_DISABLE" ]; then
+  host require-directories || exit 1
+  autocreate=-Dzookeeper.datadir.autocreate=false
+fi
+server_flags="$(zk_jvm_flags "$autocreate $SERVER_JVMFLAGS")"
+
 case "$1" in
-  start)
-    for flag in "${settings[@]}"; do
-      flag="${flag#-D}"
-      echo "warning: the JVM's flags set $flag, which has no effect: write ${flag#zookeeper.} into $ZOOCFG" >&2
-    done
-    host start
-    ;;
-  stop) host stop ;;
-  status) host status ;;
+  start | print-cmd) host "$1" "$server_flags" || exit 1 ;;
+  stop | version) host "$1" ;;
+  status) host status "$(zk_jvm_flags "$SERVER_JVMFLAGS $CLIENT_JVMFLAGS")" || exit 1 ;;
   restart)
-    host stop
-    host start
+    banner
+    host stop || exit 1
+    banner
+    host start "$server_flags" || exit 1
     ;;
-  start-foreground) exec "$ZKCTL" serve -c "$ZOOCFG" "${settings[@]}" ;;
-  version) "$ZKCTL" --version ;;
-  print-cmd) host print-cmd ;;
+  start-foreground)
+    [ -n "$ZOO_NOEXEC" ] || run=exec
+    host start-foreground "$server_flags"
+    ;;
   *)
     echo "Usage: $0 [--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}" >&2
     ;;

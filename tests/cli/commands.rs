@@ -456,25 +456,3 @@ fn snapshots_are_shown_as_json_and_logs_refuse_it() {
     let refused = project.run_args(&["txnlog", "verify", &golden("log.100000001"), "-o", "json"]);
     assert!(code(&refused) == 2 && stderr(&refused).contains("prints text only"), "{}", stderr(&refused));
 }
-
-/// Settings that were given to the JVM, in java.env or the environment, must not get lost.
-#[test]
-fn zk_server_sh_keeps_the_settings_among_the_jvm_s_flags() {
-    let project = Project::empty("jvmflags");
-    project.write("conf/zoo.cfg", "");
-    project
-        .write("conf/java.env", "SERVER_JVMFLAGS='-Xmx1g -Djute.maxbuffer=4194304 -Dzookeeper.log.dir=/x'\n");
-    project.write("bin/zkctl", "#!/bin/sh\necho \"$@\"\n");
-    assert_eq!(code(&project.run_args(&["host", "scripts", "bin"])), 0);
-    let run = |verb: &str| {
-        let script = "chmod +x bin/zkctl && bash bin/zkServer.sh --config conf";
-        let mut command = Command::new("sh");
-        command.args(["-c", &format!("{script} {verb}")]).current_dir(&project.path);
-        command.env("JVMFLAGS", "-Dzookeeper.snapCount=7").output().unwrap()
-    };
-    let settings = "-Djute.maxbuffer=4194304 -Dzookeeper.snapCount=7";
-    assert_eq!(stdout(&run("start-foreground")), format!("serve -c conf/zoo.cfg {settings}\n"));
-    let started = run("start");
-    assert_eq!(stdout(&started), "host drop-in start --config conf/zoo.cfg\n");
-    assert!(stderr(&started).contains("write snapCount=7 into conf/zoo.cfg"), "{}", stderr(&started));
-}

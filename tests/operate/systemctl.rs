@@ -7,6 +7,9 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use harness::project::Project;
+use harness::wait::{DEADLINE, block_on};
+use zkctl_client::four_letter_word;
+use zkctl_proto::config::without;
 
 /// Records what it is told and does what systemd would: units are started from their ExecStart line.
 const SYSTEMCTL: &str = r#"#!/bin/bash
@@ -151,6 +154,31 @@ fn what_systemd_started_its_unit_stops_and_starts_under_any_name() {
     assert_eq!(world.calls(), [&stop, &start, &stop, &start].map(String::as_str));
     let (_, said) = world.zk_server("zk1", "print-cmd");
     assert!(said.contains("/elsewhere/zk1\"") && !said.contains("/zk1/logs"), "{said}");
+
+    // A unit has no access to the caller's variables. Its settings stay until the next `zkServer.sh start`.
+    let says_imok = || {
+        let port = world.project.ports[0];
+        block_on(four_letter_word("127.0.0.1", port, None, "ruok", DEADLINE)).unwrap() == "imok"
+    };
+    let zoo_cfg = world.project.node("zk1").join("conf/zoo.cfg");
+    let deployed = fs::read_to_string(&zoo_cfg).unwrap();
+    fs::write(&zoo_cfg, without(&deployed, |key| key == "4lw.commands.whitelist")).unwrap();
+    let java_env = world.project.node("zk1").join("conf/java.env");
+    fs::write(&java_env, "SERVER_JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=*\nZOO_LOG_DIR=/elsewhere\n")
+        .unwrap();
+    let (code, said) = world.zk_server("zk1", "restart");
+    assert!(code == Some(0) && said.contains("to move the logs, set paths.logs") && says_imok(), "{said}");
+    fs::remove_file(java_env).unwrap();
+    assert_eq!(world.zk_server("zk1", "start").0, Some(1));
+    world.project.wait_until_healthy();
+    let (code, said) = world.run("restart zk1 --yes");
+    assert!(code == Some(0) && says_imok(), "{said}");
+    let (code, said) = world.zk_server("zk1", "restart");
+    assert!(code == Some(0) && !says_imok(), "{said}");
+    fs::write(&zoo_cfg, deployed).unwrap();
+    assert_eq!(world.zk_server("zk1", "restart").0, Some(0));
+    world.project.wait_until_healthy();
+    world.calls();
 
     // Another name of the ensemble is another unit; the old one does not stay enabled beside it.
     world.replace_in_inventory("cluster: local", "cluster: other");

@@ -205,5 +205,5 @@ fn zk_cli_sh_asks_its_own_node() {
     assert_eq!(text(&got.stdout).lines().last(), Some("x y"));
     let refused = run(&script, &["-client-configuration", "f", "ls", "/"]);
     assert_eq!(refused.status.code(), Some(2));
-    assert!(text(&refused.stderr).contains("TLS and SASL are not supported"), "{}", text(&refused.stderr));
+    assert!(text(&refused.stderr).starts_with("Error: f: No such file"), "{}", text(&refused.stderr));
 }

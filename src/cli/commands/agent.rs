@@ -1,6 +1,6 @@
 //! The hidden commands that run on hosts: `probe` and `host`, for the operator (JSON in and out) and for the drop-in scripts.
 
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde::Serialize;
@@ -8,8 +8,9 @@ use serde::de::DeserializeOwned;
 
 use super::prelude::*;
 use super::shell::zkcli;
-use zkctl_ops::agent::{self, DropIn};
+use zkctl_ops::agent::{self, DropIn, JvmFlags, ScriptCall, ScriptOutput};
 use zkctl_ops::render::SCRIPTS;
+use zkctl_proto::text::{Kind, Text, raw_byte};
 
 /// Print this host's facts as JSON
 #[derive(Parser)]
@@ -46,21 +47,66 @@ pub(super) enum Host {
         arguments: Vec<String>,
     },
     /// A command of zkServer.sh
-    DropIn {
-        /// start, stop, status or print-cmd
-        verb: String,
-        /// The zoo.cfg
-        #[arg(long)]
-        config: PathBuf,
-        /// Where the server logs; where it was deployed to log, unless given
-        #[arg(long)]
-        log_dir: Option<PathBuf>,
+    DropIn(ZkServer),
+    /// Print a shell file as bash needs it, or nothing if bash can read it as it is
+    ShellText {
+        /// zookeeper-env.sh or java.env
+        file: PathBuf,
     },
+}
+
+#[derive(Args)]
+pub(super) struct ZkServer {
+    /// start, start-foreground, stop, status, print-cmd, version or require-directories
+    verb: String,
+    /// The zoo.cfg
+    #[arg(long)]
+    config: PathBuf,
+    /// Where the server logs; where it was deployed to log, unless given
+    #[arg(long)]
+    log_dir: Option<PathBuf>,
+    /// ZOO_LOG_FILE
+    #[arg(long)]
+    log_file: Option<String>,
+    /// The name of the file for the server's stdout and stderr
+    #[arg(long)]
+    out_file: Option<String>,
+    /// ZOOPIDFILE
+    #[arg(long)]
+    pid_file: Option<PathBuf>,
+    /// The directory that holds the script's bin
+    #[arg(long)]
+    home: Option<PathBuf>,
+}
+
+impl ZkServer {
+    fn run(self) -> Result<ScriptOutput, String> {
+        let ZkServer { verb, config, log_dir, log_file, out_file, pid_file, home } = self;
+        let program =
+            std::env::current_exe().map_err(|error| format!("the path of zkctl is unknown: {error}"))?;
+        let flags = JvmFlags::of_script()?;
+        let call = ScriptCall { config, program, home, log_dir, log_file, out_file, pid_file, flags };
+        let verb = match verb.as_str() {
+            "start" => DropIn::Start,
+            "stop" => DropIn::Stop,
+            "status" => DropIn::Status,
+            "print-cmd" => DropIn::PrintCmd,
+            "start-foreground" => return Ok(call.exec_server()),
+            "require-directories" => return Ok(call.require_directories()),
+            "version" => {
+                // Scripts take the fourth word. The version's suffix says that this is zkctl.
+                let stdout = format!("Apache ZooKeeper, version {}\n", zkctl_core::server::VERSION);
+                return Ok(ScriptOutput { stdout, ..ScriptOutput::default() });
+            }
+            other => return Err(format!("{other} is no command of zkServer.sh")),
+        };
+        block_on(call.run(verb)).map_err(|error| error.to_string())
+    }
 }
 
 impl Run for Host {
     fn run(self, _: Invocation) -> u8 {
-        match &self {
+        match self {
             Host::Request => {
                 let mut text = String::new();
                 match std::io::stdin().read_to_string(&mut text) {
@@ -68,26 +114,44 @@ impl Run for Host {
                     Err(error) => reject(&error.to_string()),
                 }
             }
-            Host::Scripts { directory } => scripts(directory),
-            Host::Cli { config, arguments } => zkcli::run(config, arguments),
-            Host::DropIn { verb, config, log_dir } => {
-                let verb = match verb.as_str() {
-                    "start" => DropIn::Start,
-                    "stop" => DropIn::Stop,
-                    "status" => DropIn::Status,
-                    "print-cmd" => DropIn::PrintCmd,
-                    other => return reject(&format!("{other} is no command of zkServer.sh")),
-                };
-                match block_on(agent::drop_in(verb, config, log_dir.as_deref())) {
-                    Ok((text, code)) => {
-                        out(&text);
-                        code
-                    }
-                    Err(error) => reject(&error.to_string()),
+            Host::Scripts { directory } => scripts(&directory),
+            Host::Cli { config, arguments } => zkcli::run(&config, &arguments),
+            Host::DropIn(script) => match script.run() {
+                Ok(ScriptOutput { stdout, stderr, code }) => {
+                    out(&stdout);
+                    err(&stderr);
+                    code
                 }
-            }
+                Err(why) => reject(&why),
+            },
+            Host::ShellText { file } => shell_text(&file),
         }
     }
+}
+
+/// Prints the decoded text of a shell file that has a BOM, UTF-16 or CRLF. Bash reads any other file itself, and reports one that it
+/// cannot open.
+fn shell_text(file: &Path) -> u8 {
+    let Ok(opened) = std::fs::File::open(file) else { return 0 };
+    let decoded = Kind::Other.read_bytes(opened).and_then(|bytes| Ok((Text::decode(&bytes)?, bytes)));
+    let (text, bytes) = match decoded {
+        Ok(decoded) => decoded,
+        Err(error) => return reject(&format!("{}: {error}", file.display())),
+    };
+    // Bytes that are not UTF-8 stay as they are: they may be part of a path.
+    let mut plain = Vec::new();
+    for c in text.as_str().chars() {
+        match raw_byte(c) {
+            Some(byte) => plain.push(byte),
+            None => plain.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
+        }
+    }
+    if plain == bytes {
+        return 0;
+    }
+    // The script tells an empty text from none.
+    plain.extend_from_slice(b"\n:\n");
+    std::io::stdout().write_all(&plain).map_or_else(|error| reject(&error.to_string()), |()| 0)
 }
 
 /// Prints the answer of `work` to a request, both as JSON.

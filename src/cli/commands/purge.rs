@@ -1,10 +1,8 @@
 //! `zkctl purge`, which `bin/zkCleanup.sh` calls.
 
-use std::fs;
-
 use super::prelude::*;
+use zkctl_ops::agent::data_directories;
 use zkctl_ops::files::purge::{PurgeError, find, remove};
-use zkctl_proto::config::{Draft, MyId};
 use zkctl_proto::time::rfc3339;
 
 /// Delete snapshots and logs that are no longer needed
@@ -37,8 +35,8 @@ impl Run for Purge {
     fn run(self, _: Invocation) -> u8 {
         let directories = match &self.config {
             None => self.directories.clone(),
-            Some(config) => match of_config(config) {
-                Ok(directories) => directories,
+            Some(config) => match data_directories(config) {
+                Ok(directories) => directories.into(),
                 Err(why) => return refuse(exit::INVALID, &why),
             },
         };
@@ -60,12 +58,4 @@ impl Run for Purge {
         }
         0
     }
-}
-
-fn of_config(config: &Path) -> Result<Vec<PathBuf>, String> {
-    let name = config.display().to_string();
-    let text = fs::read_to_string(config).map_err(|error| format!("{name}: {error}"))?;
-    let (parsed, _) =
-        Draft::read(&name, &text, &[]).finish(MyId::Unchecked, None).map_err(|e| e.to_string())?;
-    Ok(vec![parsed.data_dir.into(), parsed.data_log_dir.into()])
 }

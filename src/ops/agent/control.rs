@@ -14,15 +14,18 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::apply::account_of;
 use super::client_port::ClientPort;
 use super::probe::{has_systemd, takes_clients};
+use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
-use super::state::{self, State, Unit};
+use super::state::{self, Unit};
 use super::{owner, process, units};
 
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(10);
+pub(super) const POLL: Duration = Duration::from_millis(10);
 /// How many log lines a failed start shows.
-const LINES: usize = 10;
+pub(super) const LINES: usize = 10;
+/// The file in `dataDir` into which `zkServer.sh` writes the server's pid.
+pub(super) const PID_FILE: &str = "zookeeper_server.pid";
 
 pub(super) fn under_systemd(node: &NodeSpec) -> bool {
     node.systemd.unwrap_or_else(has_systemd)
@@ -30,13 +33,17 @@ pub(super) fn under_systemd(node: &NodeSpec) -> bool {
 
 /// Locks the node's run directory, which serializes starts and stops.
 async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
-    let dir = format!("{}/run", node.dir);
-    let opened = fs::create_dir_all(&dir).and_then(|()| fs::File::open(&dir));
-    let file = opened.map_err(|e| format!("opening {dir}: {e}"))?;
+    lock_directory(&Path::new(&node.dir).join("run")).await
+}
+
+/// Creates and locks a directory. On a file system that cannot lock directories, the server's own lock still keeps out a second one.
+pub(super) async fn lock_directory(dir: &Path) -> Result<fs::File, String> {
+    let opened = fs::create_dir_all(dir).and_then(|()| fs::File::open(dir));
+    let file = opened.map_err(|e| format!("opening {}: {e}", dir.display()))?;
     let begun = Instant::now();
-    while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+    while flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
         if begun.elapsed() > STOP * 3 {
-            return Err(format!("another command is starting or stopping the server of {}", node.dir));
+            return Err(format!("another command is starting or stopping the server of {}", dir.display()));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -45,14 +52,26 @@ async fn lock(node: &NodeSpec) -> Result<fs::File, String> {
 
 /// Starts the server unless it runs.
 pub(super) async fn start(node: &NodeSpec) -> Result<Started, String> {
-    let _lock = lock(node).await?;
-    start_locked(node).await
+    start_after(node, || Ok(())).await
 }
 
-async fn start_locked(node: &NodeSpec) -> Result<Started, String> {
+/// Like `start`. Calls `prepare` under the lock, unless the server runs.
+pub(super) async fn start_after(
+    node: &NodeSpec,
+    prepare: impl FnOnce() -> Result<(), String>,
+) -> Result<Started, String> {
+    let _lock = lock(node).await?;
+    start_locked(node, prepare).await
+}
+
+async fn start_locked(
+    node: &NodeSpec,
+    prepare: impl FnOnce() -> Result<(), String>,
+) -> Result<Started, String> {
     if let Some(state) = state::look(node)? {
         return Ok(Started { pid: state.pid, already: true });
     }
+    prepare()?;
     if let Some(taken) = process::taken_ports(node, None).into_iter().next() {
         let by = taken.by.map(|by| format!(" by {by}")).unwrap_or_default();
         return Err(format!("port {} is taken{by}; free it, or give the node another port", taken.port));
@@ -172,26 +191,19 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
         return if active { units::stop(&unit).map(|()| true) } else { Ok(false) };
     };
     // Stop the unit that the server runs in, even if the node is to get another one.
+    let server = Identity { pid: state.pid, start_ticks: state.start_ticks };
     match state.unit_of(node) {
-        Some(unit) => units::stop(&unit)?,
+        Some(unit) => {
+            units::stop(&unit)?;
+            wait_for_exit(server).await?;
+        }
         None => {
             state.engine.profile().driver.before_signal(&node.layout(), state.pid)?;
-            signal(&state, Signal::TERM)?;
+            terminate(server).await?;
         }
     }
-    let begun = Instant::now();
-    let mut killed = false;
-    while process::is_alive(&state) {
-        if begun.elapsed() > STOP && !killed {
-            killed = true;
-            signal(&state, Signal::KILL)?;
-        }
-        if begun.elapsed() > STOP * 2 {
-            return Err(format!("process {} does not end, not even when killed", state.pid));
-        }
-        tokio::time::sleep(POLL).await;
-    }
-    state.engine.profile().driver.after_exit(&node.layout(), state.pid);
+    // Apache's script starts no server while any process has the id in this file.
+    let _ = fs::remove_file(Path::new(&node.data).join(PID_FILE));
     // systemd may have started another one meanwhile.
     if state::running(node).is_none() {
         let _ = fs::remove_file(node.state_file());
@@ -199,14 +211,37 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     Ok(true)
 }
 
-fn signal(state: &State, signal: Signal) -> Result<(), String> {
-    let pid = Pid::from_raw(state.pid).ok_or("no process id")?;
+/// Sends a server SIGTERM, and waits until it has exited.
+pub(super) async fn terminate(server: Identity) -> Result<(), String> {
+    signal(server, Signal::TERM)?;
+    wait_for_exit(server).await
+}
+
+/// Waits for a server that was told to stop, and kills it after `STOP`.
+async fn wait_for_exit(server: Identity) -> Result<(), String> {
+    let begun = Instant::now();
+    let mut killed = false;
+    while server.is_alive() {
+        if begun.elapsed() > STOP && !killed {
+            killed = true;
+            signal(server, Signal::KILL)?;
+        }
+        if begun.elapsed() > STOP * 2 {
+            return Err(format!("process {} does not end, not even when killed", server.pid));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
+}
+
+fn signal(server: Identity, signal: Signal) -> Result<(), String> {
+    let pid = Pid::from_raw(server.pid).ok_or("no process id")?;
     match kill_process(pid, signal) {
         Ok(()) | Err(Errno::SRCH) => Ok(()),
         Err(Errno::PERM) => {
-            Err(format!("process {} belongs to another user; do this as that user or as root", state.pid))
+            Err(format!("process {} belongs to another user; do this as that user or as root", server.pid))
         }
-        Err(error) => Err(format!("signalling process {}: {error}", state.pid)),
+        Err(error) => Err(format!("signalling process {}: {error}", server.pid)),
     }
 }
 
@@ -215,7 +250,7 @@ pub(super) async fn restart(node: &NodeSpec) -> Result<Started, String> {
     let _lock = lock(node).await?;
     node.engine.profile().driver.check_database(&node.layout())?;
     stop_locked(node).await?;
-    start_locked(node).await
+    start_locked(node, || Ok(())).await
 }
 
 /// Waits until the server serves and, if it takes clients, a session opens on it.

@@ -36,14 +36,36 @@ pub(super) fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
+/// One process. Its pid alone may go to another process once it has exited.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Identity {
+    pub(super) pid: i32,
+    pub(super) start_ticks: u64,
+}
+
+impl Identity {
+    pub(super) fn of(pid: i32) -> Option<Identity> {
+        Some(Identity { pid, start_ticks: start_ticks(pid)? })
+    }
+
+    /// Whether it still runs. A zombie does not.
+    pub(super) fn is_alive(self) -> bool {
+        stat(self.pid).is_some_and(|stat| self.has(stat))
+    }
+
+    fn has(self, (kind, start_ticks): (char, u64)) -> bool {
+        start_ticks == self.start_ticks && !matches!(kind, 'Z' | 'X')
+    }
+}
+
 /// Whether the process that wrote this state still runs. A zombie does not.
 pub(super) fn is_alive(state: &State) -> bool {
     state.pid > 1 && stat(state.pid).is_some_and(|stat| is_of(state, stat))
 }
 
 /// Whether the process with this `stat` wrote the state and has not exited.
-pub(super) fn is_of(state: &State, (kind, start_ticks): (char, u64)) -> bool {
-    start_ticks == state.start_ticks && !matches!(kind, 'Z' | 'X')
+pub(super) fn is_of(state: &State, stat: (char, u64)) -> bool {
+    Identity { pid: state.pid, start_ticks: state.start_ticks }.has(stat)
 }
 
 /// Whether a process was started with this state file. After a reboot, another process can have the same pid and start time.
@@ -145,6 +167,13 @@ pub(super) fn taken_ports(node: &NodeSpec, own: Option<i32>) -> Vec<TakenPort> {
     out
 }
 
+/// The ports on which a process listens, as far as this user may see.
+pub(super) fn listening_ports(pid: i32) -> Vec<u16> {
+    let open: Vec<PathBuf> = open_files(pid).collect();
+    let own = listeners().into_iter().filter(|(_, inode)| open.contains(&format!("socket:[{inode}]").into()));
+    own.map(|((port, _), _)| port).collect()
+}
+
 /// Whether a process holds a socket, as far as this user may see.
 fn holds(pid: i32, inode: u64) -> bool {
     let wanted = PathBuf::from(format!("socket:[{inode}]"));
@@ -180,10 +209,14 @@ pub(super) fn log_ends(node: &NodeSpec) -> HashMap<PathBuf, u64> {
 pub(super) fn lines_after(node: &NodeSpec, ends: &HashMap<PathBuf, u64>, lines: usize) -> Vec<String> {
     let grown = |file: &LogFile| ends.get(&file.path).is_none_or(|end| *end != file.bytes);
     let Some(newest) = log_files(node).into_iter().rfind(grown) else { return Vec::new() };
-    let bytes = fs::read(&newest.path).unwrap_or_default();
+    lines_of(&newest.path, ends.get(&newest.path).copied().unwrap_or(0), lines)
+}
+
+/// The last lines that were appended to a file since it had the length `end`.
+pub(super) fn lines_of(file: &Path, end: u64, lines: usize) -> Vec<String> {
+    let bytes = fs::read(file).unwrap_or_default();
     // A file that has shrunk was rotated.
-    let before = ends.get(&newest.path).map_or(0, |end| *end as usize);
-    let before = if before > bytes.len() { 0 } else { before };
+    let before = if end > bytes.len() as u64 { 0 } else { end as usize };
     let tail = &bytes[before.max(bytes.len().saturating_sub(TAIL_BYTES))..];
     let text = String::from_utf8_lossy(tail);
     let all: Vec<&str> = text.lines().collect();

@@ -1,12 +1,14 @@
 //! `bin/zkCli.sh` on the hosts: the shell with the command line of Apache ZooKeeper's.
 
-use std::path::{Path, PathBuf};
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::Path;
 
 use super::{options, serve, typed};
 use crate::cli::output::{err, out};
-use zkctl_client::ServerList;
 use zkctl_client::shell::OutputStyle;
-use zkctl_ops::agent;
+use zkctl_client::{Options, Sasl, ServerList};
+use zkctl_core::auth::digest_md5;
+use zkctl_ops::agent::{self, JvmFlags};
 use zkctl_ops::failure::exit;
 
 /// Parsed arguments of `zkCli.sh`.
@@ -18,34 +20,68 @@ struct Arguments {
     timeout_ms: Option<u64>,
     /// `-r`.
     read_only: bool,
+    /// `-client-configuration`: a file of properties.
+    configuration: Option<String>,
     /// The words of a command; none for a shell.
     command: Vec<String>,
 }
 
-const OPTIONS: &str = "-server HOST:PORT,..., -timeout MS, -r and -waitforconnection";
+const OPTIONS: &str =
+    "-server HOST:PORT,..., -timeout MS, -r, -client-configuration FILE and -waitforconnection";
 
 /// `zkCli.sh` with its arguments. Without `-server` it connects to the server that `config`, a zoo.cfg, belongs to.
 pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
     let wanted = parse(arguments).and_then(|wanted| {
-        let own = || agent::client_address_of(config).unwrap_or_else(|| "localhost:2181".into());
-        let list: ServerList = wanted.servers.clone().unwrap_or_else(own).parse()?;
-        Ok((wanted, list))
+        let mut flags = JvmFlags::of_script()?.unwrap_or_default();
+        wanted.configuration.iter().try_for_each(|file| flags.add_file(file))?;
+        let is_secure =
+            flags.get("zookeeper.client.secure").is_some_and(|on| on.eq_ignore_ascii_case("true"));
+        let tls = is_secure.then(|| flags.client_tls()).transpose()?;
+        let list: ServerList =
+            wanted.servers.clone().map_or_else(|| own_server(config, is_secure), Ok)?.parse()?;
+        Ok((wanted, list, tls, flags))
     });
-    let (wanted, list) = match wanted {
+    let (wanted, list, tls, flags) = match wanted {
         Ok(wanted) => wanted,
         Err(why) => {
             err(&format!("Error: {why}\n"));
             return exit::USAGE;
         }
     };
-    let options = options(wanted.timeout_ms, wanted.read_only);
+    let options = Options { tls, ..options(wanted.timeout_ms, wanted.read_only) };
+    // Apache's client goes on too: the flags may be shared with a server, whose JAAS file other users cannot read.
+    let credentials = flags.client_credentials().unwrap_or_else(|why| {
+        err(&format!("zkctl: {why}; continuing without SASL\n"));
+        None
+    });
     // Some scripts skip a fixed number of lines.
     if !wanted.command.is_empty() {
         out(&format!("Connecting to {list}\n"));
     } else if !typed() {
         out(&format!("Connecting to {list}\nWelcome to ZooKeeper!\nJLine support is disabled\n"));
     }
-    serve(list, options, OutputStyle::Apache, &wanted.command)
+    serve(list, (options, credentials.map(digest_md5)), OutputStyle::Apache, &wanted.command)
+}
+
+/// The address of the server with this zoo.cfg, or Apache's default if there is no such file.
+fn own_server(config: &Path, is_secure: bool) -> Result<String, String> {
+    if config.try_exists().is_ok_and(|exists| !exists) {
+        return Ok("localhost:2181".into());
+    }
+    let found =
+        if is_secure { agent::secure_client_address_of(config) } else { agent::client_address_of(config) };
+    found.ok_or_else(|| {
+        format!("no client port can be read from {}; name a server with -server HOST:PORT", config.display())
+    })
+}
+
+/// DIGEST-MD5 authentication with these credentials.
+fn digest_md5((user, password): (String, String)) -> Sasl {
+    Sasl::new(move |challenge| {
+        // The keys of these hashers come from the kernel's random source.
+        let cnonce = [0, 1].map(|part| format!("{:016x}", RandomState::new().hash_one(part))).concat();
+        digest_md5::respond(digest_md5::CLIENTS, (&user, &password), &cnonce, challenge)
+    })
 }
 
 /// Parses the arguments. Apache ZooKeeper ignores unknown options; here they are errors, because a command without the
@@ -66,14 +102,7 @@ fn parse(arguments: &[String]) -> Result<Arguments, String> {
             "-r" => wanted.read_only = true,
             // Every command waits for a connection.
             "-waitforconnection" => {}
-            "-client-configuration" => {
-                let file = PathBuf::from(value()?);
-                return Err(format!(
-                    "-client-configuration {}: TLS and SASL are not supported by this zkCli.sh; connect to a port \
-                     without them, or use Apache ZooKeeper's",
-                    file.display()
-                ));
-            }
+            "-client-configuration" => wanted.configuration = Some(value()?),
             other if other.starts_with('-') => {
                 return Err(format!("there is no option {other}; there are {OPTIONS}"));
             }
@@ -96,10 +125,16 @@ mod tests {
 
     #[test]
     fn the_originals_options_are_taken() {
-        let wanted = read("-server a:1,b:2/x -timeout 5000 -r -waitforconnection get -s /a").unwrap();
+        let wanted =
+            read("-server a:1,b:2/x -timeout 5000 -r -client-configuration f -waitforconnection get -s /a")
+                .unwrap();
         let command = ["get", "-s", "/a"].map(str::to_owned).to_vec();
         let servers = Some("a:1,b:2/x".to_owned());
-        assert_eq!(wanted, Arguments { servers, timeout_ms: Some(5000), read_only: true, command });
+        let configuration = Some("f".to_owned());
+        assert_eq!(
+            wanted,
+            Arguments { servers, timeout_ms: Some(5000), read_only: true, configuration, command }
+        );
         assert_eq!(read(""), Ok(Arguments::default()));
     }
 
@@ -107,7 +142,6 @@ mod tests {
     fn what_cannot_be_done_is_refused() {
         assert_eq!(read("-server"), Err("no argument found for option -server".into()));
         assert_eq!(read("-timeout x"), Err("-timeout: `x` is not a number".into()));
-        assert!(read("-client-configuration f ls /").unwrap_err().contains("TLS and SASL are not supported"));
         assert!(
             read("-secure ls /").unwrap_err().starts_with("there is no option -secure; there are -server")
         );
