@@ -1,5 +1,6 @@
 //! Checks the manual (README.md and docs/) against the source and the binary.
 
+mod comparisons;
 mod examples;
 mod references;
 mod tables;
