@@ -7,16 +7,16 @@ use crate::hosts::load::Operator;
 use harness::run_dir::fresh_dir;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::command::{Finished, must, program, raise_priority, require_root_and, run};
-use harness::wait::until;
+use harness::wait::{DEADLINE, until, within};
 
 const PREFIX: &str = "zkt";
 /// Accounts of a host's own count from here.
@@ -26,6 +26,11 @@ const CHEAP_ALGORITHMS: &str = "KexAlgorithms curve25519-sha256\nCiphers aes128-
 static COUNT: AtomicU32 = AtomicU32::new(0);
 /// The mount points that this process had to create. They are removed with the last hosts.
 static MOUNT_POINTS: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+
+/// The directory with the `ssh` and `sshd` that `tests/soak/openssh` tries instead of this machine's. It may lack `sshd`.
+fn other_openssh() -> Option<PathBuf> {
+    std::env::var_os("ZKCTL_TEST_OPENSSH").map(PathBuf::from)
+}
 
 /// Hosts and operator.
 pub(crate) struct SshHosts {
@@ -103,6 +108,8 @@ impl SshHosts {
         raise_priority();
         let dir = fresh_dir("hosts");
         fs::create_dir(dir.join("ssh")).unwrap();
+        fs::create_dir(dir.join("bin")).unwrap();
+        std::os::unix::fs::symlink(program(), dir.join("bin/zkctl")).unwrap();
         let prefix = format!("{PREFIX}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         let mut world = SshHosts { dir, hosts: Vec::new(), prefix, init: start_init() };
         let mut made = MOUNT_POINTS.lock().unwrap();
@@ -229,6 +236,31 @@ impl SshHosts {
         }
     }
 
+    /// Restarts a host's sshd with these settings before its own. A host without servers loses its accounts and files by that.
+    pub(crate) fn configure_sshd(&mut self, name: &str, lines: &str) {
+        let file = format!("{name}.sshd");
+        self.write(&file, &format!("{lines}\n{}", self.read(&file)));
+        self.stop_sshd(name);
+        self.start_sshd(name);
+    }
+
+    /// Gives a host the account `deploy`, with its home in /data/home. `sudoers` is all that sudo allows there.
+    pub(crate) fn add_operator(&self, name: &str, shell: &str, password: &str, sudoers: &str) {
+        self.add_accounts(name, "deploy", &[]);
+        let hash = must("perl", &["-e", "print crypt($ARGV[0], '$6$rounds=1000$salt')", password]);
+        let edit = |file: &str, from: &str, to: &str| {
+            let own = format!("{name}-etc-{file}");
+            self.write(&own, &self.read(&own).replace(from, to));
+        };
+        let ids = format!("deploy:x:{FIRST_UID}:{FIRST_UID}:");
+        edit("passwd", &format!("{ids}:/tmp:/bin/sh"), &format!("{ids}:/data/home:{shell}"));
+        edit("shadow", "deploy:*:", &format!("deploy:{hash}:"));
+        let defaults = "Defaults !fqdn, lecture_status_dir=/run/lectured, timestamp_timeout=0";
+        self.write(&format!("{name}-etc-sudoers"), &format!("{defaults}\n{sudoers}\n"));
+        // sshd records failed logins in /var/log.
+        self.on(name, "mount -t tmpfs log /var/log && mkdir /data/home && chown deploy /data /data/home");
+    }
+
     /// Moves the operator's key away from where ssh looks by itself; answers where it is then.
     pub(crate) fn move_key(&self) -> String {
         fs::create_dir_all(self.dir.join("keys")).unwrap();
@@ -251,27 +283,18 @@ impl SshHosts {
         };
         let (config, log) = (self.path(&format!("{name}.sshd")), self.path(&format!("{name}.sshd.log")));
         let log = fs::OpenOptions::new().create(true).append(true).open(log).unwrap();
+        let sshd = other_openssh().map(|dir| dir.join("sshd")).filter(|sshd| sshd.exists());
+        let sshd = sshd.map_or("/usr/sbin/sshd".to_owned(), |sshd| sshd.display().to_string());
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &namespace]);
         if let Some(pid) = earlier {
-            command.args([
-                "nsenter",
-                "-m",
-                "-t",
-                &pid.to_string(),
-                "--",
-                "/usr/sbin/sshd",
-                "-D",
-                "-e",
-                "-f",
-                &config,
-            ]);
+            command.args(["nsenter", "-m", "-t", &pid.to_string(), "--", &sshd, "-D", "-e", "-f", &config]);
         } else {
             let script = format!(
                 "mount --make-rprivate / && mount -t tmpfs -o size={data_mb}m data /data && mount -t tmpfs run /run && \
                  mount -t tmpfs own /var/lib/zkctl && mount -t proc proc /proc && \
                  {{ [ ! -e /root/.bashrc ] || mount --bind /dev/null /root/.bashrc; }} && \
-                 mkdir -p /run/sshd && exec /usr/sbin/sshd -D -e -f \"$1\""
+                 mkdir -p /run/sshd && exec {sshd} -D -e -f \"$1\""
             );
             command.args(["unshare", "-m", "--", "sh", "-c", &script, "sh", &config]);
         }
@@ -358,6 +381,38 @@ impl SshHosts {
         Finished::of(&mut self.operator_command(&words), &format!("zkctl {line}"))
     }
 
+    /// Runs a line of sh as the operator, without a terminal.
+    pub(crate) fn shell(&self, line: &str) -> Finished {
+        Finished::of(&mut self.operator_command(&["sh", "-c", line]), line)
+    }
+
+    /// Runs a line of sh at a terminal, and types each answer when its prompt has appeared. All output counts as stdout.
+    pub(crate) fn at_terminal(&self, line: &str, dialogue: &[(&str, &str)]) -> Finished {
+        let begun = Instant::now();
+        let screen = self.dir.join("screen");
+        let mut command = self.operator_command(&["script", "-qec", line, "/dev/null"]);
+        command.env("SHELL", "/bin/sh").env("TERM", "xterm").env_remove("DISPLAY");
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(fs::File::create(&screen).unwrap()).spawn().unwrap();
+        let shown = || String::from_utf8_lossy(&fs::read(&screen).unwrap()).into_owned();
+        let (mut keys, mut seen) = (child.stdin.take().unwrap(), 0);
+        for (prompt, answer) in dialogue {
+            let at = within(DEADLINE, || {
+                let has_ended = child.try_wait().unwrap().is_some();
+                let at = shown()[seen..].find(prompt);
+                (has_ended || at.is_some()).then_some(at)
+            });
+            seen += at.flatten().unwrap_or_else(|| panic!("{line}: no `{prompt}` in\n{}", shown()))
+                + prompt.len();
+            keys.write_all(format!("{answer}\r").as_bytes()).unwrap();
+        }
+        let status = within(DEADLINE * 3, || child.try_wait().unwrap());
+        let code = status.unwrap_or_else(|| panic!("{line} does not end:\n{}", shown())).code().unwrap_or(-1);
+        let done = Finished { code, stdout: shown(), stderr: String::new(), took: begun.elapsed() };
+        println!("$ {line}   ({} ms)\n{}", done.took.as_millis(), done.both());
+        done
+    }
+
     /// Puts a file into the operator's directory.
     pub(crate) fn write(&self, name: &str, text: &str) {
         let path = self.dir.join(name);
@@ -382,6 +437,9 @@ impl Operator for SshHosts {
         command.args([&self.path("ssh"), &self.path("")]);
         command.args(words);
         command.env_remove("ZKCTL_INVENTORY").env("HOME", "/root").env_remove("SSH_AUTH_SOCK");
+        let path = std::env::var_os("PATH").unwrap();
+        let first = [self.dir.join("bin")].into_iter().chain(other_openssh());
+        command.env("PATH", std::env::join_paths(first.chain(std::env::split_paths(&path))).unwrap());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

@@ -11,15 +11,19 @@ use zkctl_ops::verbs::Said;
 Examples
   zkctl exec -- uptime
   zkctl exec zk1 zk2 -- df -h /data
+  zkctl exec -- 'df -h | grep data'
   zkctl exec -o json -- cat /etc/machine-id
 
 Each host runs it once, as root where the inventory says become: sudo. The exit
 code is the greatest of all. Ctrl-C terminates zkctl; commands that have started
-on the hosts keep running.")]
+on the hosts keep running.
+
+Several words are an executable and its arguments, which no shell interprets.
+A single word is a line for sh.")]
 pub(super) struct Exec {
     #[command(flatten)]
     nodes: Nodes,
-    /// The command with its arguments
+    /// The command with its arguments, or one line for sh
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

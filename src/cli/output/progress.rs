@@ -1,10 +1,10 @@
 //! Events as they happen: a line per node that redraws itself on a terminal, one line per event elsewhere.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::plan;
 use super::streams::{err, paint};
@@ -38,6 +38,25 @@ pub(crate) struct Progress {
     colour: bool,
     plans: Plans,
     live: Option<Live>,
+    /// During a prompt, the lines to print after it.
+    held: Mutex<Option<Vec<String>>>,
+}
+
+/// Keeps progress off the terminal until it is dropped.
+pub(super) struct Paused<'a>(&'a Progress);
+
+impl Drop for Paused<'_> {
+    fn drop(&mut self) {
+        let Paused(progress) = self;
+        let held = progress.held.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default();
+        // The hosts were not slow; they waited for the operator.
+        held.iter()
+            .filter(|text| !text.starts_with("waiting for an answer"))
+            .for_each(|text| progress.line(text));
+        if let Some(live) = &progress.live {
+            live.multi.set_draw_target(ProgressDrawTarget::stderr());
+        }
+    }
 }
 
 struct Live {
@@ -48,10 +67,22 @@ struct Live {
 impl Progress {
     pub(crate) fn new(quiet: bool, terminal: bool, colour: bool, plans: Plans) -> Progress {
         let live = (terminal && !quiet).then(|| Live { multi: MultiProgress::new(), bars: Mutex::default() });
-        Progress { quiet, colour, plans, live }
+        Progress { quiet, colour, plans, live, held: Mutex::default() }
+    }
+
+    pub(super) fn pause(&self) -> Paused<'_> {
+        *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(Vec::new());
+        if let Some(live) = &self.live {
+            let _ = live.multi.clear();
+            live.multi.set_draw_target(ProgressDrawTarget::hidden());
+        }
+        Paused(self)
     }
 
     fn line(&self, text: &str) {
+        if let Some(held) = &mut *self.held.lock().unwrap_or_else(PoisonError::into_inner) {
+            return held.push(text.to_owned());
+        }
         match &self.live {
             Some(live) => live.multi.suspend(|| err(&format!("{text}\n"))),
             None => err(&format!("{text}\n")),

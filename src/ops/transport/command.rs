@@ -38,6 +38,18 @@ impl Command {
         Command::new(head.into_iter().chain(values.into_iter().map(Into::into)))
     }
 
+    /// What a user has typed. Several words are an executable and its arguments. One word is a line for sh, unless it is the
+    /// path of an executable.
+    pub(crate) fn typed(words: &[String]) -> Command {
+        match words {
+            [line] => Command::script(
+                r#"[ -f "$1" ] && [ -x "$1" ] && [ -z "${1##*/*}" ] && exec "$1"; exec sh -c "$1""#,
+                [line],
+            ),
+            _ => Command::new(words),
+        }
+    }
+
     pub fn input(mut self, input: Input) -> Command {
         self.input = input;
         self
@@ -52,20 +64,6 @@ impl Command {
     pub fn timeout(mut self, timeout: Duration) -> Command {
         self.timeout = timeout;
         self
-    }
-
-    /// The command line to run on the host, under `sudo` if set, and under `timeout` if `limited`.
-    pub(super) fn wrapped(&self, sudo: bool, limited: bool) -> Vec<String> {
-        let mut out: Vec<String> = Vec::new();
-        if sudo {
-            out.extend(["sudo", "-n", "--"].map(String::from));
-        }
-        if limited {
-            let seconds = self.timeout.as_secs().max(1);
-            out.extend(["timeout".into(), "-k".into(), "2".into(), seconds.to_string()]);
-        }
-        out.extend(self.words.iter().cloned());
-        out
     }
 }
 
@@ -110,17 +108,8 @@ impl Output {
             Some(code) => format!("exit code {code}"),
             None => "ended by a signal".to_owned(),
         };
-        if text.trim().is_empty() { code } else { format!("{} ({code})", without_command(text.trim())) }
+        if text.trim().is_empty() { code } else { format!("{} ({code})", text.trim()) }
     }
-}
-
-/// Removes the command from sudo's refusal message: it may be a script of many lines.
-fn without_command(said: &str) -> String {
-    let parts = said.split_once("not allowed to execute '").and_then(|(before, rest)| {
-        let (_, after) = rest.rsplit_once("' as ")?;
-        Some(format!("{before}not allowed to execute commands of zkctl as {after}"))
-    });
-    parts.unwrap_or_else(|| said.to_owned())
 }
 
 /// Runs a script on this machine, with `sync` disabled.
@@ -149,26 +138,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_sudo_refuses_is_told_without_the_script() {
-        let said =
-            "Sorry, user me is not allowed to execute '/usr/bin/timeout 6 sh -c a='1'\nb' as root on h.\n";
-        let output = Output { code: Some(1), stdout: Vec::new(), stderr: said.into() };
-        let expected =
-            "Sorry, user me is not allowed to execute commands of zkctl as root on h. (exit code 1)";
-        assert_eq!(output.said(), expected);
-    }
-
-    #[test]
     fn a_complaint_tells_nothing_of_what_was_printed() {
         let output = Output { code: Some(124), stdout: b"zoo_cfg c2VjcmV0".into(), stderr: b" \n".into() };
         assert_eq!(output.complaint(), "it did not end in time");
-    }
-
-    #[test]
-    fn values_stay_arguments() {
-        let command = Command::script("echo \"$1\"", ["a b; rm -rf /"]).timeout(Duration::from_secs(3));
-        let limits = ["sudo", "-n", "--", "timeout", "-k", "2", "3"];
-        let script = ["sh", "-c", "echo \"$1\"", "zkctl", "a b; rm -rf /"];
-        assert_eq!(command.wrapped(true, true), [&limits[..], &script[..]].concat());
     }
 }

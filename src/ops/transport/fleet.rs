@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::lock::{HostLock, LockError};
 use super::ssh::Target;
@@ -19,7 +18,7 @@ use crate::inventory::{Ensemble, Node};
 
 /// Concurrent ssh logins per local core. A login costs CPU here too: of fifty at once, many would time out.
 const LOGINS_PER_CORE: usize = 4;
-/// After connecting, a server has at least this long to answer.
+/// A server has at least this long to answer.
 const ANSWER_MIN: Duration = Duration::from_secs(1);
 /// Allowance for a command's round trip.
 const COMMAND: Duration = Duration::from_millis(300);
@@ -31,21 +30,18 @@ type Connected = Result<Arc<dyn Host>, String>;
 /// The time limit for gathering facts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
-    /// For connecting and answering together.
+    /// For a host to accept the connection, and again for its answers once the login is complete.
     InAll(Duration),
     /// For each answer. Connecting has the inventory's own timeout.
     ForAnswers(Duration),
 }
 
 impl Patience {
-    /// The time left for an answer after connecting took `gone`, rounded down to 100 ms.
-    fn left(self, gone: Duration) -> Duration {
+    /// The time that a server has for an answer.
+    fn for_answer(self) -> Duration {
         match self {
             Patience::ForAnswers(within) => within,
-            Patience::InAll(within) => {
-                let left = within.saturating_sub(gone + COMMAND).max(ANSWER_MIN);
-                Duration::from_millis(left.as_millis() as u64 / 100 * 100)
-            }
+            Patience::InAll(within) => within.saturating_sub(COMMAND).max(ANSWER_MIN),
         }
     }
 }
@@ -86,22 +82,16 @@ impl Fleet {
 
     /// Returns the connection to a host, connecting if needed. An unreachable host is not tried again.
     async fn host(&self, target: &Target, within: Option<Duration>) -> Connected {
-        self.host_and_time(target, within).await.0
-    }
-
-    /// Like `host`, and also returns how long connecting took, excluding the wait for a login slot.
-    async fn host_and_time(&self, target: &Target, within: Option<Duration>) -> (Connected, Duration) {
         let known = self.hosts.lock().unwrap_or_else(PoisonError::into_inner).get(target).cloned();
         match known {
             Some(Ok(host)) if !host.is_connected().await => self.forget(target, &host),
-            Some(known) => return (known, Duration::ZERO),
+            Some(known) => return known,
             None => {}
         }
         let _place = self.connecting.acquire().await;
-        let begun = Instant::now();
         let host = self.transport.connect(target, within).await;
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
-        (hosts.entry(target.clone()).or_insert(host).clone(), begun.elapsed())
+        hosts.entry(target.clone()).or_insert(host).clone()
     }
 
     /// Forgets a connection that has ended, unless there is a newer one.
@@ -127,11 +117,11 @@ impl Fleet {
         for (target, here) in by_host(ensemble, nodes) {
             let base = here[0].paths.base();
             let with_java = here.iter().find(|node| node.needs_java());
-            let mut request = ProbeRequest {
+            let request = ProbeRequest {
                 schema: SCHEMA,
                 nodes: here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect(),
                 session,
-                timeout_ms: 0,
+                timeout_ms: patience.for_answer().as_millis() as u64,
                 names: names.clone(),
                 java: with_java.map(|node| node.apache.java.clone().unwrap_or_default()),
                 certificates: ensemble.tls.is_some(),
@@ -142,12 +132,8 @@ impl Fleet {
                     Patience::InAll(within) => Some(within),
                     Patience::ForAnswers(_) => None,
                 };
-                let (connected, gone) = fleet.host_and_time(&target, within).await;
-                let facts = match connected {
-                    Ok(host) => {
-                        request.timeout_ms = patience.left(gone).as_millis() as u64;
-                        host.survey(&base, &request).await.map_err(NoFacts::Unanswered)
-                    }
+                let facts = match fleet.host(&target, within).await {
+                    Ok(host) => host.survey(&base, &request).await.map_err(NoFacts::Unanswered),
                     Err(reason) => Err(NoFacts::Unreachable(reason)),
                 };
                 (target, facts)
@@ -319,8 +305,7 @@ mod tests {
         }
     }
 
-    /// Logging in to fifty hosts at once would exceed their timeouts. Waiting for a login slot must not shorten a host's time
-    /// to answer.
+    /// Logging in to fifty hosts at once would exceed their timeouts.
     #[tokio::test(start_paused = true)]
     async fn many_hosts_are_connected_some_at_a_time() {
         let transport = Arc::new(Counting::default());
@@ -329,20 +314,11 @@ mod tests {
         for n in 0..50 {
             let fleet = Arc::clone(&fleet);
             let target = Target::Ssh(format!("host{n}"), Ssh::default());
-            tasks.spawn(async move { fleet.host_and_time(&target, None).await });
+            tasks.spawn(async move { fleet.host(&target, None).await });
         }
         let all = tasks.join_all().await;
-        let tried: BTreeSet<_> = all.iter().filter_map(|(host, _)| host.as_ref().err()).collect();
+        let tried: BTreeSet<_> = all.iter().filter_map(|host| host.as_ref().err()).collect();
         assert_eq!(tried.len(), 50);
-        assert!(all.iter().all(|(_, took)| *took < Duration::from_millis(5)), "the wait for a place counts");
         assert_eq!(transport.most.load(Ordering::SeqCst), logins_at_once().min(50));
-    }
-
-    #[test]
-    fn an_answer_has_what_connecting_leaves() {
-        let ms = Duration::from_millis;
-        let left = |gone| Patience::InAll(ms(1800)).left(ms(gone));
-        assert_eq!([left(150), left(1700), left(5000)], [ms(1300), ms(1000), ms(1000)]);
-        assert_eq!(Patience::ForAnswers(ms(1500)).left(ms(5000)), ms(1500));
     }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use super::Reply;
 use super::command::Command;
-use super::ssh::{Held, Remote, RemoteError};
+use super::heartbeat::Held;
+use super::ssh::{Remote, RemoteError};
 
-/// Prefix of the script's reply line, which may be preceded by output of the host's login scripts.
+/// Prefix of the script's reply line.
 pub(super) const ANSWER: &str = "zkctl: ";
 /// The script's reply once it holds all locks.
 pub(super) const HELD: &str = "zkctl: locked";

@@ -2,20 +2,32 @@
 //!
 //! The transport quotes every argument. Scripts are constants, and take values as positional parameters.
 
+mod askpass;
 mod audit_log;
+mod client;
 mod command;
+mod connection;
 mod fleet;
+mod heartbeat;
+mod keyring;
 mod lock;
+mod login;
+mod login_log;
+mod shell;
 mod ssh;
 mod ssh_config;
 mod ssh_errors;
+mod sudo;
 mod survey;
+mod tunnel;
 mod upload;
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use askpass::run_as_helper;
+pub use client::{OwnSsh, SshClient, Terminal};
 #[cfg(test)]
 pub(crate) use command::run_here;
 pub use command::{Command, Input, Output};
@@ -23,7 +35,9 @@ pub use fleet::{Fleet, Found, NoFacts, Patience, by_host};
 #[cfg(test)]
 pub(crate) use lock::Hold;
 pub use lock::{HostLock, LockError};
-pub use ssh::{OwnSsh, Remote, RemoteError, Target};
+pub use ssh::{Remote, RemoteError, Target};
+pub(crate) use sudo::fix as sudo_fix;
+pub(crate) use tunnel::Tunnel;
 pub use upload::{Program, ProgramError};
 
 use super::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};
@@ -73,7 +87,7 @@ pub trait Host: Send + Sync {
 
 /// Connects to hosts.
 pub trait Transport: Send + Sync {
-    /// `within` overrides the inventory's connect timeout.
+    /// The host has `within` to accept the connection, unless the inventory sets a timeout for it.
     fn connect<'a>(
         &'a self,
         target: &'a Target,
@@ -82,4 +96,9 @@ pub trait Transport: Send + Sync {
 
     /// Sends `srvr` to a server directly from this machine.
     fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer>;
+
+    /// The ssh client that forwards ports for this transport, if it has one.
+    fn ssh_client(&self) -> Option<SshClient> {
+        None
+    }
 }

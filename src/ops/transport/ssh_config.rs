@@ -1,65 +1,289 @@
-//! Generates the ssh configuration file. It includes the user's own files, and applies the inventory's options to jump
-//! hosts, which command-line options do not reach.
+//! The private directory, configuration file and arguments of a login. The file includes the user's own, and applies the
+//! inventory's options to jump hosts, which command-line options do not reach.
 
+use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use tempfile::TempDir;
+use uzers::os::unix::UserExt as _;
+
+use super::client::SshClient;
 use crate::inventory::{HostKeys, Ssh};
 
-/// Rounds a timeout up to whole seconds, at least one, as ssh requires.
-pub(super) fn whole_seconds(limit: Duration) -> Duration {
-    Duration::from_secs(limit.as_secs() + u64::from(limit.subsec_nanos() > 0)).max(Duration::from_secs(1))
+/// Maximum length of the directory that holds the private ones. A Unix socket path has at most 104 bytes, and ssh adds a suffix.
+const BASE_MAX: usize = 40;
+const PREFIX: &str = "zkctl-ssh-";
+
+/// For every ssh of a login, whatever the user's files say. `ConnectTimeout` would include the time at a prompt; zkctl has its
+/// own timeouts. A jump host may use the user's master connection, but must not become one that other logins depend on.
+const ALWAYS: &str = "  ConnectTimeout 3600\n  ControlMaster no\n  PermitLocalCommand no\n  ClearAllForwardings yes\n  \
+    ForwardAgent no\n  ForwardX11 no\n  RequestTTY no\n  VisualHostKey no\n";
+
+/// The host, or a jump host of the inventory.
+pub(super) struct Hop {
+    /// As the inventory and `Host` lines name it.
+    name: String,
+    /// After `HostName`.
+    pub(super) host: String,
+    pub(super) user: String,
+    /// Its ProxyJump or ProxyCommand.
+    pub(super) proxy: Option<Proxy>,
+    policy: HostKeys,
+    /// Whether an ssh without `accept-new` has found it unknown, so that the next attempt may record its key.
+    is_new: bool,
 }
 
-/// The value for `StrictHostKeyChecking`.
-pub(super) fn checking(host_keys: HostKeys) -> &'static str {
-    match host_keys {
-        HostKeys::Strict => "yes",
-        HostKeys::AcceptNew => "accept-new",
-        HostKeys::Off => "no",
+pub(super) enum Proxy {
+    Jump(String),
+    Command(String),
+}
+
+/// The settings of one login.
+pub(super) struct Settings<'a> {
+    ssh: &'a Ssh,
+    pub(super) host: Hop,
+    jumps: Vec<Hop>,
+    has_accept_new: bool,
+    can_ask: bool,
+}
+
+impl<'a> Settings<'a> {
+    /// Asks ssh what the user's configuration says about the host and its jump hosts.
+    pub(super) async fn of(client: &SshClient, host: &str, ssh: &'a Ssh) -> Result<Settings<'a>, String> {
+        let dir = private_dir()?;
+        let config = write(dir.path(), &includes(ssh, dir.path())?)?;
+        let arguments = destination(host, ssh);
+        let host = Hop::resolve(client, ssh, &config, host, &arguments).await?;
+        let mut jumps = Vec::new();
+        for jump in &ssh.jump {
+            let (user, name, port) = parts(jump);
+            let mut arguments: Vec<OsString> = Vec::new();
+            arguments.extend(user.into_iter().flat_map(|user| ["-l".into(), user.into()]));
+            arguments.extend(port.into_iter().flat_map(|port| ["-p".into(), port.into()]));
+            arguments.extend(["--".into(), name.into()]);
+            jumps.push(Hop::resolve(client, ssh, &config, name, &arguments).await?);
+        }
+        let probe = async || {
+            let arguments = ["-o", "StrictHostKeyChecking=accept-new", "host"].map(OsString::from);
+            Ok::<_, String>(dump(Path::new("/dev/null"), &arguments).await?.status.success())
+        };
+        let has_accept_new = *client.memory.has_accept_new.get_or_try_init(probe).await?;
+        Ok(Settings { ssh, host, jumps, has_accept_new, can_ask: client.terminal.helper().is_some() })
+    }
+
+    /// OpenSSH has `accept-new` from 7.6, and its `no` also lets a changed key pass. An older one checks strictly, and gets `no`
+    /// only for a host that it has found unknown. Returns whether `host` is such a one, and worth another attempt.
+    pub(super) fn admit_new(&mut self, host: &str) -> bool {
+        let mut hops = self.jumps.iter_mut().chain([&mut self.host]);
+        let hop = hops.find(|hop| hop.host == host && hop.policy == HostKeys::AcceptNew && !hop.is_new);
+        !self.has_accept_new && hop.map(|hop| hop.is_new = true).is_some()
+    }
+
+    /// The value for `StrictHostKeyChecking`.
+    fn checking(&self, hop: &Hop) -> &'static str {
+        match hop.policy {
+            HostKeys::AcceptNew if self.has_accept_new => "accept-new",
+            HostKeys::AcceptNew if hop.is_new => "no",
+            HostKeys::AcceptNew | HostKeys::Strict => "yes",
+            HostKeys::Off => "no",
+        }
+    }
+
+    /// Writes the configuration into `dir`, and returns the arguments of an ssh that becomes the master connection there.
+    pub(super) fn master(&self, dir: &Path) -> Result<Vec<OsString>, String> {
+        let known_hosts = self.ssh.known_hosts.as_ref().map(|file| literal(file, &dir.join("known_hosts")));
+        let known_hosts = known_hosts.transpose().map_err(unwritable)?;
+        let config = write(dir, &(self.stanzas(known_hosts.as_deref()) + &includes(self.ssh, dir)?))?;
+        let mut out: Vec<OsString> = vec!["-F".into(), config.into(), "-S".into(), dir.join("master").into()];
+        out.extend(["-vv", "-M", "-f", "-N"].map(OsString::from));
+        let mut options = vec![
+            "ControlPersist=120".to_owned(),
+            "ServerAliveInterval=10".to_owned(),
+            format!("StrictHostKeyChecking={}", self.checking(&self.host)),
+        ];
+        options.extend(known_hosts.map(|file| format!("UserKnownHostsFile={file}")));
+        out.extend(options.into_iter().flat_map(|option| ["-o".into(), option.into()]));
+        if let Some(key) = &self.ssh.key {
+            out.extend(["-o".into(), "IdentitiesOnly=yes".into(), "-i".into(), key.into()]);
+        }
+        out.extend(destination(&self.host.name, self.ssh));
+        Ok(out)
+    }
+
+    /// What goes before the user's files. For each option, ssh takes the first value.
+    fn stanzas(&self, known_hosts: Option<&str>) -> String {
+        let mut out = String::new();
+        // Writing to a String cannot fail.
+        for jump in &self.jumps {
+            let _ = writeln!(out, "Host \"{}\"\n  StrictHostKeyChecking {}", jump.name, self.checking(jump));
+            if let Some(file) = known_hosts {
+                let _ = writeln!(out, "  UserKnownHostsFile {file}");
+            }
+            if let Some(key) = &self.ssh.key {
+                let _ = writeln!(out, "  IdentityFile \"{}\"", key.display());
+            }
+        }
+        out + "Host *\n" + ALWAYS + if self.can_ask { "" } else { "  BatchMode yes\n" }
     }
 }
 
-/// Writes the file into `dir`. With -F, ssh reads no other configuration, so this file includes the user's.
-pub(super) fn write(dir: &Path, ssh: &Ssh, limit: Duration) -> io::Result<PathBuf> {
-    let home = std::env::var_os("HOME").map(|home| Path::new(&home).join(".ssh/config"));
-    let own = [ssh.config.clone(), home, Some("/etc/ssh/ssh_config".into())];
-    let included: Vec<PathBuf> = own.into_iter().flatten().filter(|path| path.exists()).collect();
+impl Hop {
+    async fn resolve(
+        client: &SshClient,
+        ssh: &Ssh,
+        config: &Path,
+        name: &str,
+        arguments: &[OsString],
+    ) -> Result<Hop, String> {
+        let output = dump(config, arguments).await?;
+        if !output.status.success() {
+            let said = String::from_utf8_lossy(&output.stderr);
+            return Err(format!(
+                "ssh refuses its configuration: {}",
+                said.lines().next().unwrap_or_default()
+            ));
+        }
+        let text = String::from_utf8_lossy(&output.stdout);
+        let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
+        let (policy, warning) = policy(ssh, value("stricthostkeychecking").unwrap_or("ask"));
+        warning.inspect(|text| client.terminal.warn(text));
+        let proxy = value("proxyjump").map(|jump| Proxy::Jump(jump.to_owned()));
+        Ok(Hop {
+            name: name.to_owned(),
+            host: value("hostname").unwrap_or(name).to_owned(),
+            user: value("user").unwrap_or_default().to_owned(),
+            proxy: proxy.or(value("proxycommand").map(|command| Proxy::Command(command.to_owned()))),
+            policy,
+            is_new: false,
+        })
+    }
+}
+
+/// The policy for a host whose `StrictHostKeyChecking` is `own` in the user's configuration, and a warning if it is weaker.
+fn policy(ssh: &Ssh, own: &str) -> (HostKeys, Option<String>) {
+    let (own, word) = match own {
+        "true" | "yes" => (HostKeys::Strict, "yes"),
+        "false" | "no" | "off" => (HostKeys::Off, "no"),
+        word => (HostKeys::AcceptNew, word),
+    };
+    if !ssh.host_keys_set && ssh.host_keys == HostKeys::AcceptNew {
+        return (own.min(HostKeys::AcceptNew), None);
+    }
+    let given = if ssh.host_keys == HostKeys::Off { "off" } else { "accept-new" };
+    let warning = format!(
+        "`ssh.host_keys: {given}` in the inventory is weaker than `StrictHostKeyChecking {word}` in your ssh configuration, \
+         and overrides it; remove ssh.host_keys to keep the stricter check"
+    );
+    (ssh.host_keys, (ssh.host_keys > own).then_some(warning))
+}
+
+/// Runs `ssh -G`, which prints the settings for a destination and does not connect.
+async fn dump(config: &Path, arguments: &[OsString]) -> Result<Output, String> {
+    let mut ssh = tokio::process::Command::new("ssh");
+    ssh.arg("-G").arg("-F").arg(config).args(arguments);
+    ssh.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
+    let mut output = ssh.output().await;
+    // Ctrl-C reaches a child that has not left zkctl's process group yet.
+    if output.as_ref().is_ok_and(|output| output.status.code().is_none()) {
+        output = ssh.output().await;
+    }
+    output.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => "there is no `ssh` binary on this machine; install openssh-client".into(),
+        _ => format!("ssh cannot be started: {error}"),
+    })
+}
+
+/// The arguments that say where to log in, and as whom.
+fn destination(host: &str, ssh: &Ssh) -> Vec<OsString> {
+    let jumps = Some(ssh.jump.join(",")).filter(|jumps| !jumps.is_empty());
+    let options = [("-l", ssh.user.clone()), ("-p", ssh.port.map(|port| port.to_string())), ("-J", jumps)];
+    let given = options.into_iter().filter_map(|(flag, value)| Some([flag.into(), value?.into()]));
+    given.flatten().chain(["--".into(), host.into()]).collect()
+}
+
+/// User, host and port of `[USER@]HOST[:PORT]`.
+fn parts(jump: &str) -> (Option<&str>, &str, Option<&str>) {
+    let (user, place) = jump.rsplit_once('@').map_or((None, jump), |(user, place)| (Some(user), place));
+    let (host, port) = match place.strip_prefix('[') {
+        Some(rest) => rest.split_once(']').unwrap_or((rest, "")),
+        None => place.split_at(place.find(':').unwrap_or(place.len())),
+    };
+    (user, host, port.strip_prefix(':'))
+}
+
+/// With -F, ssh reads no other configuration. It finds the user's by the password database, and not by `HOME`.
+fn includes(ssh: &Ssh, dir: &Path) -> Result<String, String> {
+    let account = uzers::get_user_by_uid(uzers::get_current_uid()).map(|user| user.home_dir().to_owned());
+    let homes = [std::env::var_os("HOME").map(PathBuf::from), account].into_iter().flatten();
+    let own = homes.map(|home| home.join(".ssh/config"));
+    let mut files: Vec<PathBuf> =
+        ssh.config.iter().cloned().chain(own).chain(["/etc/ssh/ssh_config".into()]).collect();
+    files.dedup();
+    let include = |(at, file): (usize, &PathBuf)| {
+        Ok(format!("  Include {}\n", literal(file, &dir.join(format!("config.{at}"))).map_err(unwritable)?))
+    };
+    files.iter().filter(|file| file.exists()).enumerate().map(include).collect()
+}
+
+/// A path as a value in ssh's configuration. Blanks would split it. What else ssh expands differs between its versions, so a
+/// path with such a character is replaced by `link`.
+fn literal(path: &Path, link: &Path) -> io::Result<String> {
+    let is_plain = |text: &str| !text.contains(|c: char| c.is_control() || "\"'\\%$*?[#".contains(c));
+    if let Some(text) = path.to_str().filter(|text| is_plain(text)) {
+        return Ok(format!("\"{text}\""));
+    }
+    std::os::unix::fs::symlink(std::path::absolute(path)?, link)?;
+    Ok(format!("\"{}\"", link.display()))
+}
+
+fn write(dir: &Path, text: &str) -> Result<PathBuf, String> {
     let path = dir.join("config");
-    std::fs::write(&path, text(ssh, limit, &included))?;
+    std::fs::write(&path, text).map_err(unwritable)?;
     Ok(path)
 }
 
-fn text(ssh: &Ssh, limit: Duration, included: &[PathBuf]) -> String {
-    let mut out = String::new();
-    // Writing to a String cannot fail.
-    for jump in &ssh.jump {
-        let _ = writeln!(out, "Host \"{}\"", host_of(jump));
-        let _ = writeln!(out, "  BatchMode yes");
-        let _ = writeln!(out, "  ConnectTimeout {}", whole_seconds(limit).as_secs());
-        let _ = writeln!(out, "  StrictHostKeyChecking {}", checking(ssh.host_keys));
-        if let Some(file) = &ssh.known_hosts {
-            let _ = writeln!(out, "  UserKnownHostsFile \"{}\"", file.display());
-        }
-        if let Some(key) = &ssh.key {
-            let _ = writeln!(out, "  IdentityFile \"{}\"", key.display());
-        }
-    }
-    let _ = writeln!(out, "Host *");
-    for path in included {
-        let _ = writeln!(out, "  Include \"{}\"", path.display());
-    }
-    out
+fn unwritable(error: io::Error) -> String {
+    format!("writing ssh's configuration: {error}")
 }
 
-/// The host of `[USER@]HOST[:PORT]`, as `Host` lines match it.
-fn host_of(jump: &str) -> &str {
-    let host = jump.rsplit_once('@').map_or(jump, |(_, host)| host);
-    match host.strip_prefix('[') {
-        Some(rest) => rest.split(']').next().unwrap_or(rest),
-        None => host.split(':').next().unwrap_or(host),
+/// A directory for ssh's sockets that only this user can access. Removed on drop.
+pub(super) fn private_dir() -> Result<TempDir, String> {
+    // ssh passes the path of its configuration to jump hosts through a shell.
+    let is_plain = |path: &str| path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+    let fits = |path: &String| path.starts_with('/') && path.len() <= BASE_MAX && is_plain(path);
+    let create = |base: &str| {
+        remove_left_over(Path::new(base));
+        let (prefix, mode) =
+            (format!("{PREFIX}{}-", std::process::id()), std::fs::Permissions::from_mode(0o700));
+        tempfile::Builder::new().prefix(&prefix).permissions(mode).tempdir_in(base)
+    };
+    // After `su`, the variable names another user's directory.
+    let runtime = std::env::var("XDG_RUNTIME_DIR").ok().filter(fits).and_then(|base| create(&base).ok());
+    runtime.map_or_else(|| create("/tmp"), Ok).map_err(|e| format!("no private directory for ssh: {e}"))
+}
+
+/// Removes directories left by killed runs. Those under an hour old stay: they may belong to a process in another
+/// container, which is not visible from here.
+fn remove_left_over(base: &Path) {
+    let me = rustix::process::geteuid().as_raw();
+    let is_old = |meta: &std::fs::Metadata| {
+        meta.modified().is_ok_and(|at| at.elapsed().is_ok_and(|age| age > Duration::from_secs(3600)))
+    };
+    for entry in std::fs::read_dir(base).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let process = name.strip_prefix(PREFIX).and_then(|rest| rest.split_once('-')?.0.parse().ok());
+        if process
+            .and_then(rustix::process::Pid::from_raw)
+            .is_some_and(|pid| rustix::process::test_kill_process(pid).is_err())
+            && entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == me && is_old(&meta))
+        {
+            let _ = std::fs::remove_dir_all(entry.path());
+        }
     }
 }
 
@@ -68,30 +292,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_of_a_jump() {
-        for (jump, host) in [
-            ("bastion", "bastion"),
-            ("me@b.example:2222", "b.example"),
-            ("[::1]:22", "::1"),
-            ("u@[fe80::1]", "fe80::1"),
+    fn the_parts_of_a_jump() {
+        for (jump, expected) in [
+            ("bastion", (None, "bastion", None)),
+            ("me@corp@b.example:2222", (Some("me@corp"), "b.example", Some("2222"))),
+            ("[::1]:22", (None, "::1", Some("22"))),
+            ("u@[fe80::1]", (Some("u"), "fe80::1", None)),
         ] {
-            assert_eq!(host_of(jump), host);
+            assert_eq!(parts(jump), expected);
         }
     }
 
     #[test]
-    fn what_the_inventory_says_reaches_the_jump_hosts_before_the_user_s_files() {
-        let ssh = Ssh {
-            jump: vec!["me@bastion:22".into()],
-            key: Some("/k".into()),
-            known_hosts: Some("/kn own".into()),
-            ..Ssh::default()
-        };
-        assert_eq!(
-            text(&ssh, Duration::from_millis(1800), &["/c".into()]),
-            "Host \"bastion\"\n  BatchMode yes\n  ConnectTimeout 2\n  StrictHostKeyChecking accept-new\n  \
-             UserKnownHostsFile \"/kn own\"\n  IdentityFile \"/k\"\nHost *\n  Include \"/c\"\n"
-        );
-        assert_eq!(text(&Ssh::default(), Duration::from_secs(5), &[]), "Host *\n");
+    fn only_the_inventory_weakens_host_key_checking_and_then_with_a_warning() {
+        use HostKeys::{AcceptNew, Off, Strict};
+        for (given, own, expected, warns) in [
+            (None, "true", Strict, false),
+            (None, "yes", Strict, false),
+            (None, "ask", AcceptNew, false),
+            (None, "false", AcceptNew, false),
+            (Some(Strict), "false", Strict, false),
+            (Some(AcceptNew), "true", AcceptNew, true),
+            (Some(AcceptNew), "ask", AcceptNew, false),
+            (Some(Off), "accept-new", Off, true),
+            (Some(Off), "false", Off, false),
+        ] {
+            let ssh = Ssh {
+                host_keys: given.unwrap_or_default(),
+                host_keys_set: given.is_some(),
+                ..Ssh::default()
+            };
+            let (policy, warning) = policy(&ssh, own);
+            assert_eq!((policy, warning.is_some()), (expected, warns), "{given:?} and {own}");
+        }
     }
 }

@@ -1,28 +1,32 @@
-//! Error messages for failed ssh connections.
+//! Error messages for failed ssh logins. They come from the output of the one attempt: a second one would count against the
+//! operator with fail2ban and with sshd's `PerSourcePenalties`.
 
-use std::io;
-use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::time::timeout;
-
-use super::ssh_config::{checking, whole_seconds};
+use super::login_log::{LoginLog, Phase};
 use crate::inventory::Ssh;
 
-/// One attempt to reach a host.
-pub(super) struct Attempt<'a> {
+/// A login that has failed.
+pub(super) struct Failed<'a> {
+    /// The host's name after `HostName`.
     pub(super) host: &'a str,
     pub(super) ssh: &'a Ssh,
-    pub(super) config: &'a Path,
-    pub(super) limit: Duration,
+    pub(super) log: &'a LoginLog,
+    pub(super) can_ask: bool,
+    pub(super) sent_password: bool,
 }
 
-impl Attempt<'_> {
-    /// The message for a connection timeout.
-    pub(super) fn silence(&self) -> String {
-        let seconds = self.limit.as_secs_f64();
-        format!("no answer within {seconds} s; is the host up and reachable{}?", self.via_jump_hosts())
+impl Failed<'_> {
+    /// The message for a timeout.
+    pub(super) fn silence(&self, limit: Duration) -> String {
+        let (seconds, via) = (limit.as_secs_f64(), self.via_jump_hosts());
+        match self.log.phase {
+            Phase::LoggingIn => format!(
+                "the connection was accepted, but the login{via} did not finish within {seconds} s; the host may be \
+                 overloaded. A greater ssh.connect_timeout waits longer"
+            ),
+            _ => format!("no answer within {seconds} s; is the host up and reachable{via}?"),
+        }
     }
 
     /// " through" and the jump hosts; empty if there are none.
@@ -33,106 +37,81 @@ impl Attempt<'_> {
         }
     }
 
-    /// The message for a failed connection. ssh's own errors are more useful than the library's, so if the host
-    /// responds, ssh is run once more to capture them, for at most `patience`.
-    pub(super) async fn explain(&self, error: &openssh::Error, patience: Duration) -> String {
-        let (openssh::Error::Connect(cause) | openssh::Error::Master(cause)) = error else {
-            return error.to_string();
-        };
-        match cause.kind() {
-            io::ErrorKind::ConnectionRefused => return "connection refused; is sshd running there?".into(),
-            io::ErrorKind::TimedOut => return self.silence(),
-            io::ErrorKind::NotFound => {
-                return "there is no `ssh` binary on this machine; install openssh-client".into();
-            }
-            _ => {}
+    /// The message after ssh has exited.
+    pub(super) fn explain(&self) -> String {
+        let (log, cause) = (self.log, self.log.cause());
+        if log.has("Host key verification failed") {
+            return self.host_key();
         }
-        let said = timeout(patience, self.ssh_stderr()).await.ok().flatten();
-        self.words(&said.unwrap_or_else(|| cause.to_string()))
-    }
-
-    fn words(&self, said: &str) -> String {
-        let cause = cause_line(said);
-        if said.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
-            let changed =
-                said.lines().find_map(|l| l.strip_prefix("Host key for ")?.split(" has changed").next());
-            let host = changed.unwrap_or(self.host);
-            let file =
-                self.ssh.known_hosts.as_ref().map(|f| format!("-f {} ", f.display())).unwrap_or_default();
-            let whose =
-                if host == self.host { "its host key".into() } else { format!("the host key of {host}") };
-            return format!(
-                "{whose} has CHANGED: either the machine was reinstalled, or the connection is being intercepted. Nothing was \
-                 sent. If you know why, remove the old key: ssh-keygen {file}-R {host}"
-            );
+        if log.is_denied() && self.sent_password {
+            return format!("the login was refused: the password is not accepted there ({cause})");
         }
-        if said.contains("Host key verification failed") {
-            return format!(
-                "its host key is not known; add it to known_hosts, or set ssh.host_keys: accept-new ({cause})"
-            );
-        }
-        if said.contains("Permission denied") {
+        if log.is_denied() {
+            let asks =
+                if self.can_ask { "" } else { ". A passphrase or password is asked for only at a terminal" };
             return format!(
                 "the login was refused: no key of yours is accepted there. Check ssh.user and ssh.key, or load the key \
-                 into your agent ({cause})"
+                 into your agent{asks} ({cause})"
             );
+        }
+        if log.turned_away {
+            return format!(
+                "sshd turns this machine away for now{}, after failed logins (PerSourcePenalties) or too many at once \
+                 (MaxStartups); try again in a minute",
+                self.via_jump_hosts()
+            );
+        }
+        if self.ssh.jump.is_empty()
+            && cause.starts_with("ssh: connect")
+            && cause.ends_with("Connection refused")
+        {
+            return "connection refused; is sshd running there?".into();
         }
         format!("ssh says{}: {cause}", self.via_jump_hosts())
     }
 
-    async fn ssh_stderr(&self) -> Option<String> {
-        let ssh = self.ssh;
-        let mut command = tokio::process::Command::new("ssh");
-        command.arg("-F").arg(self.config).args(["-o", "BatchMode=yes"]);
-        let mut option = |name: &str, value: &str| {
-            command.arg("-o").arg(format!("{name}={value}"));
+    fn host_key(&self) -> String {
+        let log = self.log;
+        let whose = match log.host.as_str() {
+            host if host.is_empty() || host == self.host => "its host key".into(),
+            jump => format!("the host key of {jump}"),
         };
-        option("ConnectTimeout", &whole_seconds(self.limit).as_secs().to_string());
-        option("StrictHostKeyChecking", checking(ssh.host_keys));
-        if let Some(file) = &ssh.known_hosts {
-            option("UserKnownHostsFile", &file.display().to_string());
+        if log.has("REMOTE HOST IDENTIFICATION HAS CHANGED") {
+            let name = quoted(log.between("ost key for ", " has changed").unwrap_or(self.host));
+            let file =
+                self.ssh.known_hosts.as_ref().map(|file| format!("-f {} ", quoted(&file.to_string_lossy())));
+            return format!(
+                "{whose} has CHANGED: either the machine was reinstalled, or the connection is being intercepted. Nothing was \
+                 sent. If you know why, remove the old key: ssh-keygen {}-R {name}",
+                file.unwrap_or_default()
+            );
         }
-        if let Some(user) = &ssh.user {
-            command.args(["-l", user]);
+        if log.has("REVOKED HOST KEY") {
+            return format!("{whose} is marked as revoked in known_hosts. Nothing was sent");
         }
-        if let Some(port) = ssh.port {
-            command.args(["-p", &port.to_string()]);
-        }
-        if let Some(key) = &ssh.key {
-            command.args(["-o", "IdentitiesOnly=yes", "-i"]).arg(key);
-        }
-        if !ssh.jump.is_empty() {
-            command.args(["-J", &ssh.jump.join(",")]);
-        }
-        command.args(["--", self.host, "true"]).stdin(Stdio::null()).kill_on_drop(true);
-        let output = command.output().await.ok()?;
-        Some(String::from_utf8_lossy(&output.stderr).into_owned())
+        format!("{whose} is not known; verify it and add it to known_hosts, or set ssh.host_keys: accept-new")
     }
 }
 
-/// The last line of ssh's stderr that gives a cause. With a jump host, generic lines about the closed connection follow
-/// it.
-fn cause_line(said: &str) -> &str {
-    const GENERIC: [&str; 4] = [
-        "Connection closed by UNKNOWN",
-        "kex_exchange_identification",
-        "stdio forwarding failed",
-        "Warning: ",
-    ];
-    let lines = || said.lines().map(str::trim).filter(|line| !line.is_empty());
-    let tells = |line: &&str| !GENERIC.iter().any(|start| line.starts_with(start));
-    lines().rfind(tells).or_else(|| lines().next_back()).unwrap_or("nothing")
+/// A word of a suggested command.
+fn quoted(word: &str) -> String {
+    let is_plain = word.chars().all(|c| c.is_alphanumeric() || "/._-:@".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn words(jump: &[&str], said: &str) -> String {
+    fn with<T>(jump: &[&str], said: &str, tell: impl Fn(&Failed<'_>) -> T) -> T {
         let jump = jump.iter().map(|j| (*j).to_owned()).collect();
-        let ssh = Ssh { jump, known_hosts: Some("/kh".into()), ..Ssh::default() };
-        let limit = Duration::from_millis(1800);
-        Attempt { host: "10.0.0.1", ssh: &ssh, config: Path::new("/c"), limit }.words(said)
+        let ssh = Ssh { jump, known_hosts: Some("/k h".into()), ..Ssh::default() };
+        let log = LoginLog::of(said);
+        tell(&Failed { host: "10.0.0.1", ssh: &ssh, log: &log, can_ask: true, sent_password: false })
+    }
+
+    fn words(jump: &[&str], said: &str) -> String {
+        with(jump, said, |failed| failed.explain())
     }
 
     #[test]
@@ -149,27 +128,27 @@ mod tests {
             words(&[], "kex_exchange_identification: x\n"),
             "ssh says: kex_exchange_identification: x"
         );
-        assert_eq!(words(&[], ""), "ssh says: nothing");
+        assert_eq!(words(&[], "debug1: x"), "ssh says: nothing");
     }
 
     #[test]
     fn a_changed_key_names_whose_it_is_and_the_file_it_is_in() {
         let said = |host: &str| {
             format!(
-                "@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @\nHost key for {host} has changed and you have\n"
+                "debug1: Authenticating to {host}:22 as 'me'\n@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @\n\
+                 RSA host key for [{host}]:2 has changed and you have\nHost key verification failed."
             )
         };
         let text = words(&["bastion"], &said("bastion"));
         assert!(text.starts_with("the host key of bastion has CHANGED"), "{text}");
-        assert!(text.ends_with("ssh-keygen -f /kh -R bastion"), "{text}");
+        assert!(text.ends_with("ssh-keygen -f '/k h' -R '[bastion]:2'"), "{text}");
         assert!(words(&[], &said("10.0.0.1")).starts_with("its host key has CHANGED"));
     }
 
     #[test]
-    fn silence_names_the_way() {
-        let ssh = Ssh { jump: vec!["b".into()], ..Ssh::default() };
-        let limit = Duration::from_millis(1800);
-        let attempt = Attempt { host: "h", ssh: &ssh, config: Path::new("/c"), limit };
-        assert_eq!(attempt.silence(), "no answer within 1.8 s; is the host up and reachable through b?");
+    fn silence_names_the_way_and_does_not_doubt_a_host_that_has_answered() {
+        let silence = |said| with(&["b"], said, |failed| failed.silence(Duration::from_millis(1800)));
+        assert_eq!(silence(""), "no answer within 1.8 s; is the host up and reachable through b?");
+        assert!(silence("debug1: Connection established.").starts_with("the connection was accepted, but"));
     }
 }

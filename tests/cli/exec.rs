@@ -1,0 +1,45 @@
+//! How commands are started on a host, here on this machine.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use harness::command::Finished;
+use harness::project::Project;
+
+fn script(project: &Project, name: &str, text: &str) {
+    project.write(name, &format!("#!/bin/sh\n{text}\n"));
+    fs::set_permissions(project.path.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+#[test]
+fn one_word_is_a_line_for_sh_and_several_are_arguments() {
+    let project = Project::new("exec-words");
+    script(&project, "my tools/hello; x", "echo hello");
+    for (words, code, printed) in [
+        (&["printf 'root\\ndata\\n' | grep data"][..], 0, "zk1: data\n"),
+        (&["echo a; exit 3"], 3, "zk1: a\n"),
+        (&["echo", "a | b", "$HOME"], 0, "zk1: a | b $HOME\n"),
+        (&["my tools/hello; x"], 0, "zk1: hello\n"),
+        (&["no-such-command"], 127, ""),
+    ] {
+        let done = Finished::of(project.command("exec zk1 --").args(words), "exec").expect(code);
+        assert_eq!(done.stdout, printed, "{words:?}");
+    }
+}
+
+/// Ctrl-C also reaches a child that has not left zkctl's process group yet. The first sh here meets that fate.
+#[test]
+fn an_interrupt_that_reaches_a_new_child_is_no_failure_of_the_host() {
+    let project = Project::new("exec-interrupt");
+    let path = format!("{}/bin:{}", project.path.display(), std::env::var("PATH").unwrap());
+    for (victims, code) in [("$$", 0), ("$PPID $$", 130)] {
+        let _ = fs::remove_dir(project.path.join("once"));
+        script(
+            &project,
+            "bin/sh",
+            &format!("! mkdir once 2>/dev/null || kill -TERM {victims}\nexec /bin/sh \"$@\""),
+        );
+        let done = Finished::of(project.command("deploy --dry-run").env("PATH", &path), "deploy");
+        assert!(!done.expect(code).both().contains("signal") && project.path.join("once").exists());
+    }
+}

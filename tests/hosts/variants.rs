@@ -1,0 +1,388 @@
+//! Hosts, accounts and ssh clients as users have them: one table, with a fresh host and a real sshd for each row.
+//!
+//! To add a variant, add a row to `VARIANTS`. `VARIANT=text` runs only the rows whose name contains the text.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crate::hosts::HOSTS;
+use crate::hosts::load::Operator as _;
+use crate::hosts::ssh_hosts::SshHosts;
+use Step::{Client, Host, NewHostKey, Run, Ssh, Typed};
+
+/// The host is zk1, with the account `deploy`. Each field is what differs from `PLAIN`.
+struct Variant {
+    name: &'static str,
+    /// Lines of sshd_config.
+    sshd: &'static str,
+    /// The login shell of `deploy`.
+    shell: &'static str,
+    sudoers: &'static str,
+    /// Keys of the inventory's `ssh`, besides the user.
+    ssh: &'static str,
+    /// Further lines of the inventory.
+    inventory: &'static str,
+    steps: &'static [Step],
+}
+
+enum Step {
+    /// A script that root runs on the host. It must succeed.
+    Host(&'static str),
+    /// Replaces the operator's ~/.ssh/config.
+    Client(&'static str),
+    /// Replaces `Variant::ssh`.
+    Ssh(&'static str),
+    /// The host gets another key, and may lose its files and accounts.
+    NewHostKey,
+    /// A line of sh that the operator runs without a terminal, its exit code, and texts in its output. A text that begins
+    /// with `!` must be absent.
+    Run(&'static str, i32, &'static [&'static str]),
+    /// The same at a terminal, with prompts and their answers. Another prompt would wait, and fail the row.
+    Typed(&'static str, &'static [(&'static str, &'static str)], i32, &'static [&'static str]),
+}
+
+const PLAIN: Variant =
+    Variant { name: "", sshd: "", shell: "/bin/sh", sudoers: "", ssh: "", inventory: "", steps: &[] };
+
+/// The password of `deploy`, for ssh and sudo.
+const PASSWORD: &str = r#"it's "$ecret" \n é"#;
+const WITH_PASSWORD: &str = "deploy ALL=(ALL) ALL";
+const SUDO_PROMPT: &str = "sudo password for deploy@";
+
+const DEPLOY: Step = Run("zkctl deploy --yes", 0, &["healthy: 1 of 1 voters serve", "!NOISE"]);
+const WORKS: Step = Run("zkctl exec -- id -un", 0, &["zk1: deploy\n", "!warning"]);
+/// Arguments that shells read differently arrive as they are, and nothing else is printed.
+const EXACT: Step = Run(
+    r#"zkctl exec -o json -- sh -c 'printf "[%s]" "$@"; printf e >&2' - 'a b!c' "$(printf '1\n2')" '\\' "'" '$x*'"#,
+    0,
+    &[r#""stdout":"[a b!c][1\n2][\\\\]['][$x*]""#, r#""stderr":"e""#],
+);
+/// Start-up files of every shell print on both streams: no line end, no UTF-8, and what the agent's answers begin with.
+const NOISY: Step = Host(
+    r#"cd /data/home && mkdir -p .config/fish .local/share/fish/generated_completions &&
+    printf 'agent NOISE\nzkctl: locked\n\377\033[1mNOISE' >noise && head -c 200000 /dev/zero >>noise &&
+    for file in .bashrc .cshrc .zshenv .config/fish/config.fish; do
+      echo 'cat /data/home/noise; sh -c "cat /data/home/noise >&2"' >$file
+    done && echo 'trap "echo NOISE" EXIT' | tee -a .bashrc >>.zshenv && chown -R deploy ."#,
+);
+const RESTORES: Step = Run(
+    "zkctl shell create /kept && zkctl backup --to backups && zkctl restore backups/* --confirm one && zkctl shell ls /",
+    0,
+    &["[kept, zookeeper]", "!NOISE"],
+);
+
+const STRICT: Step = Client("Host *\n  StrictHostKeyChecking yes\n");
+const UNKNOWN: Step = Run("zkctl exec -- true", 4, &["its host key is not known"]);
+const CHANGED: Step = Run("zkctl exec -- echo reached", 4, &["its host key has CHANGED", "!reached"]);
+const LOCK_KEY: Step = Run("ssh-keygen -q -p -a 1 -N 'open sesame' -f ssh/id_ed25519", 0, &[]);
+/// Two more nodes whose names lead to the same host, so that there are three logins.
+const THREE_LOGINS: &str = "  - { name: zk2, id: 2, host: two }\n  - { name: zk3, id: 3, host: three }\n";
+const ALIASES: Step = Client("Host two three\n  HostName 192.168.10.126\n");
+const ALL_THREE: &[&str] = &["zk1: deploy", "zk2: deploy", "zk3: deploy", "!sesame", "!ecret"];
+
+/// Stands in for the client of OpenSSH 7.4, which has neither `accept-new` nor `SSH_ASKPASS_REQUIRE`.
+const OLD_CLIENT: Step = Run(
+    r#"cat >old <<END && chmod +x old && mv old bin/ssh
+#!/bin/sh
+for word; do
+  case \$word in */config) text=\$(cat "\$word") ;; *) text=\$word ;; esac
+  case \$text in *accept-new*) echo 'command-line line 0: unsupported option "accept-new".' >&2; exit 255 ;; esac
+done
+unset SSH_ASKPASS_REQUIRE
+exec $(command -v ssh) "\$@"
+END"#,
+    0,
+    &[],
+);
+
+const VARIANTS: &[Variant] = &[
+    Variant {
+        name: "host keys: the user's strict checking stands, unless the inventory overrides it",
+        steps: &[
+            STRICT,
+            UNKNOWN,
+            Client("Match host 192.168.10.* user deploy\n  StrictHostKeyChecking yes\n"),
+            UNKNOWN,
+            Ssh("host_keys: accept-new"),
+            Run(
+                "zkctl exec -- true",
+                0,
+                &["warning: `ssh.host_keys: accept-new` in the inventory is weaker"],
+            ),
+            Ssh(""),
+            WORKS,
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "host keys: a pinned key holds, whatever the path of known_hosts",
+        steps: &[
+            Run("mkdir 'inventories/my keys' 'inventories/100%d ${x} \"#'", 0, &[]),
+            Ssh("known_hosts: 'my keys/known hosts'"),
+            WORKS,
+            Run("cp inventories/my*/known* inventories/100*/known && test ! -e inventories/my", 0, &[]),
+            NewHostKey,
+            CHANGED,
+            Ssh("known_hosts: '100%d ${x} \"#/known'"),
+            CHANGED,
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "OpenSSH 7.4: new keys are recorded, changed ones refused, and a passphrase is asked for",
+        steps: &[
+            OLD_CLIENT,
+            STRICT,
+            UNKNOWN,
+            Client(""),
+            WORKS,
+            LOCK_KEY,
+            Typed("zkctl exec -- id -un", &[("Enter passphrase", "open sesame")], 0, &["zk1: deploy"]),
+            NewHostKey,
+            CHANGED,
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "a refused login is one attempt",
+        steps: &[
+            Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
+            Run(
+                "timeout 60 sh -c 'until grep -q preauth zk1.sshd.log; do sleep 0.1; done'; grep -c 'authenticating user' zk1.sshd.log",
+                0,
+                &["1\n"],
+            ),
+        ],
+        ..PLAIN
+    },
+    Variant { name: "shell: tcsh", shell: "/usr/bin/tcsh", steps: &[NOISY, EXACT, DEPLOY], ..PLAIN },
+    Variant { name: "shell: fish", shell: "/usr/bin/fish", steps: &[NOISY, EXACT], ..PLAIN },
+    Variant { name: "shell: zsh", shell: "/usr/bin/zsh", steps: &[NOISY, EXACT], ..PLAIN },
+    Variant {
+        name: "shell: bash, noisy, with a sudo password",
+        shell: "/bin/bash",
+        sudoers: "Defaults lecture=always\ndeploy ALL=(ALL) ALL",
+        ssh: "become: sudo, become_password: 'file:../password'",
+        steps: &[NOISY, EXACT, DEPLOY, RESTORES],
+        ..PLAIN
+    },
+    Variant {
+        name: "shell: none",
+        shell: "/usr/sbin/nologin",
+        steps: &[Run(
+            "zkctl check",
+            8,
+            &["ended without running the command: This account is currently not"],
+        )],
+        ..PLAIN
+    },
+    Variant {
+        name: "MaxSessions 1",
+        sshd: "MaxSessions 1",
+        steps: &[
+            Run("zkctl check", 0, &["ready: 1 host"]),
+            DEPLOY,
+            Run("zkctl restart --yes --force", 0, &["healthy: 1 of 1"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "a client configuration for interactive use",
+        steps: &[
+            Client(
+                "Host *\n  RequestTTY force\n  RemoteCommand tmux attach\n  LogLevel QUIET\n  VisualHostKey yes\n  \
+                 ControlMaster auto\n  ControlPath ~/.ssh/master-%C\n  ControlPersist yes\n  ForwardAgent yes\n  \
+                 ForwardX11 yes\n  PermitLocalCommand yes\n  LocalCommand touch ~/.ssh/ran\n  ExitOnForwardFailure yes\n  \
+                 LocalForward 8080 localhost:80\n  RemoteForward 22 localhost:22\n  IgnoreUnknown UseKeychain\n  \
+                 UseKeychain yes\n",
+            ),
+            EXACT,
+            Ssh("jump: deploy@192.168.10.126"),
+            EXACT,
+            Run("ls ssh", 0, &["!ran", "!master"]),
+            Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "a slow login is waited for",
+        sshd: "AuthorizedKeysFile none\nAuthorizedKeysCommandUser root\nAuthorizedKeysCommand /bin/sh /data/keys.sh",
+        shell: "/bin/bash",
+        steps: &[
+            Host("cp \"$OPERATOR/zk1.authorized\" /data/keys && echo 'cat /data/keys' >/data/keys.sh"),
+            DEPLOY,
+            Host("echo 'sleep 1.1; cat /data/keys' >/data/keys.sh; echo 'sleep 2.2' >/data/home/.bashrc"),
+            Run(
+                "zkctl status",
+                0,
+                &["from 192.168.10.126: logging in", ": starting the login shell", "healthy"],
+            ),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "prompts: a passphrase",
+        inventory: THREE_LOGINS,
+        steps: &[
+            ALIASES,
+            LOCK_KEY,
+            Run("zkctl exec -- true", 4, &["asked for only at a terminal"]),
+            Typed(
+                "zkctl exec -- id -un </dev/null | cat",
+                &[
+                    ("Enter passphrase for key", "typo"),
+                    ("That was not accepted. Enter passphrase", "open sesame"),
+                ],
+                0,
+                ALL_THREE,
+            ),
+            Typed(
+                "trap : INT; zkctl status; echo code $?; stty -a",
+                &[("Enter passphrase", "half\x03")],
+                0,
+                &["code 130", " echo ", " isig ", "!half"],
+            ),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "prompts: an ssh password",
+        sshd: "PubkeyAuthentication no\nPasswordAuthentication yes\nKbdInteractiveAuthentication no",
+        inventory: THREE_LOGINS,
+        steps: &[
+            ALIASES,
+            Typed(
+                "zkctl exec -- id -un",
+                &[("ssh password for deploy@", "typo"), ("not accepted. ssh", PASSWORD)],
+                0,
+                ALL_THREE,
+            ),
+            Typed("zkctl exec -- true", &[("ssh password for deploy@", "")], 4, &["no password was given"]),
+            Run("grep -c 'Failed password' zk1.sshd.log", 0, &["1\n"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "sudo: a password from a terminal, a variable or a command",
+        sudoers: WITH_PASSWORD,
+        ssh: "become: sudo",
+        inventory: THREE_LOGINS,
+        steps: &[
+            ALIASES,
+            Typed(
+                "zkctl exec -- id -un",
+                &[(SUDO_PROMPT, "typo"), ("not accepted. sudo", PASSWORD)],
+                0,
+                &["zk1: root", "zk2: root", "zk3: root", "!ecret"],
+            ),
+            Run("zkctl exec zk1 -- true", 1, &["a password is required", "ssh.become_password"]),
+            Ssh("become: sudo, become_password: 'env:SUDO_PASSWORD'"),
+            Run("SUDO_PASSWORD=$(cat password) zkctl exec zk1 -- 'id -un; cat'", 0, &["zk1: root", "!ecret"]),
+            Run("zkctl exec zk1 -- true", 1, &["SUDO_PASSWORD is not set"]),
+            Run(
+                "SUDO_PASSWORD=wrong zkctl exec zk1 -- true",
+                1,
+                &["ssh.become_password is not accepted", "!wrong"],
+            ),
+            Ssh("become: sudo, become_password: 'cmd:echo >>calls; cat password'"),
+            Run("zkctl exec -- id -un && echo calls $(wc -l <calls)", 0, &["zk3: root", "calls 1\n"]),
+            Ssh("become: sudo, become_password: hunter2"),
+            Run("zkctl status", 3, &["the sudo password must not be in the inventory"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "sudo: a password that sudo does not ask for goes nowhere",
+        sudoers: "deploy ALL=(ALL) NOPASSWD: ALL",
+        ssh: "become: sudo, become_password: 'file:../password'",
+        steps: &[
+            Run("zkctl exec -- 'id -un; cat'", 0, &["zk1: root", "!ecret"]),
+            Ssh("become: sudo"),
+            Typed("zkctl exec -- id -un", &[], 0, &["zk1: root"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "sudo: requiretty, and the fix for it",
+        sudoers: "Defaults requiretty\ndeploy ALL=(ALL) NOPASSWD: ALL",
+        ssh: "become: sudo",
+        steps: &[
+            Run("zkctl check", 8, &["`Defaults:deploy !requiretty`", "!NOPASSWD"]),
+            Run("zkctl deploy --yes", 4, &["`Defaults:deploy !requiretty`"]),
+            Run("echo 'Defaults:deploy !requiretty' >>zk1-etc-sudoers; zkctl check", 0, &["ready"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "client ports: bound to loopback, on a host that forwards or does not",
+        inventory: "defaults: { bind: 127.0.0.1 }\n",
+        steps: &[
+            DEPLOY,
+            Run("zkctl shell ls /", 0, &["going through ssh", "[zookeeper]"]),
+            Run(
+                "sed -i 's/^/no-port-forwarding /' zk1.authorized; zkctl shell ls /",
+                4,
+                &["AllowTcpForwarding"],
+            ),
+        ],
+        ..PLAIN
+    },
+];
+
+fn try_variant(variant: &Variant) {
+    let mut world = SshHosts::new(&HOSTS[..1]);
+    let inventory = |world: &SshHosts, ssh: &str| {
+        let head = format!("cluster: one\nssh: {{ user: deploy, {ssh} }}\npaths: {{ base: /data/server }}\n");
+        let node = "nodes:\n  - { name: zk1, id: 1, host: 192.168.10.126 }\n";
+        world.write("inventories/one.yaml", &format!("{head}{node}{}", variant.inventory));
+    };
+    if !variant.sshd.is_empty() {
+        world.configure_sshd("zk1", variant.sshd);
+    }
+    world.add_operator("zk1", variant.shell, PASSWORD, variant.sudoers);
+    world.write("password", &format!("{PASSWORD}\n"));
+    inventory(&world, variant.ssh);
+    for step in variant.steps {
+        let (done, code, texts) = match step {
+            Run(line, code, texts) => (world.shell(line), code, texts),
+            Typed(line, dialogue, code, texts) => (world.at_terminal(line, dialogue), code, texts),
+            Host(script) => {
+                world.on("zk1", &format!("OPERATOR={}\n{script}", world.path("")));
+                continue;
+            }
+            Client(text) => {
+                world.write("ssh/config", text);
+                continue;
+            }
+            Ssh(keys) => {
+                inventory(&world, keys);
+                continue;
+            }
+            NewHostKey => {
+                world.stop_sshd("zk1");
+                world.new_host_key("zk1");
+                world.start_sshd("zk1");
+                continue;
+            }
+        };
+        let done = done.expect(*code);
+        for text in *texts {
+            match text.strip_prefix('!') {
+                Some(absent) => assert!(!done.both().contains(absent), "{absent} in\n{}", done.both()),
+                None => _ = done.says(text),
+            }
+        }
+    }
+}
+
+#[test]
+fn every_host_variant_works_or_gets_the_right_fix() {
+    let wanted = std::env::var("VARIANT").unwrap_or_default();
+    let chosen: Vec<&Variant> = VARIANTS.iter().filter(|variant| variant.name.contains(&wanted)).collect();
+    assert!(!chosen.is_empty(), "no variant has `{wanted}` in its name");
+    let fails = |variant: &&Variant| {
+        println!("=== {}", variant.name);
+        catch_unwind(AssertUnwindSafe(|| try_variant(variant))).is_err()
+    };
+    let failed: Vec<&str> = chosen.into_iter().filter(fails).map(|variant| variant.name).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+}
