@@ -52,6 +52,9 @@ const LONG_VERSION: &str = concat!(
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
+    if let Some(code) = zkctl_ops::transport::run_as_helper(std::io::stdout()) {
+        return ExitCode::from(code);
+    }
     invocation::complete::answer(definition);
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));

@@ -7,9 +7,9 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::routes::dial;
 use super::word::{WordError, four_letter_word};
 
 /// The first byte of a TLS record that holds an alert, and of one that belongs to a handshake.
@@ -50,7 +50,7 @@ async fn takes_plain(host: &str, port: u16) -> Option<bool> {
 /// Whether a server answers the beginning of a TLS handshake.
 async fn speaks_tls(host: &str, port: u16) -> bool {
     let ask = async {
-        let mut stream = TcpStream::connect((host, port)).await.ok()?;
+        let mut stream = dial(host, port).await.ok()?;
         stream.write_all(&hello()?).await.ok()?;
         stream.read_u8().await.ok()
     };

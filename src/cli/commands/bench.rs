@@ -15,6 +15,7 @@ use zkctl_client::bench::scaling::{self, Row};
 use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
 use zkctl_client::{ServerList, Tls, mismatch};
 use zkctl_ops::event::Question;
+use zkctl_ops::verbs::ClientPorts;
 
 /// Load servers and measure them
 #[derive(Parser)]
@@ -191,6 +192,19 @@ fn compare(options: &BenchOptions, screen: Screen) -> u8 {
     0
 }
 
+/// Where the load goes: the servers, or the ports that ssh forwards to them.
+fn addresses(ports: &ClientPorts) -> Vec<String> {
+    let forwarded = block_on(ports.forwarded()).unwrap_or_default();
+    if forwarded.is_empty() {
+        let list = ServerList { servers: ports.servers(), chroot: String::new() };
+        return list.to_string().split(',').map(str::to_owned).collect();
+    }
+    err(
+        "warning: the figures include ssh; run `zkctl bench` in the servers' network to measure them alone\n",
+    );
+    forwarded.iter().map(ToString::to_string).collect()
+}
+
 impl Run for Bench {
     fn run(self, cli: Invocation) -> u8 {
         let options = self.tls.load().map(|tls| (self.options(tls.as_ref()), tls));
@@ -206,6 +220,7 @@ impl Run for Bench {
             return compare(&options, cli.screen);
         }
         let lacks_servers = options.servers.is_empty() && !options.null;
+        let mut ports = None;
         if lacks_servers
             && cli.globals.inventory.is_none()
             && let Some(server) = compat::local_server()
@@ -215,8 +230,11 @@ impl Run for Bench {
         } else if lacks_servers {
             let ask = |cluster: &str| Some(Question::plain(format!("Put cluster {cluster} under load?")));
             match cli.servers("zkctl bench HOST:PORT", given, ask) {
-                Ok((list, tls)) => {
-                    options.servers = list.to_string().split(',').map(str::to_owned).collect();
+                Ok(_) if options.stop.load(Ordering::Relaxed) => {
+                    return fail(&BenchError::Interrupted.to_string(), 130);
+                }
+                Ok((reached, tls)) => {
+                    options.servers = addresses(ports.insert(reached));
                     options.tls = tls.map(|tls| tls.config());
                 }
                 Err(failure) => return cli.screen.fail(&failure),

@@ -16,8 +16,9 @@ It prints an address for a browser on this machine, which works once. The web UI
 shows the servers, the tree and the sessions until you press Ctrl-C.
 
 It reads znodes unauthenticated; you can authenticate in it as a user that ACLs
-name. Where clients must use TLS, it issues itself a certificate if it can.
-Without the key of the cluster's CA, name files with --ca and --cert.")]
+name. Where the inventory has tls, it issues itself a certificate if it can.
+Without the key of the cluster's CA, name files with --ca and --cert. Client
+ports that it cannot reach directly, it reaches through ssh.")]
 pub(super) struct Ui {
     /// The inventory to show
     #[arg(value_name = "INVENTORY", add = complete::inventories())]

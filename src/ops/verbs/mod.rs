@@ -1,6 +1,7 @@
 //! The commands that operate an ensemble: each loads the inventory, gathers facts, plans, asks for consent and executes.
 
 mod audit;
+mod client_ports;
 mod control;
 mod deploy;
 mod destroy;
@@ -16,6 +17,7 @@ pub(crate) mod tests;
 mod upgrade;
 
 pub use audit::audit;
+pub use client_ports::ClientPorts;
 pub use control::{ControlOptions, control, left_over};
 pub use deploy::{ConvergeOptions, deploy};
 pub use destroy::destroy;

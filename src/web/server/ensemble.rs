@@ -48,6 +48,11 @@ impl Observer {
         Observer { context, seen: Mutex::default() }
     }
 
+    /// Connects to the hosts. A page shows which of them have failed.
+    pub(super) async fn log_in(&self) {
+        let _ = self.look(FRESH).await;
+    }
+
     /// The state of all servers, and the connections to their hosts. It may be `within` old.
     async fn look(&self, within: Duration) -> Result<(Arc<Status>, Arc<Fleet>), Refusal> {
         let mut seen = self.seen.lock().await;

@@ -25,11 +25,10 @@ use guard::Guard;
 use sessions::Told;
 use tree::Tree;
 use zkctl_client::Tls;
-use zkctl_ops::certificates::client_tls;
 use zkctl_ops::event::{Event, Reporter};
 use zkctl_ops::failure::{Failure, exit};
-use zkctl_ops::inventory::Ensemble;
-use zkctl_ops::verbs::Context;
+use zkctl_ops::inventory::{Connection, Ensemble};
+use zkctl_ops::verbs::{ClientPorts, Context};
 use zkctl_web_assets::FILES;
 
 struct Site {
@@ -71,24 +70,29 @@ pub async fn serve(
     opened: impl FnOnce(&str),
 ) -> Result<(), Failure> {
     let (file, inventory) = context.load()?;
+    let ports = ClientPorts::reach(context, &inventory.ensemble).await;
+    let tls = if tls.is_some() { Ok(tls) } else { ports.tls(context).await };
     // Without a certificate there is still much to see.
-    let tls =
-        tls.map_or_else(|| client_tls(&inventory.ensemble), |tls| Ok(Some(tls))).unwrap_or_else(|failure| {
-            context.reporter.report(&Event::Warning(format!("znodes cannot be read: {failure}")));
-            None
-        });
+    let tls = tls.unwrap_or_else(|failure| {
+        context.reporter.report(&Event::Warning(format!("znodes cannot be read: {failure}")));
+        None
+    });
     let context = Context { reporter: Arc::new(Silent), argument: Some(file), ..context.clone() };
     let failed = |e: io::Error| Failure::new(exit::FAILED, format!("port {port} cannot be opened: {e}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
     let port = listener.local_addr().map_err(failed)?.port();
     let guard = Arc::new(Guard::new(port).map_err(failed)?);
     let site = Site {
-        tree: Tree::new(inventory.ensemble.client_ports(), tls),
+        tree: Tree::new(ports.servers(), tls),
         sessions: Told::default(),
         observer: Observer::new(context),
         ensemble: inventory.ensemble,
         allow_changes,
     };
+    // Passwords are asked for now, while the operator still looks at the terminal.
+    if site.ensemble.connection == Connection::Ssh {
+        site.observer.log_in().await;
+    }
     opened(&guard.address());
     let router =
         routes().with_state(Arc::new(site)).layer(middleware::from_fn_with_state(guard, guard::check));

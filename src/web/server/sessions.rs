@@ -57,7 +57,7 @@ async fn ask(site: Arc<Site>, node: &Node, (host, port): (String, u16)) -> Sessi
 
 async fn ask_all(site: &Arc<Site>) -> Sessions {
     let mut tasks = JoinSet::new();
-    for (node, place) in site.ensemble.nodes.iter().zip(site.ensemble.client_ports()) {
+    for (node, place) in site.ensemble.nodes.iter().zip(site.tree.servers().iter().cloned()) {
         let (site, node) = (Arc::clone(site), node.clone());
         tasks.spawn(async move { ask(site, &node, place).await });
     }

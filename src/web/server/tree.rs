@@ -50,7 +50,12 @@ impl Tree {
         Tree { servers, tls, identity: Mutex::default(), names: Mutex::default() }
     }
 
-    /// How to connect, where clients must use TLS.
+    /// The client port of each node.
+    pub(super) fn servers(&self) -> &[(String, u16)] {
+        &self.servers
+    }
+
+    /// How to connect, where TLS is used.
     pub(super) fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
