@@ -19,6 +19,7 @@ mod ui;
 
 mod cli {
     mod default_ports;
+    mod lint_certificates;
 }
 
 mod processes {

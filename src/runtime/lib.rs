@@ -27,6 +27,7 @@ mod member_files;
 mod oracle;
 mod peer_names;
 mod ports;
+mod preflight;
 mod relocation;
 mod serve;
 mod signals;
@@ -40,6 +41,8 @@ mod tls;
 pub use database::{Database, Until};
 pub use failure::{ServeFailure, exit_code};
 pub use member_files::Record;
+#[doc(hidden)]
+pub use preflight::{Preflight, preflight};
 pub use serve::serve;
 pub use startup::ServeOptions;
 #[doc(hidden)]

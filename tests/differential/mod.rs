@@ -5,6 +5,7 @@
 //! ask for more or others. A difference is mended, or it is a row of docs/reference/compatibility.md and stands in `known`.
 
 mod audit;
+mod config_files;
 mod pair;
 mod quotas;
 mod sasl;

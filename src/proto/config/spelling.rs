@@ -35,7 +35,7 @@ impl Draft {
     /// # Errors
     /// Two spellings of a directory hold a database, or the one that does has a name that is not UTF-8.
     pub fn find_paths(&mut self, zoo_cfg: &[u8], list: ListDir) -> Result<(), Problem> {
-        let Draft { config, warnings, .. } = self;
+        let Draft { config, warnings, as_it_looks, .. } = self;
         let read = |text: &str| Properties::parse(&config.file, text).unwrap_or_default();
         let finder = Finder {
             file: &config.file,
@@ -45,7 +45,9 @@ impl Draft {
         };
         let mut find = |key: &str, path: Option<&mut String>, is_read_by_apache: bool| {
             let Some(path) = path else { return Ok(()) };
-            finder.respell(key, path, is_read_by_apache).map(|warning| warnings.extend(warning))
+            finder
+                .respell(key, path, is_read_by_apache && !*as_it_looks)
+                .map(|warning| warnings.extend(warning))
         };
         find("dataDir", Some(&mut config.data_dir), true)?;
         find("dataLogDir", Some(&mut config.data_log_dir), true)?;
