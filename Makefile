@@ -87,6 +87,7 @@ soak: soak-clients soak-packages soak-releases
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words
 	POWER_CUTS=$${POWER_CUTS:-300} CORRUPTION_FLIPS=$${CORRUPTION_FLIPS:-1000} \
 		DISK_FAULT_ROUNDS=$${DISK_FAULT_ROUNDS:-20} cargo test --locked --test system torture -- --nocapture
+	cargo test --locked --test system -- --ignored while_its_disk_hangs
 	HISTORY_SECONDS=$${HISTORY_SECONDS:-1800} \
 		cargo test --locked --test system -- --ignored --nocapture histories_of_all_sizes
 	DIFFERENTIAL_OPS=$${DIFFERENTIAL_OPS:-5000000} DIFFERENTIAL_SEED=$${DIFFERENTIAL_SEED:-$$(date +%s)} \

@@ -24,6 +24,7 @@ mod processes {
     mod joining;
     mod kills;
     mod leadership_transfer;
+    mod non_ascii_paths;
     mod pauses;
     mod reconfig;
     mod resource_limits;

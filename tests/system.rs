@@ -29,12 +29,15 @@ mod processes {
     mod clients;
     mod containers;
     mod curator;
+    mod data_directories;
     mod four_letter_parity;
     mod four_letter_words;
+    mod group_volumes;
     mod kafka;
     mod kazoo;
     mod local_sessions;
     mod monitoring;
+    mod pid_1;
     mod port_scans;
     mod reconnect_storm;
     mod sasl;

@@ -26,8 +26,8 @@ pub struct Server {
     pub engine: Engine,
     /// Its network namespace and its address there, when it is not on this machine's loopback.
     namespace: Option<(PathBuf, IpAddr)>,
-    /// Its /etc/hosts, when it is not this machine's.
-    hosts: Option<PathBuf>,
+    /// A command that is put before its own, such as `unshare`.
+    wrapper: Vec<String>,
     has_control_socket: bool,
     /// More arguments of `zkctl serve`.
     pub arguments: Vec<String>,
@@ -41,14 +41,6 @@ pub struct Server {
 pub fn enter(namespace: &Path) {
     let file = File::open(namespace).unwrap_or_else(|e| panic!("{}: {e}", namespace.display()));
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may do this");
-}
-
-/// The same command in a mount namespace of its own, with this file as /etc/hosts. It keeps its pid.
-fn with_hosts(hosts: &Path, command: &Command) -> Command {
-    let mut outer = Command::new("unshare");
-    outer.args(["--mount", "sh", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\""]).arg(hosts);
-    outer.arg(command.get_program()).args(command.get_args());
-    outer
 }
 
 /// What a process that ended by itself left.
@@ -81,7 +73,7 @@ impl Server {
             port,
             engine,
             namespace: None,
-            hosts: None,
+            wrapper: Vec::new(),
             has_control_socket: false,
             arguments: Vec::new(),
             environment: Vec::new(),
@@ -100,7 +92,13 @@ impl Server {
 
     /// It resolves names by this file; needs root.
     pub fn knows(&mut self, hosts: PathBuf) {
-        self.hosts = Some(hosts);
+        let script = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
+        self.run_under(&["unshare", "--mount", "sh", "-c", script, hosts.to_str().unwrap()]);
+    }
+
+    /// From its next start on, its command is appended to this one. Signals go to the process that is started.
+    pub fn run_under(&mut self, wrapper: &[&str]) {
+        self.wrapper = wrapper.iter().map(ToString::to_string).collect();
     }
 
     /// From its next start on it has a control socket.
@@ -168,13 +166,15 @@ impl Server {
         assert!(self.child.is_none(), "{} runs already", self.dir.display());
         let said = File::options().create(true).append(true).open(self.log_path()).unwrap();
         let mut command = self.engine.command(&self.dir.join("zoo.cfg"));
-        command.args(&self.arguments).envs(self.environment.clone());
+        command.args(&self.arguments);
         if self.has_control_socket {
             command.arg("--state-file").arg(self.run_dir().join("server.json"));
         }
-        if let Some(hosts) = &self.hosts {
-            command = with_hosts(hosts, &command);
+        if let [program, arguments @ ..] = &self.wrapper[..] {
+            let own = std::mem::replace(&mut command, Command::new(program));
+            command.args(arguments).arg(own.get_program()).args(own.get_args());
         }
+        command.envs(self.environment.clone());
         command.current_dir(&self.dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(said);
         let namespace = self.namespace.as_ref();
         let there = || {

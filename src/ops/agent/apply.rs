@@ -9,6 +9,7 @@ use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{apache, owner, read_config, units};
 use crate::engine::ARCHIVE;
+use crate::files::file_system;
 use zkctl_proto::config::{Properties, bytes_like};
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 use zkctl_proto::text::Encoding;
@@ -206,7 +207,11 @@ fn directory(
         return Ok(());
     }
     at(path, "creating", fs::create_dir_all(path))?;
-    at(path, "setting the mode of", fs::set_permissions(path, fs::Permissions::from_mode(mode)))?;
+    at(
+        path,
+        "setting the mode of",
+        file_system::if_supported(fs::set_permissions(path, fs::Permissions::from_mode(mode))),
+    )?;
     give(path, owner)?;
     changed.push(format!("created {path}"));
     Ok(())
@@ -240,7 +245,7 @@ fn write(spec: &FileSpec, bytes: &[u8], owner: Option<Account>) -> Done<bool> {
     let written = (|| {
         let mut out = fs::OpenOptions::new().write(true).create_new(true).mode(spec.mode).open(&part)?;
         out.write_all(bytes)?;
-        out.set_permissions(fs::Permissions::from_mode(spec.mode))?;
+        file_system::if_supported(out.set_permissions(fs::Permissions::from_mode(spec.mode)))?;
         out.sync_all()
     })();
     if let Err(error) = written {
@@ -249,7 +254,7 @@ fn write(spec: &FileSpec, bytes: &[u8], owner: Option<Account>) -> Done<bool> {
     }
     give(&part, owner)?;
     at(&spec.path, "renaming into", fs::rename(&part, path))?;
-    at(&spec.path, "syncing the directory of", fs::File::open(parent).and_then(|d| d.sync_all()))?;
+    at(&spec.path, "syncing the directory of", file_system::sync_dir(parent))?;
     Ok(true)
 }
 

@@ -147,7 +147,7 @@ fn replace(file: &Path, state: &State) -> io::Result<()> {
     let part = file.with_extension("json.part");
     fs::write(&part, serde_json::to_vec_pretty(state)?)?;
     // Every user must be able to see that the server runs, whatever its unit's umask.
-    fs::set_permissions(&part, fs::Permissions::from_mode(0o644))?;
+    crate::files::file_system::if_supported(fs::set_permissions(&part, fs::Permissions::from_mode(0o644)))?;
     fs::rename(part, file)
 }
 

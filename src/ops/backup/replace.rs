@@ -63,7 +63,7 @@ sync
 const BAR: &str = r#"
 myid="$1/myid"
 [ -e "$myid" ] || [ -e "$myid.before-restore" ] || exit 0
-[ -e "$myid.before-restore" ] || ln -P "$myid" "$myid.before-restore" || exit 73
+[ -e "$myid.before-restore" ] || ln -P "$myid" "$myid.before-restore" || cp -P "$myid" "$myid.before-restore" || exit 73
 echo "$2" >"$myid.part" && chmod 644 "$myid.part" && mv -f "$myid.part" "$myid" && sync
 "#;
 

@@ -52,7 +52,7 @@ impl Stage {
     /// Moves the archive durably into `dir`, and removes the stage. Returns the archive's new path.
     pub fn publish(self, archive: &Path, dir: &Path) -> Result<PathBuf, Failure> {
         let file = dir.join(archive.file_name().unwrap_or_default());
-        let renamed = fs::rename(archive, &file).and_then(|()| File::open(dir)?.sync_all());
+        let renamed = fs::rename(archive, &file).and_then(|()| crate::files::file_system::sync_dir(dir));
         renamed.map_err(|e| failed(format!("{}: {e}", file.display())))?;
         Ok(file)
     }
