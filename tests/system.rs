@@ -25,6 +25,9 @@ mod cli {
 mod processes {
     mod advisories;
     mod alerts;
+    mod certificate_chains;
+    mod certificate_names;
+    mod certificate_servers;
     mod client_tls;
     mod clients;
     mod containers;
@@ -38,6 +41,8 @@ mod processes {
     mod local_sessions;
     mod monitoring;
     mod pid_1;
+    mod pem_files;
+    mod pki;
     mod port_scans;
     mod reconnect_storm;
     mod sasl;

@@ -7,6 +7,7 @@
 mod digest;
 pub mod digest_md5;
 mod ip;
+mod x509;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -85,6 +86,8 @@ impl AuthRules {
                 }
                 add(identities, "digest", id);
             }
+            // The handshake has added the identity already.
+            "x509" if self.x509 && identities.iter().any(|identity| identity.scheme == "x509") => {}
             "ensemble" if self.logins.checks_ensemble => {
                 let is_own = |names: &Vec<String>| names.iter().any(|name| name.as_bytes() == auth);
                 if !auth.is_empty() && !self.logins.ensemble_names.as_ref().is_none_or(is_own) {
@@ -217,7 +220,7 @@ impl AuthRules {
         }
         match entry.scheme {
             b"ip" => ip::is_valid(entry.id),
-            b"x509" => self.x509 && entry.id.contains(&b'='),
+            b"x509" => self.x509 && x509::is_valid(entry.id),
             b"digest" => self.digest && digest::is_valid(entry.id),
             b"sasl" => self.logins.sasl_acls && is_valid_principal(entry.id),
             _ => false,

@@ -45,4 +45,4 @@ pub use server::{
 pub use server_line::{HostPort, Member, PeerAddress, Role, is_loopback};
 pub use spelling::escaped;
 pub use throttles::{SessionThrottle, Throttles};
-pub use tls::{CIPHERS, ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};
+pub use tls::{ALLOW_WEAK_CERTIFICATES, CIPHERS, ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};

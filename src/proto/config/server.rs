@@ -818,12 +818,8 @@ impl Draft {
             (tls.servers_may_choose, "portUnification", "ssl.quorum.", &tls.servers),
         ];
         let missing = uses.into_iter().filter(|(is_on, ..)| *is_on).find_map(|(_, key, prefix, settings)| {
-            let (setting, why) = settings.missing()?;
-            Some((
-                key,
-                format!("{prefix}{setting} is not set: {why}"),
-                format!("add a line {prefix}{setting}=..."),
-            ))
+            let (setting, why) = settings.missing(prefix)?;
+            Some((key, format!("{setting} is not set: {why}"), format!("add a line {setting}=...")))
         });
         if let Some((key, reason, fix)) = missing {
             self.error(key, reason, fix);

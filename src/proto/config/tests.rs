@@ -435,7 +435,7 @@ fn what_is_not_supported_is_refused_with_a_way_out() {
         ("weight.1=heavy", "`heavy` is no weight"),
         ("sslQuorum=true", "ssl.quorum.keyStore.location is not set"),
         ("ssl.enabledProtocols=TLSv1.1", "older versions are not safe"),
-        ("ssl.crl=true", "was revoked"),
+        ("ssl.ocsp=true", "was revoked"),
         ("quorum.auth.enableSasl=true", "sections QuorumServer and QuorumLearner"),
         ("quorum.auth.learnerRequireSasl=true", "quorum.auth.enableSasl is not"),
         ("sessionRequireClientSASLAuth=true", "set authProvider.sasl="),
