@@ -8,6 +8,7 @@
 mod cli {
     mod commands;
     mod compat;
+    mod inventories;
     mod reference;
     mod saved_files;
     mod screens;

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::event::Event;
 use crate::failure::{Failure, exit};
-use crate::inventory::{Become, Ensemble, Ssh, parse};
+use crate::inventory::{Become, Destination, Ensemble, Ssh, parse};
 use crate::job::{Context, Job, goal, in_order, program, renderer};
 use crate::plan::Plan;
 use crate::plan::converge::{AllowedChanges, converge};
@@ -101,7 +101,9 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
 
 fn target(host: &str, login: &Login) -> Target {
     let become_root = if login.sudo { Become::Sudo } else { Become::No };
-    Target::Ssh(host.to_owned(), Ssh { user: login.user.clone(), become_root, ..Ssh::default() })
+    let to = Destination::parse(host).unwrap_or(Destination { user: None, host: host.to_owned(), port: None });
+    let ssh = Ssh { user: to.user.or(login.user.clone()), port: to.port, become_root, ..Ssh::default() };
+    Target::Ssh(to.host, ssh)
 }
 
 async fn ask_all(fleet: &Arc<Fleet>, hosts: &[String], login: &Login) -> Vec<Asked> {

@@ -33,8 +33,8 @@ pub(super) struct Shell {
     /// Servers to connect to, as HOST:PORT,HOST:PORT/ROOT; the inventory's nodes by default
     #[arg(short, long, value_name = "LIST")]
     server: Option<ServerList>,
-    /// The session timeout to ask for, in milliseconds
-    #[arg(short, long, value_name = "MS")]
+    /// The session timeout to ask for: milliseconds, or a duration such as 30s
+    #[arg(short, long, value_name = "MS", value_parser = crate::cli::invocation::time::milliseconds)]
     timeout: Option<u64>,
     /// Also use a server that has lost its quorum and only answers reads
     #[arg(short, long)]
