@@ -3,6 +3,7 @@
 mod apache_adoption;
 mod apache_install;
 mod apache_reconfig;
+mod apache_settings;
 mod backup;
 mod lifecycle;
 mod membership;

@@ -52,6 +52,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     }
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
     let reread = earlier_readings::obstacles(&job, &inventory, &views).await;
+    crate::migration::prove(&job, &renderer, &mut views).await;
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     name_holders(&mut views, &hosts);

@@ -117,6 +117,32 @@ pub fn set_config(
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
 
+/// Gives one node a setting.
+pub(crate) fn set_node_config(
+    file: &str,
+    text: &str,
+    base: &Path,
+    name: &str,
+    key: &str,
+    value: &str,
+) -> Result<String, EditError> {
+    let refuse =
+        || EditError::Unplaced { file: file.into(), by_hand: format!("`{key}` in `config` of {name}") };
+    let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
+    let index = wanted.nodes.iter().position(|node| node.name == name).ok_or_else(refuse)?;
+    wanted.nodes[index].config.insert(key.to_owned(), value.to_owned());
+    let (at, value) =
+        ([path(&["nodes"], Some(index)), path(&["config"], None)].concat(), super::quoted(value));
+    let edited = match spans::parse(text).ok_or_else(refuse)?.at(&at).map(|found| &found.kind) {
+        Some(Kind::Map { pairs, .. }) if !pairs.is_empty() => {
+            place_in(text, &at, &[&pairs[0].key], key, &value)
+        }
+        _ => place(text, index, "config", &format!("{{ {key}: {value} }}")),
+    };
+    let edited = edited.ok_or_else(refuse)?;
+    (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
+}
+
 fn place_setting(text: &str, key: &str, value: &str) -> Option<String> {
     place_in(text, &path(&["config"], None), &[], key, value)
         .or_else(|| place_in(text, &[], &["cluster"], "config", &format!("{{ {key}: {value} }}")))

@@ -38,6 +38,7 @@ pub(crate) use draft::quoted;
 pub use draft::{Draft, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
 pub(crate) use edit::set_joined;
+pub(crate) use edit::set_node_config;
 pub use edit::{
     EditError, NewNode, add_node, forget_apache, remove_node, set_config, set_engine, set_host, set_role,
 };

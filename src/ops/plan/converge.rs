@@ -106,6 +106,7 @@ impl Goal {
             connections::set(&mut node, *adopted, found);
         }
         let files = self.renderer.render(&self.ensemble, &node, members)?;
+        let files = files.beside_own_flags(&node, view.facts.as_ref().ok());
         // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
         let is_dynamic = |found: &&str| node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(found);
         Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {

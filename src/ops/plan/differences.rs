@@ -138,6 +138,10 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     {
         why.push("its settings of Java or of the log change".into());
     }
+    let lacking = crate::jvm_settings::lacking(&view.node.config, &process.jvm_settings);
+    if view.node.is_foreign() && process.engine == view.node.engine && !lacking.is_empty() {
+        why.push(format!("its JVM was started without the inventory's {}", lacking.join(", ")));
+    }
     let (bind, port) = (&view.node.bind, view.node.client_port);
     if process.client.as_ref().is_some_and(|(old, now)| *now != port || (bind.is_some() && bind != old)) {
         why.push("its client port changes".into());

@@ -69,6 +69,7 @@ pub(super) async fn converge(
     let job = Job::new(context, ensemble);
     let mut views = job.settled_facts().await;
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
+    crate::migration::prove(&job, &renderer, &mut views).await;
     let mut allowed = options.allowed.clone();
     // A forgotten member that can be reached leaves like any other, and is stopped.
     let is_known =
