@@ -21,6 +21,7 @@ mod processes {
     mod catch_up;
     mod clickhouse;
     mod corruption;
+    mod drop_in_scripts;
     mod io_threads;
     mod joining;
     mod kills;

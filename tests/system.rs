@@ -33,6 +33,7 @@ mod processes {
     mod containers;
     mod curator;
     mod data_directories;
+    mod drop_in_parity;
     mod four_letter_parity;
     mod four_letter_words;
     mod group_volumes;

@@ -95,6 +95,7 @@ pub const SCRIPTS: &[(&str, &str)] = &[
     ("zkServer.sh", include_str!("../../templates/zkServer.sh")),
     ("zkCli.sh", include_str!("../../templates/zkCli.sh")),
     ("zkCleanup.sh", include_str!("../../templates/zkCleanup.sh")),
+    ("zkEnv.sh", include_str!("../../templates/zkEnv.sh")),
 ];
 
 pub struct Renderer {

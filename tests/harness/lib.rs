@@ -28,6 +28,7 @@ pub mod examples;
 pub mod framed;
 pub mod generate;
 pub mod history;
+pub mod installation;
 pub mod kafka;
 pub mod ledger;
 pub mod memory;

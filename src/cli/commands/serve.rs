@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::prelude::*;
-use zkctl_ops::agent::{Unit, note_members, write_state};
+use zkctl_ops::agent::{Unit, note_members, script_settings, write_state};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_runtime::{Record, ServeOptions, serve};
@@ -62,7 +62,16 @@ impl Run for Serve {
         let unit = self.unit.map(|name| Unit { name, of_user: self.user_unit });
         let record = StateFile { file: self.state_file.clone().zip(config.clone()), unit };
         let run_dir = self.state_file.as_ref().and_then(|file| file.parent()).map(Path::to_path_buf);
-        let options = ServeOptions { config, log_dir: self.log_dir, defines: self.defines, run_dir };
+        let defines = match script_settings(self.state_file.as_deref()) {
+            Ok(of_script) => {
+                for (name, _) in of_script.iter().filter(|_| run_dir.is_some()) {
+                    err(&format!("zkctl serve: {name} is set as at the last `zkServer.sh start`\n"));
+                }
+                [of_script, self.defines].concat()
+            }
+            Err(why) => return refuse(zkctl_runtime::exit_code::CONFIG, &why),
+        };
+        let options = ServeOptions { config, log_dir: self.log_dir, defines, run_dir };
         match serve(&options, Arc::new(record)) {
             Ok(()) => 0,
             Err(failure) => {

@@ -28,6 +28,10 @@ pub use changes::Change;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
 pub use drop_in::{DropIn, client_address_of, drop_in};
+#[doc(hidden)]
+pub use drop_in::{
+    JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
+};
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub use probe::{free_at, probe, process_facts, srvr_answer};

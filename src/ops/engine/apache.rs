@@ -181,14 +181,6 @@ impl Driver for Apache {
             .map_err(|error| format!("writing {path}: {error}"))
     }
 
-    /// Removes the pid file, as `zkServer.sh stop` does: the script starts no server while any process has that id.
-    fn after_exit(&self, node: &Layout<'_>, pid: i32) {
-        let file = format!("{}/zookeeper_server.pid", node.data);
-        if fs::read_to_string(&file).is_ok_and(|text| text.trim() == pid.to_string()) {
-            let _ = fs::remove_file(file);
-        }
-    }
-
     /// The server writes txns to a directory that it would not read after a restart.
     fn problem(
         &self,

@@ -148,9 +148,6 @@ pub(crate) trait Driver: Sync {
         Ok(())
     }
 
-    /// Runs after the server's process has exited.
-    fn after_exit(&self, _node: &Layout<'_>, _pid: i32) {}
-
     /// A problem that the open files of the running server reveal, and its fix.
     fn problem(
         &self,

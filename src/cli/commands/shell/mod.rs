@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::prelude::*;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
-use zkctl_client::{Options, ServerList};
+use zkctl_client::{Options, Sasl, ServerList};
 
 /// Read and change znodes, as with zkCli.sh
 #[derive(Parser)]
@@ -84,7 +84,7 @@ impl Run for Shell {
         };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
         let options = Options { tls, ..options(self.timeout, self.read_only) };
-        serve(list, options, style, &command)
+        serve(list, (options, None), style, &command)
     }
 }
 
@@ -117,11 +117,17 @@ fn typed() -> bool {
 }
 
 /// Runs one command, or a shell.
-fn serve(list: ServerList, options: Options, style: OutputStyle, command: &[String]) -> u8 {
+fn serve(
+    list: ServerList,
+    (options, sasl): (Options, Option<Sasl>),
+    style: OutputStyle,
+    command: &[String],
+) -> u8 {
     let person = command.is_empty() && style != OutputStyle::Json && typed();
     let style = if person { OutputStyle::Interactive } else { style };
     let ran = block_on(async {
-        let mut shell = shell::Shell::open(list, options, style, zkctl_core::server::VERSION, print);
+        let mut shell =
+            shell::Shell::open_as(list, (options, sasl), style, zkctl_core::server::VERSION, print);
         if person {
             return editor::run(shell).await;
         }
