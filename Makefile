@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, whose jars ZK_CLASSPATH names.
 
-.PHONY: test check deps dist bench bench-operator soak soak-clients soak-packages soak-releases fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist bench bench-operator soak soak-clients soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
@@ -68,6 +68,11 @@ soak-packages:
 	./tests/install-deps soak
 	cargo test --locked --test system packaging -- --ignored --test-threads 1
 
+# The host variants with other versions of OpenSSH. Needs micromamba.
+soak-openssh:
+	./tests/install-deps soak
+	./tests/soak/openssh
+
 # Each earlier release, built from git, and this one serve in one ensemble and replace each other.
 soak-releases: deps
 	set -e; for record in tests/releases/*/commands.txt; do \
@@ -81,7 +86,7 @@ soak-releases: deps
 # inputs for each fuzz target, and as many interleavings; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
 # run is written down.
-soak: soak-clients soak-packages soak-releases
+soak: soak-clients soak-openssh soak-packages soak-releases
 	FAULT_STRIDE=1 MEMBERSHIP_CASES=$${MEMBERSHIP_CASES:-100000} cargo test --locked -p zkctl-ops
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words

@@ -8,7 +8,6 @@ cluster: prod
 
 ssh:
   user: root              # everything else comes from your own ~/.ssh/config and agent
-  host_keys: accept-new   # strict | accept-new | off
 
 paths:
   base: /data/server      # each node gets /data/server/NAME/{data,txlog,logs,...}

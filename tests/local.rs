@@ -9,6 +9,7 @@ mod cli {
     mod commands;
     mod compat;
     mod inventories;
+    mod exec;
     mod reference;
     mod saved_files;
     mod screens;

@@ -13,6 +13,7 @@ mod error;
 mod operations;
 mod path;
 mod port;
+mod routes;
 mod sasl;
 mod servers;
 mod session;
@@ -28,6 +29,8 @@ pub use driver::{Event, Link};
 pub use error::ClientError;
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
 pub use port::{mismatch, takes_only_tls};
+#[doc(hidden)]
+pub use routes::Route;
 #[doc(hidden)]
 pub use sasl::Sasl;
 pub use servers::ServerList;

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use zkctl_proto::config::TlsSettings;
@@ -57,9 +56,8 @@ pub(super) fn in_words(error: io::Error) -> io::Error {
 
 /// Connects to a server; with `tls`, also verifies its certificate.
 pub(super) async fn connect((host, port): &(String, u16), tls: Option<&Tls>) -> io::Result<Stream> {
-    let tcp = TcpStream::connect((host.as_str(), *port)).await?;
-    tcp.set_nodelay(true)?;
-    let Some(tls) = tls else { return Ok(Box::new(tcp)) };
+    let tcp = super::routes::dial(host, *port).await?;
+    let Some(tls) = tls else { return Ok(tcp) };
     let refuse = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
     let name = ServerName::try_from(host.clone()).map_err(|e| refuse(e.to_string()))?;
     let stream = TlsConnector::from(Arc::clone(&tls.config)).connect(name, tcp).await?;

@@ -1,6 +1,7 @@
 //! Operating three real hosts: network namespaces with sshd, the addresses of the shipped inventory, and
 //! the operator's commands typed as they are.
 
+mod bastion;
 mod benchmark;
 mod check;
 mod doc_examples;
@@ -8,6 +9,7 @@ mod import;
 pub(crate) mod load;
 mod manual_apache;
 mod ssh_hosts;
+mod variants;
 mod web_ui;
 
 use crate::hosts::load::Operator;

@@ -16,16 +16,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::cli::compat;
 use crate::cli::output::progress::{Plans, Progress};
 use crate::cli::output::prompt::Prompt;
+use crate::cli::output::terminal::LoginTerminal;
 use crate::cli::output::{Screen, err, error_json, out, plan, print_json, status};
 pub(crate) use flags::Globals;
 use flags::{Colour, DryRun, Format};
-use zkctl_client::{ServerList, Tls};
+use zkctl_client::Tls;
 use zkctl_ops::event::Question;
 use zkctl_ops::failure::{Failure, exit};
 use zkctl_ops::plan::Action;
 use zkctl_ops::status::Status;
-use zkctl_ops::transport::OwnSsh;
-use zkctl_ops::verbs::{self, Context, NOT_BEGUN, Outcome};
+use zkctl_ops::transport::SshClient;
+use zkctl_ops::verbs::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
 
 /// A command: its flags and help, and what it does.
 pub(crate) trait Run: clap::Parser {
@@ -94,16 +95,19 @@ impl Invocation {
         otherwise: &str,
         given: Option<Tls>,
         question: impl Fn(&str) -> Option<Question>,
-    ) -> Result<(ServerList, Option<Tls>), Failure> {
+    ) -> Result<(ClientPorts, Option<Tls>), Failure> {
         let context = self.context(false)?;
         let (_, inventory) =
             context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
         if let Some(question) = question(&inventory.ensemble.name) {
             context.agree_to(&question)?;
         }
-        let tls =
-            if given.is_some() { given } else { zkctl_ops::certificates::client_tls(&inventory.ensemble)? };
-        Ok((ServerList { servers: inventory.ensemble.client_ports(), chroot: String::new() }, tls))
+        let reached = block_on(async {
+            let ports = ClientPorts::reach(&context, &inventory.ensemble).await;
+            let tls = if given.is_some() { given } else { ports.tls(&context).await? };
+            Ok((ports, tls))
+        });
+        reached.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())))
     }
 
     fn context(&self, dry_run: bool) -> Result<Context, Failure> {
@@ -117,17 +121,14 @@ impl Invocation {
             return Err(Failure::new(exit::USAGE, what));
         }
         let plans = Plans::of(dry_run, *quiet, Prompt::can_ask(*yes));
+        let progress =
+            Arc::new(Progress::new(*quiet, self.screen.terminal_err, self.screen.colour_err, plans));
         Ok(Context {
             directory,
             argument: self.positional.clone().or_else(|| inventory.clone()),
             environment: std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from),
-            transport: Arc::new(OwnSsh),
-            reporter: Arc::new(Progress::new(
-                *quiet,
-                self.screen.terminal_err,
-                self.screen.colour_err,
-                plans,
-            )),
+            transport: Arc::new(SshClient::new(Arc::new(LoginTerminal::new(Arc::clone(&progress))))),
+            reporter: progress,
             approver: Arc::new(Prompt { yes: *yes, confirm: self.confirm.clone() }),
             interrupted: Arc::default(),
             changes: Arc::default(),

@@ -5,6 +5,7 @@ pub(crate) mod progress;
 pub(crate) mod prompt;
 pub(crate) mod status;
 mod streams;
+pub(crate) mod terminal;
 
 use serde_json::{Value, json};
 

@@ -302,7 +302,7 @@ fn take_only_tls(ensemble: &Ensemble) -> Option<bool> {
 
 /// TLS settings with a certificate for zkctl's own client. `None` if the inventory has no `tls` and no earlier deploy left a CA
 /// file.
-fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
+pub(crate) fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
     let certificate = match (ensemble.tls.as_ref().map(|tls| &tls.certificates), ensemble.nodes.first()) {
         (Some(Certificates::Given { cert, key, ca }), Some(node)) => {
             let Certificate { authority, new } = given(ensemble, node, [key, cert, ca])?;

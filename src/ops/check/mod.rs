@@ -168,10 +168,8 @@ fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Troubl
         }
         Trouble::NoCommands(said) if node.ssh.become_root == Become::Sudo => {
             let user = node.ssh.user.as_deref().unwrap_or("USER");
-            let fix = format!(
-                "let {user} use sudo without a password: write `{user} ALL=(ALL) NOPASSWD: ALL` into \
-                 /etc/sudoers.d/zkctl there"
-            );
+            let fix = crate::transport::sudo_fix(said, user);
+            let said = said.replace(&format!("; {fix}"), "");
             out.add(Severity::Error, &here.names(), format!("commands cannot run as root: {said}"), fix);
         }
         Trouble::NoCommands(said) => {

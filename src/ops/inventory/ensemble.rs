@@ -149,10 +149,14 @@ pub struct Ssh {
     pub known_hosts: Option<PathBuf>,
     /// What to do about unknown host keys.
     pub host_keys: HostKeys,
+    /// Whether the inventory sets `host_keys`. If not, the default gives way to a stricter ssh configuration.
+    pub host_keys_set: bool,
     /// Jump hosts, in order.
     pub jump: Vec<String>,
     pub become_root: Become,
-    /// Seconds until a host counts as unreachable. `None`: five, or less for commands that must be quick.
+    /// Where sudo's password is: `env:NAME`, `file:ABSOLUTE_PATH` or `cmd:COMMAND`.
+    pub become_password: Option<String>,
+    /// Seconds for a host to accept the connection. `None`: five, or less for commands that must be quick.
     pub connect_timeout_s: Option<u16>,
 }
 
@@ -174,7 +178,7 @@ pub enum Become {
     /// They run as the ssh user.
     #[default]
     No,
-    /// `sudo -n`.
+    /// They run under sudo.
     Sudo,
 }
 

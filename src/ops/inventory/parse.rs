@@ -74,8 +74,18 @@ pub(super) const NODE: &[&str] = &[
     "apache",
     "config",
 ];
-pub(super) const SSH: &[&str] =
-    &["user", "port", "key", "config", "known_hosts", "host_keys", "jump", "become", "connect_timeout"];
+pub(super) const SSH: &[&str] = &[
+    "user",
+    "port",
+    "key",
+    "config",
+    "known_hosts",
+    "host_keys",
+    "jump",
+    "become",
+    "become_password",
+    "connect_timeout",
+];
 pub(super) const PATHS: &[&str] = &["base", "data", "txlog", "logs", "zoo_cfg"];
 pub(super) const SERVICE: &[&str] = &["manager", "scope", "user", "unit", "script"];
 pub(super) const APACHE: &[&str] = &["archive", "sha512", "java", "heap"];
@@ -444,6 +454,18 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     }
     let words = [("sudo", Become::Sudo), ("none", Become::No), ("true", Become::Sudo), ("false", Become::No)];
     ssh.become_root = at.word_of("become", &words).unwrap_or(ssh.become_root);
+    ssh.host_keys_set |= at.get("host_keys").is_some();
+    if let Some(found) = at.get("become_password") {
+        let (message, help) = (
+            "the sudo password must not be in the inventory",
+            "write `env:NAME`, `file:PATH` or `cmd:COMMAND`",
+        );
+        let place = found
+            .text()
+            .filter(|text| require(&found, super::secrets::is_elsewhere(text), message.to_owned(), help));
+        let file = place.as_ref().and_then(|place| place.strip_prefix("file:"));
+        ssh.become_password = file.map(|path| format!("file:{}", local(base, path).display())).or(place);
+    }
     if let Some(found) = at.get("connect_timeout") {
         let seconds = found.number(1..=300, "number of seconds").and_then(|n| u16::try_from(n).ok());
         ssh.connect_timeout_s = seconds.or(ssh.connect_timeout_s);

@@ -43,7 +43,7 @@ pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
 }
 
 /// Like `text_at`, but the secret must be a single line that is not empty. Blank lines around it do not count.
-fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
+pub(crate) fn find(value: &str, base: &Path) -> Result<Option<String>, String> {
     let (place, found) = if let Some(path) = value.strip_prefix("file:") {
         let path = secret_file(base, path);
         let text = File::open(&path).and_then(|file| Kind::Secret.read(file));

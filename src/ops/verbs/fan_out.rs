@@ -26,7 +26,7 @@ const ASK: Duration = Duration::from_secs(10);
 /// After this long, the operator is told which servers have not answered yet.
 const SLOW: Duration = Duration::from_secs(3);
 
-/// Runs a command on every host, once for each. `told` gets each result as it comes.
+/// Runs a command on every host, once for each. A single word is a line for sh. `told` gets each result as it comes.
 pub async fn exec(
     context: &Context,
     names: &[String],
@@ -40,7 +40,7 @@ pub async fn exec(
         let names: Vec<&str> = here.iter().map(|node| node.name.as_str()).collect();
         let (names, node) = (names.join(","), here[0].clone());
         let (fleet, ensemble) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble));
-        let command = Command::new(words.iter().cloned()).timeout(COMMAND);
+        let command = Command::typed(words).timeout(COMMAND);
         tasks.spawn(async move {
             let result = fleet.run(&ensemble, &node, command).await;
             Said { node: names, result }

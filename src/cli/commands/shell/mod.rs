@@ -73,10 +73,13 @@ impl Run for Shell {
             Ok(given) => given,
             Err(why) => return refuse(exit::USAGE, &why),
         };
+        let mut ports = None;
         let list = match server {
             Some(list) => Ok((list, given)),
             None if alone => Ok((ServerList { servers: Vec::new(), chroot: String::new() }, None)),
-            None => cli.servers("zkctl shell --server HOST:PORT", given, |_| None),
+            None => cli.servers("zkctl shell --server HOST:PORT", given, |_| None).map(|(reached, tls)| {
+                (ServerList { servers: ports.insert(reached).servers(), chroot: String::new() }, tls)
+            }),
         };
         let (list, tls) = match list {
             Ok(found) => found,
