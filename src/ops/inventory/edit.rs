@@ -132,13 +132,9 @@ pub(crate) fn set_node_config(
     let index = wanted.nodes.iter().position(|node| node.name == name).ok_or_else(refuse)?;
     wanted.nodes[index].config.insert(key.to_owned(), value.to_owned());
     let (at, value) =
-        ([path(&["nodes"], Some(index)), path(&["config"], None)].concat(), super::quoted(value));
-    let edited = match spans::parse(text).ok_or_else(refuse)?.at(&at).map(|found| &found.kind) {
-        Some(Kind::Map { pairs, .. }) if !pairs.is_empty() => {
-            place_in(text, &at, &[&pairs[0].key], key, &value)
-        }
-        _ => place(text, index, "config", &format!("{{ {key}: {value} }}")),
-    };
+        ([path(&["nodes"], Some(index)), path(&["config"], None)].concat(), quoted(value));
+    let edited = place_in(text, &at, &[], key, &value)
+        .or_else(|| place(text, index, "config", &format!("{{ {key}: {value} }}")));
     let edited = edited.ok_or_else(refuse)?;
     (reread(file, &edited, base)? == wanted).then_some(edited).ok_or_else(refuse)
 }
