@@ -8,8 +8,8 @@
 mod cli {
     mod commands;
     mod compat;
-    mod inventories;
     mod exec;
+    mod inventories;
     mod reference;
     mod saved_files;
     mod screens;

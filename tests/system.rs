@@ -41,8 +41,8 @@ mod processes {
     mod kazoo;
     mod local_sessions;
     mod monitoring;
-    mod pid_1;
     mod pem_files;
+    mod pid_1;
     mod pki;
     mod port_scans;
     mod reconnect_storm;

@@ -101,7 +101,8 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
 
 fn target(host: &str, login: &Login) -> Target {
     let become_root = if login.sudo { Become::Sudo } else { Become::No };
-    let to = Destination::parse(host).unwrap_or(Destination { user: None, host: host.to_owned(), port: None });
+    let to =
+        Destination::parse(host).unwrap_or(Destination { user: None, host: host.to_owned(), port: None });
     let ssh = Ssh { user: to.user.or(login.user.clone()), port: to.port, become_root, ..Ssh::default() };
     Target::Ssh(to.host, ssh)
 }

@@ -131,8 +131,7 @@ pub(crate) fn set_node_config(
     let (mut wanted, _) = parse(file, text, base).map_err(|_| refuse())?;
     let index = wanted.nodes.iter().position(|node| node.name == name).ok_or_else(refuse)?;
     wanted.nodes[index].config.insert(key.to_owned(), value.to_owned());
-    let (at, value) =
-        ([path(&["nodes"], Some(index)), path(&["config"], None)].concat(), quoted(value));
+    let (at, value) = ([path(&["nodes"], Some(index)), path(&["config"], None)].concat(), quoted(value));
     let edited = place_in(text, &at, &[], key, &value)
         .or_else(|| place(text, index, "config", &format!("{{ {key}: {value} }}")));
     let edited = edited.ok_or_else(refuse)?;

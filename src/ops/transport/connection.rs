@@ -23,7 +23,7 @@ const AFTER_REFUSAL: [Duration; 3] =
     [Duration::from_millis(20), Duration::from_millis(60), Duration::from_millis(200)];
 
 pub(super) enum Started {
-    Running(Process),
+    Running(Box<Process>),
     /// The login shell or sudo ended without running the command.
     Refused(Output),
 }
@@ -113,11 +113,11 @@ impl Connection {
             (Some(Mark::Sudo), Some(sudo)) => {
                 mark = sudo.pass(&mut process, patience).await?;
                 match mark {
-                    Some(Mark::Begin) => Started::Running(process),
+                    Some(Mark::Begin) => Started::Running(Box::new(process)),
                     _ => Started::Refused(sudo.explain(mark, &process)),
                 }
             }
-            (Some(_), _) => Started::Running(process),
+            (Some(_), _) => Started::Running(Box::new(process)),
             (None, _) => Started::Refused(without_shell(within(patience, process.not_begun()).await??)),
         };
         Ok((started, slot))

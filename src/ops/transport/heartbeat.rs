@@ -40,7 +40,7 @@ impl Held {
 pub(super) struct Heartbeat {
     streams: Arc<Mutex<Streams>>,
     task: tokio::task::JoinHandle<()>,
-    _child: Child,
+    _child: Box<Child>,
 }
 
 /// The stdin and stdout of a lock command, which echoes each line.
@@ -83,7 +83,7 @@ impl Heartbeat {
                 tokio::time::sleep(HEARTBEAT_INTERVAL).await;
             }
         });
-        Heartbeat { streams, task, _child: process.child }
+        Heartbeat { streams, task, _child: Box::new(process.child) }
     }
 }
 

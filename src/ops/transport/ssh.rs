@@ -105,7 +105,7 @@ impl Remote {
     pub(super) async fn hold(&self, command: &Command) -> Result<Held, RemoteError> {
         let held = async {
             match self.start(command, false, command.timeout).await?.0 {
-                Started::Running(process) => within(command.timeout, Held::of(process)).await?,
+                Started::Running(process) => within(command.timeout, Held::of(*process)).await?,
                 Started::Refused(output) => Ok(Held::Ended { said: String::new(), err: output.said() }),
             }
         };
@@ -137,7 +137,7 @@ async fn start_local(command: &Command, limited: bool) -> Result<Started, String
         starts += 1;
         process.send(&line).await;
         if process.next_mark().await.is_some() {
-            return Ok(Started::Running(process));
+            return Ok(Started::Running(Box::new(process)));
         }
         let output = process.not_begun().await?;
         if output.code.is_some() || starts == LOCAL_STARTS {
