@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::servers::name;
 use super::session::Options;
-use super::stream::{Stream, connect, in_words};
+use super::stream::{Stream, connect};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_LEN};
@@ -102,7 +102,7 @@ fn explain(error: std::io::Error) -> String {
             "the server closed the connection instead of opening a session (it is not serving)".into()
         }
         ErrorKind::ConnectionRefused => "no server listens there".into(),
-        _ => in_words(error).to_string(),
+        _ => zkctl_security::explain_io(error).to_string(),
     }
 }
 

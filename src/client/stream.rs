@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use zkctl_proto::config::TlsSettings;
-use zkctl_security::{ReadFile, Secrets, check_names, explain};
+use zkctl_security::{ReadFile, Secrets, check_names};
 
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -43,14 +43,6 @@ impl Tls {
     /// The rustls configuration, for connections that the caller makes itself.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.config)
-    }
-}
-
-/// Puts an error of the TLS library into words. With TLS 1.3 a refusal comes only with the first read.
-pub(super) fn in_words(error: io::Error) -> io::Error {
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(tls) => io::Error::new(error.kind(), explain(tls)),
-        None => error,
     }
 }
 

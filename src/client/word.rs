@@ -7,7 +7,7 @@ use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::stream::{Tls, connect, in_words};
+use super::stream::{Tls, connect};
 
 #[derive(Debug, Error)]
 pub enum WordError {
@@ -45,6 +45,6 @@ pub async fn four_letter_word(
         Err(_) => Err(WordError::TimedOut(within.as_millis() as u64)),
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Err(WordError::Refused),
-        Ok(Err(error)) => Err(WordError::Other(in_words(error))),
+        Ok(Err(error)) => Err(WordError::Other(zkctl_security::explain_io(error))),
     }
 }

@@ -62,7 +62,7 @@ impl Validator {
     ) -> Result<(), Refusal> {
         let leaf = Certificate::leaf(first)?;
         if self.anchors.iter().any(|(trusted, _)| trusted == first) {
-            return self.check_pinned(&leaf, usage, now.as_secs());
+            return self.check_pinned(&leaf, now.as_secs());
         }
         if let Some(found) = self.ask_webpki(first, others, usage, now) {
             let issuers: Option<Vec<_>> = found.iter().map(|der| Certificate::issuer(der)).collect();
@@ -89,15 +89,13 @@ impl Validator {
         Some(server?.max(client?)).filter(|refusal| matches!(refusal, Refusal::Revoked(_)))
     }
 
-    /// A certificate that is in the trust store itself needs no issuer. Unlike in Java, it must not be expired or revoked.
-    fn check_pinned(&self, leaf: &Certificate<'_>, usage: Usage, now: u64) -> Result<(), Refusal> {
+    /// A certificate that is in the trust store itself needs no issuer and no usage. Unlike in Java, it must not be expired or revoked.
+    fn check_pinned(&self, leaf: &Certificate<'_>, now: u64) -> Result<(), Refusal> {
         if let Some(file) = self.crls.listing(leaf) {
             return Err(crls::revoked(leaf, file));
         }
         self.algorithms.check_key(leaf)?;
-        path_rules::check_expiry(leaf, now)?;
-        // The holder of a CA's key could issue itself any usage.
-        if leaf.is_ca() { Ok(()) } else { path_rules::check_usage(leaf, usage) }
+        path_rules::check_expiry(leaf, now)
     }
 
     /// The issuers on a path that webpki has verified, the anchor last.

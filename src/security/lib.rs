@@ -23,7 +23,7 @@ mod tests;
 
 pub use names::{check_names, subject, validity};
 pub use pem_text::{pem_certificates, plain_pem};
-pub use refusal::explain;
+pub use refusal::{explain, explain_io};
 
 use certificate::Certificate;
 use chains::Validator;

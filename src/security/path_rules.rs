@@ -63,7 +63,7 @@ fn check_issuer(issuer: &Certificate<'_>) -> Result<(), Refusal> {
     issuer.require(may_sign, "may not issue certificates: its key usage lacks keyCertSign")
 }
 
-pub(super) fn check_usage(leaf: &Certificate<'_>, usage: Usage) -> Result<(), Refusal> {
+fn check_usage(leaf: &Certificate<'_>, usage: Usage) -> Result<(), Refusal> {
     /// Netscape's and Microsoft's Server Gated Cryptography, which Java takes for serverAuth.
     const GATED: [&str; 2] = ["2.16.840.1.113730.4.1", "1.3.6.1.4.1.311.10.3.3"];
     let may_sign = extension!(leaf, KeyUsage).is_none_or(|usage| usage.digital_signature());

@@ -30,10 +30,9 @@ impl Label {
     fn parse(label: &str) -> Option<Label> {
         let words: Vec<&str> = label.split_whitespace().collect();
         match words[..] {
-            [.., "CERTIFICATE"] => Some(Label::Certificate),
-            [.., "PRIVATE", "KEY"] => Some(Label::Key),
             [.., "CRL"] => Some(Label::Crl),
-            _ => None,
+            _ if words.contains(&"CERTIFICATE") && !words.contains(&"REQUEST") => Some(Label::Certificate),
+            _ => words.windows(2).any(|pair| pair == ["PRIVATE", "KEY"]).then_some(Label::Key),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Why a certificate is refused or a handshake fails, in words for the operator.
 
 use rustls::{AlertDescription as Alert, CertificateError, Error, OtherError, PeerIncompatible};
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// Most characters of a name in a message: unauthenticated peers choose it.
 const NAME_MAX: usize = 200;
@@ -83,6 +83,14 @@ pub fn explain(error: &Error) -> String {
         _ => "the handshake failed",
     };
     text.into()
+}
+
+/// Like [`explain`], for the error of a read or write. With TLS 1.3 a client learns of its refusal only at the first read.
+pub fn explain_io(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(tls) => io::Error::new(error.kind(), explain(tls)),
+        None => error,
+    }
 }
 
 fn explain_alert(alert: Alert) -> String {

@@ -90,7 +90,7 @@ fn damaged_stores_are_refused() {
 fn jks(version: u8, key: &[u8], password: &str, certificates: &[Vec<u8>]) -> Vec<u8> {
     let long = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let sum = |bytes: &[u8]| Sha1::digest([&password, bytes].concat()).to_vec();
+    let sum = |bytes: &[u8]| Sha1::digest([&password[..], bytes].concat()).to_vec();
     let salt = vec![7; 20];
     let stream = std::iter::successors(Some(sum(&salt)), |last| Some(sum(last))).flatten();
     let mixed: Vec<u8> = key.iter().zip(stream).map(|(byte, with)| byte ^ with).collect();

@@ -97,7 +97,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     // Usage and extensions.
     ("issue x root extendedKeyUsage=serverAuth", "root", ServerOnly("without clientAuth")),
     ("ca x root extendedKeyUsage=clientAuth", "root", ClientOnly("without serverAuth")),
-    ("issue x x extendedKeyUsage=serverAuth", "x", ServerOnly("without clientAuth")),
+    ("issue x x extendedKeyUsage=serverAuth", "x", Accepted),
     ("issue x root extendedKeyUsage=anyExtendedKeyUsage", "root", Accepted),
     ("issue x root extendedKeyUsage=msSGC", "root", ServerOnly("without clientAuth")),
     ("issue x root nsCertType=client", "root", ClientOnly("nsCertType without server")),
@@ -128,7 +128,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("issue x strict", "root", Refused("lacks a certificate policy")),
     ("ca y strict certificatePolicies=1.2.3 policyMappings=1.2.3:1.2.4; issue x y certificatePolicies=1.2.4", "root", Accepted),
     (
-        "ca y strict certificatePolicies=1.2.3 inhibitAnyPolicy=0; issue x y certificatePolicies=2.5.29.32.0",
+        "ca y strict certificatePolicies=1.2.3 inhibitAnyPolicy=critical,0; issue x y certificatePolicies=2.5.29.32.0",
         "root",
         Refused("lacks a certificate policy"),
     ),

@@ -123,7 +123,7 @@ const HOSTS: &[(&str, &str, bool)] = &[
 fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let len = u8::try_from(content.len()).unwrap();
-    [&[tag][..], if len < 0x80 { &[] } else { &[0x81] }, &[len], &content].concat()
+    [if len < 0x80 { vec![tag, len] } else { vec![tag, 0x81, len] }, content].concat()
 }
 
 fn attribute(kind: &[u8], tag: u8, value: &[u8]) -> Vec<u8> {
@@ -173,7 +173,7 @@ fn names_are_read_as_apache_reads_them() {
     }
     let differing: Vec<_> =
         IDS.iter().zip(&mut java).filter(|(id, answer)| is_valid(id) != (answer == "yes")).collect();
-    assert_eq!(differing, []);
+    assert!(differing.is_empty(), "{differing:?}");
     for (row, ((make, host, is_named), answer)) in HOSTS.iter().zip(java).enumerate() {
         let (pem, hosts) = (pki.read(&format!("{row}.crt")), [host.to_string()]);
         let ours = check_names(&pem_certificates(&pem).unwrap()[0], &hosts).is_ok();

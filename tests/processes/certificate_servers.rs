@@ -45,7 +45,7 @@ impl OpenSsl {
     }
 
     /// Whether the server answers a four-letter word, after which it closes the connection.
-    fn is_served(mut self) -> bool {
+    fn gets_answer(mut self) -> bool {
         // A client that was refused may have ended already.
         let _ = self.0.stdin.as_mut().unwrap().write_all(b"srvr");
         let mut answer = String::new();
@@ -90,7 +90,7 @@ fn a_refused_certificate_is_logged_with_address_and_cause() {
     // A health check must not use up the log's limit.
     drop(TcpStream::connect(("127.0.0.1", port)).unwrap());
     server.wait_for_log("TLS: the other side has closed it");
-    let refuse = || assert!(!OpenSsl::connect(&pki, port, "old", &[]).is_served());
+    let refuse = || assert!(!OpenSsl::connect(&pki, port, "old", &[]).gets_answer());
     refuse();
     const LINE: &str = "closed a connection from 127.0.0.1 to the client port: TLS: its certificate, CN=old?line, is refused: it \
         is signed with SHA-1, which is not safe; replace it, or set zkctl.ssl.allowWeakCertificates=true (Unsuccessful handshake)";
@@ -109,7 +109,7 @@ fn weak_certificates_work_with_openssl_where_the_setting_allows_them() {
     let (ensemble, port) = standalone("weak", &pki, "zkctl.ssl.allowWeakCertificates=true\n");
     ensemble.servers[0].wait_for_log("can be forged");
     for options in [&["-tls1_3"][..], &["-tls1_2"], &["-tls1_2", "-sigalgs", "RSA+SHA256"]] {
-        assert!(OpenSsl::connect(&pki, port, "anna", options).is_served(), "{options:?}");
+        assert!(OpenSsl::connect(&pki, port, "anna", options).gets_answer(), "{options:?}");
     }
 }
 
@@ -118,8 +118,8 @@ fn enabled_protocols_decide_over_protocol() {
     let pki = Pki::make("protocols", TUTORIAL);
     let (_ensemble, port) =
         standalone("protocols", &pki, "ssl.enabledProtocols=TLSv1.1,TLSv1.3\nssl.protocol=TLSv1.3\n");
-    assert!(OpenSsl::connect(&pki, port, "anna", &["-tls1_3"]).is_served());
-    assert!(!OpenSsl::connect(&pki, port, "anna", &["-tls1_2"]).is_served());
+    assert!(OpenSsl::connect(&pki, port, "anna", &["-tls1_3"]).gets_answer());
+    assert!(!OpenSsl::connect(&pki, port, "anna", &["-tls1_2"]).gets_answer());
 }
 
 #[test]
@@ -185,13 +185,13 @@ fn a_revoked_client_is_disconnected_and_others_stay() {
         "from 127.0.0.1 to the client port: TLS: its certificate, CN=bob, is refused: it is revoked",
     );
     until("the server forgets it", || server.metric("zk_num_alive_connections").filter(|count| count == "2"));
-    assert!(anna.is_served());
-    assert!(!OpenSsl::connect(&pki, port, "bob", &[]).is_served());
+    assert!(anna.gets_answer());
+    assert!(!OpenSsl::connect(&pki, port, "bob", &[]).gets_answer());
     // A CRL that is being copied changes nothing.
     pki.write("ca.crl", "");
     server.wait_for_log("ca.crl holds no CRL");
-    assert!(!OpenSsl::connect(&pki, port, "bob", &[]).is_served());
-    assert!(OpenSsl::connect(&pki, port, "anna", &[]).is_served());
+    assert!(!OpenSsl::connect(&pki, port, "bob", &[]).gets_answer());
+    assert!(OpenSsl::connect(&pki, port, "anna", &[]).gets_answer());
 }
 
 #[test]

@@ -10,9 +10,10 @@ fn utf16(text: &str) -> Vec<u8> {
 
 /// Each form of a file with key and certificate, and whether Apache ZooKeeper reads it.
 fn forms(pem: &str) -> Vec<(Vec<u8>, bool)> {
-    let each_line =
-        |before: &str, after: &str| pem.lines().map(|line| format!("{before}{line}{after}")).collect();
-    let texts: [(String, bool); 17] = [
+    let each_line = |before: &str, after: &str| {
+        pem.lines().map(|line| format!("{before}{line}{after}")).collect::<String>()
+    };
+    let texts = [
         (format!("\u{feff}{pem}"), true),
         (each_line("", "\r\n"), true),
         (each_line("", "\r"), true),
@@ -23,7 +24,7 @@ fn forms(pem: &str) -> Vec<(Vec<u8>, bool)> {
         (pem.replace("BEGIN CERTIFICATE", "begin  x509 Certificate"), true),
         (pem.replace(" PRIVATE KEY", " RSA PRIVATE KEY"), true),
         (pem.replace('=', ""), true),
-        (format!("{}{pem}", each_line("# ", "\n") as String), true),
+        (format!("{}{pem}", each_line("# ", "\n")), true),
         (each_line("\t  ", " \n"), false),
         (each_line("", " "), false),
         (each_line("", ""), false),

@@ -7,18 +7,21 @@
 issue() {
   local name=$1 issuer=$2 key=${KEY:-P-256} signer sign
   shift 2
-  case $key in
-    *.key) cp "$key" "$name.key" ;;
-    P-*) openssl genpkey -algorithm EC -pkeyopt "ec_paramgen_curve:$key" -out "$name.key" ;;
-    ED*) openssl genpkey -algorithm "$key" -out "$name.key" ;;
-    *) openssl genrsa -out "$name.key" "$key" ;;
-  esac
+  # Each name keeps its key of each kind, since starting openssl takes most of the time.
+  local kept=kept-$name-$key
+  if [ ! -e "$kept" ]; then
+    case $key in
+      *.key) cp "$key" "$kept" ;;
+      P-*) openssl genpkey -algorithm EC -pkeyopt "ec_paramgen_curve:$key" -out "$kept" ;;
+      ED*) openssl genpkey -algorithm "$key" -out "$kept" ;;
+      *) openssl genrsa -out "$kept" "$key" ;;
+    esac
+    openssl pkey -in "$kept" -pubout -out "$kept.pub"
+  fi
+  cp "$kept" "$name.key"
   read -ra sign <<<"${SIGN:-}"
   signer=(-key "$name.key")
-  if [ "$issuer" != "$name" ]; then
-    openssl pkey -in "$name.key" -pubout -out "$name.pub"
-    signer=(-force_pubkey "$name.pub" -CA "$issuer.crt" -CAkey "$issuer.key")
-  fi
+  [ "$issuer" = "$name" ] || signer=(-force_pubkey "$kept.pub" -CA "$issuer.crt" -CAkey "$issuer.key")
   if [ $# -gt 0 ]; then
     printf '%s\n' "$@" >"$name.ext"
     signer+=(-extfile "$name.ext")

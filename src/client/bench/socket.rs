@@ -5,6 +5,7 @@ use rustls::{ClientConfig, ClientConnection, Stream};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use zkctl_security::explain_io;
 
 /// `None`: plaintext. Host names are not verified, since the load carries nothing of value.
 pub(super) type Encryption = Option<Arc<ClientConfig>>;
@@ -34,7 +35,7 @@ impl<T: Read + Write> Read for Socket<T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.tls {
             None => self.tcp.read(buffer),
-            Some(tls) => Stream::new(&mut **tls, &mut self.tcp).read(buffer),
+            Some(tls) => Stream::new(&mut **tls, &mut self.tcp).read(buffer).map_err(explain_io),
         }
     }
 }
@@ -43,7 +44,7 @@ impl<T: Read + Write> Write for Socket<T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.tls {
             None => self.tcp.write(bytes),
-            Some(tls) => Stream::new(&mut **tls, &mut self.tcp).write(bytes),
+            Some(tls) => Stream::new(&mut **tls, &mut self.tcp).write(bytes).map_err(explain_io),
         }
     }
 
