@@ -89,7 +89,7 @@ async fn start_locked(
         if let Some(state) = state::running(node) {
             let server = ClientPort::of(node, Some(&state), None);
             let late = launch.begun.elapsed() > engine.start_timeout;
-            if late || server.ask(Duration::from_millis(500)).await != Answer::Refused {
+            if late || listens(&server).await {
                 return Ok(Started { pid: state.pid, already: false });
             }
         }
@@ -97,6 +97,16 @@ async fn start_locked(
             return Err(why + &launch.last_lines());
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Whether a starting server has opened its port and keeps it open. One that exits just then resets the first connection.
+async fn listens(server: &ClientPort) -> bool {
+    let ask = || server.ask(Duration::from_millis(500));
+    match ask().await {
+        Answer::Refused => false,
+        Answer::Serving(_) | Answer::NotServing => true,
+        _ => ask().await != Answer::Refused,
     }
 }
 

@@ -15,7 +15,7 @@ use super::target::{Target, absolute, canonical};
 use crate::engine::Engine;
 use zkctl_client::four_letter_word;
 
-/// How long a server that listens may take to answer or to exit. Apache's script waits as long.
+/// How long a server that listens but cannot be asked must stay alive to count as started. Apache's script waits as long.
 const SETTLE: Duration = Duration::from_secs(1);
 
 /// Where a server's output goes.
@@ -109,10 +109,13 @@ impl Launch {
         let _ = self.child.kill().and_then(|()| self.child.wait());
     }
 
-    /// Waits until the server listens, which it does after all its checks. A large database may take longer to load; a server that
+    /// Waits until the server answers. A large database may take longer to load; a server that
     /// is still loading counts as started.
     pub(super) async fn finish(mut self, target: &Target) -> Result<(), String> {
         let endpoint = target.endpoint(&mut String::new());
+        let plain = endpoint.as_ref().filter(|endpoint| !endpoint.is_tls).and_then(|endpoint| {
+            Some((endpoint.host(), endpoint.port.parse::<u16>().ok().filter(|port| *port != 0)?))
+        });
         let mut limit = Instant::now() + Engine::Zkctl.profile().start_timeout;
         loop {
             if let Ok(Some(status)) = self.child.try_wait() {
@@ -123,17 +126,16 @@ impl Launch {
                 return Ok(());
             }
             let ports = process::listening_ports(self.pid());
-            if !ports.is_empty() {
-                limit = limit.min(Instant::now() + SETTLE);
-            }
-            // It may still fail to open another port. Once it answers, it has them all.
-            if let Some(endpoint) = endpoint.as_ref().filter(|endpoint| !endpoint.is_tls)
-                && let Some(port) = endpoint.port.parse().ok().filter(|port| ports.contains(port))
-                && four_letter_word(endpoint.host(), port, None, "srvr", SETTLE)
-                    .await
-                    .is_ok_and(|text| !text.is_empty())
-            {
-                return Ok(());
+            // It may still fail to open another port, or to read its JAAS file. Once it answers, it is past that.
+            match plain {
+                Some((host, port)) if ports.contains(&port) => {
+                    let answer = four_letter_word(host, port, None, "srvr", SETTLE).await;
+                    if answer.is_ok_and(|text| !text.is_empty()) {
+                        return Ok(());
+                    }
+                }
+                None if !ports.is_empty() => limit = limit.min(Instant::now() + SETTLE),
+                _ => {}
             }
             tokio::time::sleep(POLL * 2).await;
         }
