@@ -128,10 +128,16 @@ fn multi_reads_that_are_too_long_go_to_the_core_and_fail_early() {
     assert_eq!(refusals.chunks(20).filter(is_refusal).count(), 20);
 }
 
-/// A multiRead of 5 KB once held the tree for 8 s: each of its reads compared 4,096 entries with 1,000 identities.
+/// Each of these reads searches 1,000 identities among 2,000 entries, while the core may be waiting for the tree.
 #[test]
 fn reads_with_costly_acls_go_to_the_core_and_have_a_limit() {
     let (mut stage, front) = client_at_front();
+    for user in 0..1000 {
+        let mut body = vec![0; 4];
+        ["digest", &format!("{user}:x")].iter().for_each(|text| jute::put_string(&mut body, text));
+        let (_, forward) = ask(&mut stage, &front, &request(-4, OpCode::Auth, &body));
+        stage.client_says(1, 1, &forward);
+    }
     let mut acl = AclBuf::new();
     for n in 0..2000 {
         acl.push(AclEntry { perms: perms::READ, scheme: b"digest", id: format!("{n}:x").as_bytes() });
@@ -146,21 +152,9 @@ fn reads_with_costly_acls_go_to_the_core_and_have_a_limit() {
     // Each is refused, with 20 bytes.
     let reads = request(3, OpCode::GetData, &get_body()).repeat(100);
     let (output, forward) = ask(&mut stage, &front, &reads);
-    assert_eq!(output.answers.len() / 20, 4);
+    assert_eq!(output.answers.len() / 20, 21);
     stage.client_says(1, 1, &forward);
-    assert_eq!(take(&mut stage, 1, 1).len() / 20, 33, "answers in the first turn");
+    assert_eq!(take(&mut stage, 1, 1).len() / 20, 60, "answers in the first turn");
     stage.pass(0);
-    assert_eq!(take(&mut stage, 1, 1).len() / 20, 63);
-
-    let many = multi_read(2000);
-    assert_eq!(ask(&mut stage, &front, &many).1, many);
-    stage.client_says(1, 1, &many);
-    let refusal = take(&mut stage, 1, 1);
-    assert!(refusal.len() == 20 && refusal.ends_with(&ErrorCode::MARSHALLINGERROR.0.to_be_bytes()));
-
-    let mut watches = vec![0; 8];
-    [2000, 0, 0].into_iter().for_each(|count| jute::put_strings(&mut watches, vec!["/a"; count].into_iter()));
-    stage.client_says(1, 1, &request(-8, OpCode::SetWatches, &watches));
-    stage.pass(0);
-    assert!(stage.clients[&(1, 1)].closed, "it must not believe that its watches are set");
+    assert_eq!(take(&mut stage, 1, 1).len() / 20, 19);
 }

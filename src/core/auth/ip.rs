@@ -2,6 +2,7 @@
 //!
 //! As in Apache ZooKeeper, IPv4 is four decimal numbers, and IPv6 has no zone and no embedded IPv4 part.
 
+use std::cmp::Reverse;
 use std::net::IpAddr;
 
 /// The address as Java prints it: IPv6 in full, without `::`.
@@ -72,6 +73,51 @@ pub(super) fn matches(address: &str, range: &[u8]) -> bool {
     let Some((found, found_len)) = parse(address) else { return false };
     let same_bit = |bit: usize| (expected[bit / 8] ^ found[bit / 8]) & (0x80 >> (bit % 8)) == 0;
     found_len == len && (0..bits).all(same_bit)
+}
+
+/// The `ip` entries of an ACL. For IPv4 and for IPv6: the addresses at which the permissions change, in ascending order,
+/// each with the permissions from there on.
+#[derive(Debug, Default)]
+pub(super) struct Ranges([Vec<(u128, i32)>; 2]);
+
+impl Ranges {
+    /// `entries` are ids with their permissions. Malformed ids match no client.
+    pub(super) fn new(entries: &[(&[u8], i32)]) -> Ranges {
+        let mut families = [Vec::new(), Vec::new()];
+        for (id, perms) in entries {
+            let Some((bytes, len, bits)) = parse_range(id) else { continue };
+            let (address, host) =
+                (u128::from_be_bytes(bytes), u128::MAX.checked_shr(bits as u32).unwrap_or(0));
+            families[usize::from(len == 16)].push((address & !host, Reverse(address | host), *perms));
+        }
+        Ranges(families.map(steps))
+    }
+
+    pub(super) fn granted(&self, address: &str) -> i32 {
+        let Some((bytes, len)) = parse(address) else { return 0 };
+        let steps = &self.0[usize::from(len == 16)];
+        let after = steps.partition_point(|(from, _)| *from <= u128::from_be_bytes(bytes));
+        steps[..after].last().map_or(0, |(_, perms)| *perms)
+    }
+}
+
+/// Flattens ranges (first address, last address, permissions). Two ranges are disjoint, or one contains the other.
+fn steps(mut ranges: Vec<(u128, Reverse<u128>, i32)>) -> Vec<(u128, i32)> {
+    ranges.sort_unstable();
+    // The ranges around the present address, outermost first, each with the permissions of those around it added.
+    let (mut open, mut steps) = (Vec::<(u128, i32)>::new(), Vec::new());
+    let inherited = |open: &[(u128, i32)]| open.last().map_or(0, |(_, perms)| *perms);
+    for range in ranges.into_iter().map(Some).chain([None]) {
+        let next = range.map_or(u128::MAX, |(first, ..)| first);
+        while let Some((last, _)) = open.pop_if(|(last, _)| *last < next) {
+            steps.push((last + 1, inherited(&open)));
+        }
+        if let Some((first, Reverse(last), perms)) = range {
+            open.push((last, perms | inherited(&open)));
+            steps.push((first, inherited(&open)));
+        }
+    }
+    steps
 }
 
 #[cfg(test)]

@@ -4,10 +4,15 @@
 //! ACLs and connections; `super` for connections that have the password of `superDigest` or authenticate as a super
 //! user. `ensemble` only checks the ensemble's name. ACL entries of other schemes are kept and match no client.
 
+mod access;
 mod digest;
 pub mod digest_md5;
 mod ip;
+mod parsed;
 mod x509;
+
+pub(crate) use access::Access;
+pub(crate) use parsed::SharedAcl;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -125,6 +130,7 @@ impl AuthRules {
     }
 
     /// Whether one of `identities` has at least one of the `wanted` permissions. A null or empty ACL allows everything.
+    /// This compares every entry with every identity; requests of clients are checked by `Access`.
     pub fn allows(&self, acl: AclList<'_>, wanted: i32, identities: &[AuthInfo]) -> bool {
         if self.skip_acl || acl.is_empty() || acl == AclList::OPEN {
             return true;
@@ -274,15 +280,6 @@ pub fn masked(acl: AclList<'_>) -> AclBuf {
         }
     }
     out
-}
-
-/// What `AuthRules::allows` costs at most beyond an ordinary check, in comparisons of an entry with an identity. 0 for up to 30 entries
-/// and two identities.
-pub fn check_cost(acl: AclList<'_>, identities: &[AuthInfo]) -> usize {
-    /// The cost of parsing an entry, such as an IP range, in comparisons.
-    const ENTRY: usize = 32;
-    const ORDINARY: usize = 1024;
-    (acl.len() * (ENTRY + identities.len())).saturating_sub(ORDINARY)
 }
 
 /// Whether a client may get a watch event: it needs READ in the ACL that `tree::Trigger` carries.

@@ -5,35 +5,15 @@
 //! can be rolled back, which a failed multi needs. Deliberately absent: the checks whether a change is allowed
 //! (`prepare`).
 
+use crate::auth::SharedAcl;
 use crate::tree::{self, ExtendedTypes, OwnerKind, Tree};
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::BuildHasher;
-use std::sync::Arc;
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
-use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::zxid::Zxid;
-
-#[derive(Clone, Debug)]
-pub(super) enum SharedAcl {
-    Open,
-    Listed(Arc<[u8]>),
-}
-
-impl SharedAcl {
-    pub(super) fn of(list: AclList<'_>) -> SharedAcl {
-        if list == AclList::OPEN { SharedAcl::Open } else { SharedAcl::Listed(list.raw().into()) }
-    }
-
-    pub(super) fn list(&self) -> AclList<'_> {
-        match self {
-            SharedAcl::Open => AclList::OPEN,
-            SharedAcl::Listed(raw) => AclList::from_checked(raw),
-        }
-    }
-}
 
 /// The predicted state of a znode that will exist.
 #[derive(Clone, Debug)]
@@ -41,7 +21,8 @@ pub(super) struct NodeState {
     pub(super) stat: StoredStat,
     pub(super) children: usize,
     pub(super) data_len: usize,
-    pub(super) acl: SharedAcl,
+    /// `None` stands for the open ACL.
+    pub(super) acl: Option<SharedAcl>,
     pub(super) content_crc: u32,
     /// The znode's share of the tree's digest; 0 below `/zookeeper`.
     pub(super) digest: u32,
@@ -130,7 +111,7 @@ impl OutstandingChanges {
             stat: node.stored(),
             children: node.child_count(),
             data_len: node.data().map_or(0, <[u8]>::len),
-            acl: SharedAcl::of(node.acl()),
+            acl: node.shared_acl().filter(|acl| !acl.is_open()).cloned(),
             content_crc: node.content_crc(),
             digest: node.digest(),
         })

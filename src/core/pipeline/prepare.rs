@@ -5,11 +5,10 @@
 //! when its turn comes. No txn is longer than peers and logs accept. Deliberately absent: choosing zxids, the new
 //! member list of a reconfig.
 //!
-//! A client's check outside a multi and a client's deleteContainer become an error txn with UNIMPLEMENTED. Apache ZooKeeper
-//! refuses the first before it reaches the leader, and carries out the second for any client.
+//! A check outside a multi, and a deleteContainer that an Apache learner forwards, become an error txn with UNIMPLEMENTED.
 
-use super::outstanding::{NodeState, OutstandingChanges, SharedAcl};
-use crate::auth::AuthRules;
+use super::outstanding::{NodeState, OutstandingChanges};
+use crate::auth::{Access, AuthRules, FixedAcl, SharedAcl};
 use crate::session::SessionTracker;
 use crate::tree::{
     self, ExceededLimit, ExpiryRule, ExtendedTypes, OwnerKind, TTL_MAX_MS, Tree, new_stat, path,
@@ -45,6 +44,9 @@ pub struct WriteRequest<'a> {
 /// Bytes of a closeSession txn beside its paths: header, path count and digest.
 const CLOSE_BYTES_BESIDE: usize = 64;
 
+/// The growth of an ACL that is part of the ordinary cost of a request, in bytes.
+const ORDINARY_ACL_GROWTH: usize = 512;
+
 type Checked = Result<(), ErrorCode>;
 
 /// Prepares the txns of one leader, or of a standalone server. A new leader begins with a new one.
@@ -53,6 +55,8 @@ pub struct Prepare {
     outstanding: OutstandingChanges,
     txn_max: usize,
     quotas: QuotaCheck,
+    /// What ACLs have cost in the last request, beyond the ordinary; in comparisons of two ids.
+    acl_cost: usize,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +70,9 @@ struct QuotaCheck {
 struct Job<'a> {
     tree: &'a Tree,
     rules: &'a AuthRules,
+    access: Access<'a>,
+    /// Bytes by which `auth` entries have made ACLs longer than they are in the request.
+    acl_growth: usize,
     outstanding: &'a mut OutstandingChanges,
     sessions: &'a mut SessionTracker,
     request: &'a WriteRequest<'a>,
@@ -79,7 +86,13 @@ impl Prepare {
     /// `tree` must be the one that requests will be prepared against; `seed` is for a hash table.
     pub fn new(rules: AuthRules, seed: u64, tree: &Tree) -> Prepare {
         let outstanding = OutstandingChanges::new(seed, tree.options().extended_types);
-        Prepare { rules, outstanding, txn_max: limits::TXN_BYTES_MAX, quotas: QuotaCheck::default() }
+        Prepare {
+            rules,
+            outstanding,
+            txn_max: limits::TXN_BYTES_MAX,
+            quotas: QuotaCheck::default(),
+            acl_cost: 0,
+        }
     }
 
     /// Sets the largest txn in bytes: `jute.maxbuffer` and its extra size.
@@ -96,6 +109,10 @@ impl Prepare {
     /// The last limit of a quota that a write would have exceeded since the last call.
     pub fn take_exceeded_limit(&mut self) -> Option<ExceededLimit> {
         self.quotas.exceeded.take()
+    }
+
+    pub(crate) fn take_acl_cost(&mut self) -> usize {
+        std::mem::take(&mut self.acl_cost)
     }
 
     /// Turns a request into a serialised txn: header, change, and the digest of the tree after it. Error txns have no
@@ -179,8 +196,22 @@ impl Prepare {
         self.outstanding.begin();
         let (rules, outstanding, txn_max) = (&self.rules, &mut self.outstanding, self.txn_max);
         let quotas = &mut self.quotas;
-        let mut job = Job { tree, rules, outstanding, sessions, request, zxid, now, txn_max, quotas };
+        let (access, acl_growth) = (Access::new(rules, request.identities), 0);
+        let mut job = Job {
+            tree,
+            rules,
+            access,
+            acl_growth,
+            outstanding,
+            sessions,
+            request,
+            zxid,
+            now,
+            txn_max,
+            quotas,
+        };
         let mut result = write(&mut job, &mut out);
+        self.acl_cost = job.access.cost() + job.acl_growth;
         TxnDigest::new(self.outstanding.tree_digest(tree)).write(&mut out);
         if result.is_ok() && out.len() > self.txn_max {
             result = Err(ErrorCode::MARSHALLINGERROR);
@@ -211,6 +242,10 @@ impl Prepare {
 /// A request of the leader itself, without a client.
 fn by_server(op: OpCode) -> WriteRequest<'static> {
     WriteRequest { session: SessionId(0), cxid: 0, op, body: &[], identities: &[], owner: Sid(0) }
+}
+
+fn shared(acl: &FixedAcl) -> Option<SharedAcl> {
+    matches!(acl, FixedAcl::Listed(_)).then(|| SharedAcl::new(acl.list()))
 }
 
 fn marshalling_error(_: jute::Error) -> ErrorCode {
@@ -286,9 +321,22 @@ impl Job<'_> {
         self.sessions.check(self.request.session, self.request.owner)
     }
 
-    fn check_acl(&self, acl: AclList<'_>, wanted: i32) -> Checked {
-        let allowed = self.rules.allows(acl, wanted, self.request.identities);
-        if allowed { Ok(()) } else { Err(ErrorCode::NOAUTH) }
+    fn check_acl(&self, node: &NodeState, wanted: i32) -> Checked {
+        if self.access.allows(node.acl.as_ref(), wanted) { Ok(()) } else { Err(ErrorCode::NOAUTH) }
+    }
+
+    fn fix_up(&mut self, acl: AclList<'_>) -> Result<FixedAcl, ErrorCode> {
+        let fixed = self.rules.fix_up(acl, self.request.identities);
+        let len = match &fixed {
+            Ok(fixed) => fixed.list().raw().len(),
+            // It may have been refused for growing too long.
+            Err(_) => {
+                let ids: usize = self.request.identities.iter().map(|identity| identity.id.len()).sum();
+                (acl.len() * ids).min(limits::ACL_BYTES_MAX)
+            }
+        };
+        self.acl_growth += len.saturating_sub(acl.raw().len() + ORDINARY_ACL_GROWTH);
+        fixed
     }
 
     fn check_quota(&mut self, path: &str, znodes: i64, bytes: i64) -> Checked {
@@ -323,9 +371,9 @@ impl Job<'_> {
             Some((parent_path, _)) if !create.path.contains('\0') => parent_path,
             _ => return Err(ErrorCode::BADARGUMENTS),
         };
-        let acl = self.rules.fix_up(create.acl, self.request.identities)?;
+        let acl = self.fix_up(create.acl)?;
         let mut parent = self.node(parent_path)?;
-        self.check_acl(parent.acl.list(), perms::CREATE)?;
+        self.check_acl(&parent, perms::CREATE)?;
         let mut sequenced = String::new();
         let path = if matches!(create.flags, 2 | 3 | 6) {
             sequenced.reserve_exact(create.path.len() + 11);
@@ -363,7 +411,7 @@ impl Job<'_> {
             stat: new_stat(self.zxid, self.now.wall.0, owner),
             children: 0,
             data_len,
-            acl: SharedAcl::of(acl.list()),
+            acl: shared(&acl),
             content_crc: if hidden { 0 } else { tree::content_crc(path.as_bytes(), create.data) },
             digest: 0,
         };
@@ -380,7 +428,7 @@ impl Job<'_> {
             _ => return Err(ErrorCode::BADARGUMENTS),
         };
         let parent = self.node(parent_path)?;
-        self.check_acl(parent.acl.list(), perms::DELETE)?;
+        self.check_acl(&parent, perms::DELETE)?;
         let node = self.node(path)?;
         next_version(node.stat.version, delete.value)?;
         if node.children > 0 {
@@ -400,11 +448,15 @@ impl Job<'_> {
     }
 
     /// Proposes the deletion of a znode. `parent` is the state of its parent.
-    fn remove(&mut self, parent_path: &str, mut parent: NodeState, path: &str, node: &NodeState) {
-        parent.children = parent.children.saturating_sub(1);
-        parent.stat.pzxid = parent.stat.pzxid.max(self.zxid.wire());
-        self.update(parent_path, parent);
+    fn remove(&mut self, parent_path: &str, parent: NodeState, path: &str, node: &NodeState) {
+        self.lose_children(parent_path, parent, 1);
         self.outstanding.put(self.tree, path, self.zxid, None, node.digest);
+    }
+
+    fn lose_children(&mut self, path: &str, mut parent: NodeState, count: usize) {
+        parent.children = parent.children.saturating_sub(count);
+        parent.stat.pzxid = parent.stat.pzxid.max(self.zxid.wire());
+        self.update(path, parent);
     }
 
     fn set_data(&mut self, out: &mut Vec<u8>, set: &SetDataRequest<'_>) -> Checked {
@@ -413,7 +465,7 @@ impl Job<'_> {
             return Err(ErrorCode::BADARGUMENTS);
         }
         let mut node = self.node(set.path)?;
-        self.check_acl(node.acl.list(), perms::WRITE)?;
+        self.check_acl(&node, perms::WRITE)?;
         let data_len = set.data.map_or(0, <[u8]>::len);
         self.check_quota(set.path, 0, data_len as i64 - node.data_len as i64)?;
         let version = next_version(node.stat.version, set.version)?;
@@ -439,13 +491,13 @@ impl Job<'_> {
         if !path::is_valid(set.path) {
             return Err(ErrorCode::BADARGUMENTS);
         }
-        let acl = self.rules.fix_up(set.acl, self.request.identities)?;
+        let acl = self.fix_up(set.acl)?;
         let mut node = self.node(set.path)?;
-        self.check_acl(node.acl.list(), perms::ADMIN)?;
+        self.check_acl(&node, perms::ADMIN)?;
         let version = next_version(node.stat.aversion, set.version)?;
         Txn::SetAcl { path: set.path, acl: acl.list(), version }.write(out);
         node.stat.aversion = version;
-        node.acl = SharedAcl::of(acl.list());
+        node.acl = shared(&acl);
         self.update(set.path, node);
         Ok(())
     }
@@ -456,7 +508,7 @@ impl Job<'_> {
             return Err(ErrorCode::BADARGUMENTS);
         }
         let node = self.node(check.path)?;
-        self.check_acl(node.acl.list(), perms::READ)?;
+        self.check_acl(&node, perms::READ)?;
         let version = next_version(node.stat.version, check.value)?;
         Txn::Check { path: check.path, version }.write(out);
         Ok(())
@@ -501,7 +553,7 @@ impl Job<'_> {
             let len = (out.len() - at - 8) as i32;
             out[at + 4..at + 8].copy_from_slice(&len.to_be_bytes());
             // Not only at the end: each part can be much larger than its request, by the ACL `auth`.
-            if out.len() > self.txn_max {
+            if out.len() > self.txn_max || self.access.cost() > limits::READ_ACL_COST_MAX {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
         }
@@ -528,10 +580,15 @@ impl Job<'_> {
         };
         let listed = paths.iter().take_while(fits).count();
         jute::put_strings(out, paths[..listed].iter().map(String::as_str));
-        for path in &paths {
-            let Some((parent_path, _)) = path::split(path) else { continue };
-            if let (Ok(parent), Ok(node)) = (self.node(parent_path), self.node(path)) {
-                self.remove(parent_path, parent, path, &node);
+        // Most have the same parent as the one before. Its state and digest are computed once for all of them.
+        for siblings in paths.chunk_by(|a, b| path::watched_parent(a) == path::watched_parent(b)) {
+            let parent_path = path::watched_parent(&siblings[0]);
+            let Ok(parent) = self.node(parent_path) else { continue };
+            self.lose_children(parent_path, parent, siblings.len());
+            for path in siblings {
+                if let Ok(node) = self.node(path) {
+                    self.outstanding.put(self.tree, path, self.zxid, None, node.digest);
+                }
             }
         }
         self.sessions.set_closing(session);
@@ -543,7 +600,7 @@ impl Job<'_> {
             self.check_session()?;
         }
         let text = config?;
-        self.check_acl(self.node(path::CONFIG)?.acl.list(), perms::WRITE)?;
+        self.check_acl(&self.node(path::CONFIG)?, perms::WRITE)?;
         self.change_members(out, text)
     }
 

@@ -6,15 +6,16 @@
 //! absent: waiting for earlier writes of the session, and for the leader in a sync (`server`).
 
 use super::reply::After;
-use crate::auth::{self, AuthRules};
+use crate::auth::{self, Access, AuthRules};
 use crate::tree::{Tree, WatchMode, WatchTable, WatcherType, Znode};
 use std::cell::Cell;
+use std::ops::Deref;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
-use zkctl_proto::wire::acl::{AclList, perms};
+use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::quorum::AuthInfo;
@@ -23,6 +24,10 @@ use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWat
 
 /// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
+/// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
+const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
+/// Type, end flag and error of one result.
+const MULTI_HEADER_LEN: usize = 9;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest<'a> {
@@ -32,6 +37,26 @@ pub struct ReadRequest<'a> {
     pub session: SessionId,
     pub conn: ConnId,
     pub identities: &'a [AuthInfo],
+}
+
+/// A request with the state of its ACL checks.
+struct Asked<'a> {
+    request: &'a ReadRequest<'a>,
+    access: Access<'a>,
+}
+
+impl<'a> Asked<'a> {
+    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules) -> Asked<'a> {
+        Asked { request, access: Access::new(rules, request.identities) }
+    }
+}
+
+impl<'a> Deref for Asked<'a> {
+    type Target = ReadRequest<'a>;
+
+    fn deref(&self) -> &ReadRequest<'a> {
+        self.request
+    }
 }
 
 pub struct Reads<'a, W> {
@@ -44,7 +69,7 @@ pub struct Reads<'a, W> {
     pub discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
     pub multi_max: usize,
-    /// What the checks of ACLs have cost (`auth::check_cost`).
+    /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
     pub acl_cost: Cell<usize>,
     /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
     pub acl_cost_max: usize,
@@ -68,9 +93,11 @@ impl<'a, W> Reads<'a, W> {
         self.acl_cost.get() > self.acl_cost_max
     }
 
-    fn allows(&self, request: &ReadRequest<'_>, acl: AclList<'_>, wanted: i32) -> bool {
-        self.acl_cost.set(self.acl_cost.get() + auth::check_cost(acl, request.identities));
-        self.rules.allows(acl, wanted, request.identities)
+    fn allows(&self, request: &Asked<'_>, node: Znode<'_>, wanted: i32) -> bool {
+        let before = request.access.cost();
+        let is_allowed = request.access.allows(node.shared_acl(), wanted);
+        self.acl_cost.set(self.acl_cost.get() + request.access.cost() - before);
+        is_allowed
     }
 }
 
@@ -105,6 +132,7 @@ impl Reads<'_, WatchTable> {
             self.answer_plain(request, out);
             return After::Keep;
         }
+        let request = &Asked::new(request, self.rules);
         if matches!(request.op, OpCode::SetWatches | OpCode::SetWatches2) {
             let result = self.set_watches(request, out);
             ReplyFrame::begin(out, request.xid).end(
@@ -122,7 +150,7 @@ impl Reads<'_, WatchTable> {
         if ends { After::Close } else { After::Keep }
     }
 
-    fn body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn body(&mut self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         match request.op {
             OpCode::GetEphemerals => self.get_ephemerals(request, out),
             OpCode::GetAllChildrenNumber => {
@@ -153,7 +181,7 @@ impl Reads<'_, WatchTable> {
         }
     }
 
-    fn get_ephemerals(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn get_ephemerals(&mut self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
         let all = matches!(prefix.trim(), "" | "/");
         let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
@@ -162,7 +190,7 @@ impl Reads<'_, WatchTable> {
         Ok(())
     }
 
-    fn check_or_remove_watch(&mut self, request: &ReadRequest<'_>) -> Answered {
+    fn check_or_remove_watch(&mut self, request: &Asked<'_>) -> Answered {
         let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
         let kind = WatcherType::from_wire(asked.value).ok_or(ErrorCode::MARSHALLINGERROR)?;
         let found = if request.op == OpCode::CheckWatches {
@@ -173,7 +201,7 @@ impl Reads<'_, WatchTable> {
         if found { Ok(()) } else { Err(ErrorCode::NOWATCHER) }
     }
 
-    fn add_watch(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn add_watch(&mut self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let asked = PathIntRequest::decode(request.body).map_err(marshalling_error)?;
         let mode = match asked.value {
             0 => WatchMode::Persistent,
@@ -186,7 +214,7 @@ impl Reads<'_, WatchTable> {
     }
 
     /// Restores a reconnected client's watches. A one-shot watch whose event has happened meanwhile fires at once.
-    fn set_watches(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn set_watches(&mut self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let set = SetWatches::decode(request.op, request.body).map_err(marshalling_error)?;
         let since = mutant!(set.relative_zxid, SetWatchesMissesChange => i64::MAX);
         let lists =
@@ -205,7 +233,7 @@ impl Reads<'_, WatchTable> {
                     _ => None,
                 };
                 let may_read = |n: Znode<'_>| {
-                    self.allows(request, n.acl(), perms::READ) || mutants::on(Mutant::HiddenChangeTold)
+                    self.allows(request, n, perms::READ) || mutants::on(Mutant::HiddenChangeTold)
                 };
                 match event {
                     Some(kind) if node.is_none_or(may_read) => reply::put_event(out, kind, path, -1),
@@ -226,13 +254,14 @@ impl Reads<'_, WatchTable> {
 impl<W: AddWatch> Reads<'_, W> {
     /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
     pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
+        let request = &Asked::new(request, self.rules);
         let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
         let frame = ReplyFrame::begin(out, xid);
         let err = self.plain_body(request, out).err().unwrap_or_default();
         frame.end(out, self.tree.last_zxid().wire(), err);
     }
 
-    fn plain_body(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn plain_body(&mut self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let watched = || WatchedRequest::decode(request.body).map_err(marshalling_error);
         match request.op {
             OpCode::GetData => self.get_data(request, &watched()?, out),
@@ -250,20 +279,15 @@ impl<W: AddWatch> Reads<'_, W> {
     }
 
     /// The znode at `path`. Fails with NONODE if there is none, and with NOAUTH if the client may not READ it.
-    fn readable(&self, request: &ReadRequest<'_>, path: &str) -> Result<Znode<'_>, ErrorCode> {
+    fn readable(&self, request: &Asked<'_>, path: &str) -> Result<Znode<'_>, ErrorCode> {
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
-        if !self.allows(request, node.acl(), perms::READ) {
+        if !self.allows(request, node, perms::READ) {
             return Err(ErrorCode::NOAUTH);
         }
         Ok(node)
     }
 
-    fn get_data(
-        &mut self,
-        request: &ReadRequest<'_>,
-        get: &WatchedRequest<'_>,
-        out: &mut Vec<u8>,
-    ) -> Answered {
+    fn get_data(&mut self, request: &Asked<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
         let node = self.readable(request, get.path)?;
         let data = node.data();
         // Growing while it is written would copy the data again.
@@ -276,7 +300,7 @@ impl<W: AddWatch> Reads<'_, W> {
         Ok(())
     }
 
-    fn exists(&mut self, request: &ReadRequest<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn exists(&mut self, request: &Asked<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
         if get.path.contains('\0') {
             return Err(ErrorCode::BADARGUMENTS);
         }
@@ -297,7 +321,7 @@ impl<W: AddWatch> Reads<'_, W> {
 
     fn get_children(
         &mut self,
-        request: &ReadRequest<'_>,
+        request: &Asked<'_>,
         get: &WatchedRequest<'_>,
         with_stat: bool,
         out: &mut Vec<u8>,
@@ -313,14 +337,14 @@ impl<W: AddWatch> Reads<'_, W> {
         Ok(())
     }
 
-    fn get_acl(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    fn get_acl(&self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let path = request::decode_path(request.body).map_err(marshalling_error)?;
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
         let acl = node.acl();
-        if !self.allows(request, acl, perms::READ | perms::ADMIN) {
+        if !self.allows(request, node, perms::READ | perms::ADMIN) {
             return Err(ErrorCode::NOAUTH);
         }
-        if self.allows(request, acl, perms::ADMIN) {
+        if self.allows(request, node, perms::ADMIN) {
             out.extend_from_slice(acl.raw());
         } else {
             out.extend_from_slice(auth::masked(acl).list().raw());
@@ -329,31 +353,53 @@ impl<W: AddWatch> Reads<'_, W> {
         Ok(())
     }
 
-    /// Whether a multiRead will outgrow its limits by the data and ACLs of its znodes alone. This is found without copying them.
-    fn has_too_much_data(&self, request: &ReadRequest<'_>) -> bool {
-        let mut len = 0;
-        for op in MultiOps::new(request.body).map_while(Result::ok) {
-            if len > self.multi_max || self.are_acls_too_costly() {
-                return true;
-            }
-            if let MultiOp::GetData(get) = op {
-                len += self.readable(request, get.path).ok().and_then(Znode::data).map_or(0, <[u8]>::len);
-            }
+    /// Like `answer_plain` for a multiRead, unless its answer is long: then nothing is appended, and the result is false.
+    pub(crate) fn answer_short_multi_read(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> bool {
+        let (from, most) = (out.len(), std::mem::replace(&mut self.multi_max, MULTI_READ_UNSIZED));
+        self.answer_plain(request, out);
+        self.multi_max = most;
+        let is_long = self.discarded > MULTI_READ_UNSIZED
+            && self.size_of_multi_read(&Asked::new(request, self.rules)).is_some();
+        if is_long {
+            out.truncate(from);
+            // Its whole answer counts later. If a few such attempts used up this turn, short requests would wait for those answers.
+            self.discarded /= 8;
         }
-        false
+        !is_long
     }
 
-    fn multi_read(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Answered {
+    /// The bytes of a multiRead's answer without the names of children, found without copying anything. `None` if the
+    /// request is beyond a limit.
+    fn size_of_multi_read(&self, request: &Asked<'_>) -> Option<usize> {
+        let (mut len, mut children) = (0, 0);
+        for op in MultiOps::new(request.body).map_while(Result::ok) {
+            if len > self.multi_max || children > MULTI_READ_CHILDREN_MAX || self.are_acls_too_costly() {
+                return None;
+            }
+            len += MULTI_HEADER_LEN + 4;
+            let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else { break };
+            let Ok(node) = self.readable(request, get.path) else { continue };
+            if op.op() == OpCode::GetData {
+                len += node.data().map_or(0, <[u8]>::len) + Stat::LEN;
+            } else {
+                children += node.child_count();
+            }
+        }
+        Some(len + MULTI_HEADER_LEN)
+    }
+
+    fn multi_read(&self, request: &Asked<'_>, out: &mut Vec<u8>) -> Answered {
         let (from, mut is_sized) = (out.len(), false);
         for op in MultiOps::new(request.body) {
             let op = op.map_err(marshalling_error)?;
             let len = out.len() - from;
-            let sizes_now = len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true);
-            if len > self.multi_max
-                || self.are_acls_too_costly()
-                || sizes_now && self.has_too_much_data(request)
-            {
+            if len > self.multi_max || self.are_acls_too_costly() {
                 return Err(ErrorCode::MARSHALLINGERROR);
+            }
+            if len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true) {
+                let size = self.size_of_multi_read(request).ok_or(ErrorCode::MARSHALLINGERROR)?;
+                // Growing step by step would copy the answer twice, and touch twice its memory.
+                out.reserve(size.saturating_sub(len));
             }
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {
                 return Err(ErrorCode::MARSHALLINGERROR);

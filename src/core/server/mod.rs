@@ -69,6 +69,7 @@ pub use common::{
 };
 #[doc(hidden)]
 pub use common::{RareWarning, closed_text, not_logged};
+pub use connections::SharedEvents;
 pub use front::{Front, FrontClient, FrontOutput};
 pub use metrics::Stats;
 
@@ -82,7 +83,7 @@ use peers::Peers;
 use replica::Replica;
 use sessions::Sessions;
 use writes::WritePath;
-use zkctl_proto::ids::{ConnId, LinkId};
+use zkctl_proto::ids::{ConnId, LinkId, SessionId};
 use zkctl_proto::time::{Millis, Now};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
@@ -142,6 +143,22 @@ impl Server {
         self.metrics.tally().record(Sample::DatabaseLoaded, ms);
         self.metrics.tally().record(Sample::TxnsLoaded, txns);
         self
+    }
+
+    /// Limits the output of one turn to about `bytes`, and lets the watchers of a txn with very many events share them. An
+    /// `Action::ClientSend` without bytes then stands for the next result of `take_shared_events`.
+    pub fn limit_output(&mut self, bytes: usize) {
+        self.connections.limit_output(&self.settings, bytes);
+    }
+
+    /// The events to send in the place of an `Action::ClientSend` without bytes. Must be called once for each, in their order.
+    pub fn take_shared_events(&mut self) -> Option<SharedEvents> {
+        self.connections.take_shared_events()
+    }
+
+    /// The session of a client connection, if it has one.
+    pub fn session_of(&self, conn: ConnId) -> Option<SessionId> {
+        self.connections.get(conn).map(Client::session).filter(|session| session.0 != 0)
     }
 
     pub fn log_details(&mut self, are_logged: bool) {
@@ -261,7 +278,7 @@ impl Server {
         self.drain(now, out);
         let ctx = ctx!(self, now, out);
         self.writes.expire_sessions(ctx);
-        for session in ctx.sessions.expire_local(now, ctx.replica, ctx.metrics) {
+        for session in ctx.sessions.expire_local(now, ctx.replica, ctx.metrics, ctx.out) {
             self.connections.close_session(ctx, session);
         }
         self.writes.expire_znodes(ctx);

@@ -6,6 +6,7 @@
 use super::SessionTable;
 use super::closed::ClosedSessions;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::keyed_map::KeyedMap;
 use zkctl_proto::mutant;
@@ -18,6 +19,8 @@ struct Tracked {
     timeout_ms: i32,
     closing: bool,
     owner: Option<Sid>,
+    /// The client's last address, if it was connected to this server.
+    address: Option<SocketAddr>,
 }
 
 /// Deadline, owner and closing flag of every session. Exists on the leader and on a standalone server.
@@ -63,7 +66,10 @@ impl SessionTracker {
     pub fn track(&mut self, session: SessionId, timeout_ms: i32, now: Millis) {
         let deadline = self.deadline(now, timeout_ms);
         if !self.sessions.contains(&session) {
-            self.sessions.insert(session, Tracked { deadline, timeout_ms, closing: false, owner: None });
+            self.sessions.insert(
+                session,
+                Tracked { deadline, timeout_ms, closing: false, owner: None, address: None },
+            );
             self.buckets.entry(deadline).or_default().insert(session);
         } else {
             self.move_to(session, deadline);
@@ -171,11 +177,22 @@ impl SessionTracker {
     pub fn set_owner(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&session) {
             Some(tracked) if !tracked.closing => {
-                tracked.owner = Some(owner);
+                (tracked.owner, tracked.address) = (Some(owner), None);
                 Ok(())
             }
             _ => Err(ErrorCode::SESSIONEXPIRED),
         }
+    }
+
+    pub(crate) fn set_address(&mut self, session: SessionId, address: SocketAddr) {
+        if let Some(tracked) = self.sessions.get_mut(&session) {
+            tracked.address = Some(address);
+        }
+    }
+
+    /// The client's last address and server, as far as they are known here.
+    pub(crate) fn whereabouts(&self, session: SessionId) -> (Option<SocketAddr>, Option<Sid>) {
+        self.sessions.get(&session).map_or((None, None), |tracked| (tracked.address, tracked.owner))
     }
 
     /// Marks a session as closing once its closeSession is proposed: nothing more may be proposed for it.

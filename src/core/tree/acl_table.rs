@@ -1,8 +1,9 @@
-//! The ACLs of all znodes, each distinct list stored once.
+//! The ACLs of all znodes, each distinct list stored and parsed once.
 //!
 //! A list has the id by which snapshots refer to it, and a count of the znodes that use it. Ids are never reused.
 //! Deliberately absent: what a list permits (`auth`).
 
+use crate::auth::SharedAcl;
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ struct Entry {
     users: u32,
     /// The list is not known: a fuzzy snapshot held a znode with this id, but no list of this id.
     unresolved: bool,
-    raw: Box<[u8]>,
+    acl: SharedAcl,
 }
 
 pub(super) struct AclTable {
@@ -62,7 +63,7 @@ impl AclTable {
         let hash = self.hasher.hash_one(list.raw());
         let slots = &self.slots;
         let found =
-            self.by_list.find(hash, |&i| slots[i as usize].as_ref().is_some_and(|e| *e.raw == *list.raw()));
+            self.by_list.find(hash, |&i| slots[i as usize].as_ref().is_some_and(|e| e.acl.list() == list));
         let slot = match found {
             Some(&slot) => AclSlot(slot),
             None => self.add(self.last_id + 1, list, false),
@@ -100,7 +101,7 @@ impl AclTable {
     }
 
     fn add(&mut self, id: i64, list: AclList<'_>, unresolved: bool) -> AclSlot {
-        let entry = Entry { id, users: 0, unresolved, raw: list.raw().into() };
+        let entry = Entry { id, users: 0, unresolved, acl: SharedAcl::new(list) };
         let slot = match self.free.pop() {
             Some(slot) => {
                 self.slots[slot as usize] = Some(entry);
@@ -116,7 +117,7 @@ impl AclTable {
         if !unresolved {
             let (hasher, slots) = (&self.hasher, &self.slots);
             self.by_list.insert_unique(hasher.hash_one(list.raw()), slot, |&i| {
-                hasher.hash_one(slots[i as usize].as_ref().map_or(&[][..], |e| &e.raw))
+                hasher.hash_one(slots[i as usize].as_ref().map_or(&[][..], |e| e.acl.list().raw()))
             });
         }
         AclSlot(slot)
@@ -135,7 +136,7 @@ impl AclTable {
     fn remove(&mut self, slot: u32) {
         let Some(entry) = self.slots[slot as usize].take() else { return };
         self.by_id.remove(&entry.id);
-        let hash = self.hasher.hash_one(&*entry.raw);
+        let hash = self.hasher.hash_one(entry.acl.list().raw());
         if let Ok(found) = self.by_list.find_entry(hash, |&i| i == slot) {
             found.remove();
         }
@@ -153,10 +154,12 @@ impl AclTable {
     }
 
     pub(super) fn list(&self, slot: AclSlot) -> AclList<'_> {
-        match self.entry(slot) {
-            Some(entry) => AclList::from_checked(&entry.raw),
-            None => AclList::OPEN,
-        }
+        self.shared(slot).map_or(AclList::OPEN, SharedAcl::list)
+    }
+
+    /// `None` for `AclSlot::OPEN`.
+    pub(super) fn shared(&self, slot: AclSlot) -> Option<&SharedAcl> {
+        self.entry(slot).map(|entry| &entry.acl)
     }
 
     pub(super) fn id(&self, slot: AclSlot) -> i64 {

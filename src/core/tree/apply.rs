@@ -11,6 +11,7 @@
 use super::acl_table::AclSlot;
 use super::arena::ROOT;
 use super::{OwnerKind, Tree, client_stat, content_crc, path};
+use crate::auth::SharedAcl;
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute::Strings;
@@ -72,13 +73,24 @@ impl SubOutcome {
     }
 }
 
-type Events<'e> = &'e mut dyn FnMut(Trigger<'_>);
+/// Gets each change that fires watches, and the parsed form of its ACL.
+pub(crate) type Events<'e> = &'e mut dyn FnMut(Trigger<'_>, Option<&SharedAcl>);
 type Change = Result<Stat, ErrorCode>;
 
 impl Tree {
     /// Applies a txn. Calls `events` for every change that fires watches, in the same order as Apache ZooKeeper. Sets the
     /// last zxid at the end, also for a request that failed.
     pub fn apply(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        digest: Option<TxnDigest>,
+        events: &mut dyn FnMut(Trigger<'_>),
+    ) -> Outcome {
+        self.apply_with_acls(header, txn, digest, &mut |trigger, _| events(trigger))
+    }
+
+    pub(crate) fn apply_with_acls(
         &mut self,
         header: &TxnHeader,
         txn: &Txn<'_>,
@@ -193,7 +205,7 @@ impl Tree {
         self.begin_usage(index, create.path);
 
         let zxid = header.zxid;
-        events(Trigger { kind: EventKind::Created, path: create.path, zxid, acl: self.acls.list(acl) });
+        self.fire(EventKind::Created, create.path, zxid, acl, events);
         self.fire_child_watches(create.path, zxid, parent_acl, events);
         Ok(client_stat(&stat, create.data.map_or(0, <[u8]>::len), 0, self.options))
     }
@@ -211,8 +223,12 @@ impl Tree {
 
     /// Reports that a child was created or deleted at `path`. `acl` is the ACL of its parent.
     fn fire_child_watches(&mut self, path: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
-        let path = path::watched_parent(path);
-        events(Trigger { kind: EventKind::ChildrenChanged, path, zxid, acl: self.acls.list(acl) });
+        self.fire(EventKind::ChildrenChanged, path::watched_parent(path), zxid, acl, events);
+    }
+
+    fn fire(&self, kind: EventKind, path: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
+        let acl = self.acls.shared(acl);
+        events(Trigger { kind, path, zxid, acl: acl.map_or(AclList::OPEN, SharedAcl::list) }, acl);
     }
 
     fn apply_delete(&mut self, path: &str, zxid: Zxid, events: Events<'_>) -> Change {
@@ -226,7 +242,7 @@ impl Tree {
         let index = self.arena.child(parent, name.as_bytes()).ok_or(ErrorCode::NONODE)?;
         self.remove_descendants(index, path.len());
         let acl = self.remove_leaf(index, path.len());
-        events(Trigger { kind: EventKind::Deleted, path, zxid, acl: self.acls.list(acl) });
+        self.fire(EventKind::Deleted, path, zxid, acl, events);
         self.acls.release(acl);
         let parent_acl = self.arena.node(parent).acl;
         if mutants::on(Mutant::ChildWatchMissesDelete) {
@@ -288,8 +304,7 @@ impl Tree {
         self.data_bytes = self.data_bytes - len_before + len as u64;
         self.change_usage(path, 0, len as i64 - len_before as i64);
         self.restore_usage(path);
-        let kind = EventKind::DataChanged;
-        events(Trigger { kind, path, zxid: header.zxid, acl: self.acls.list(acl) });
+        self.fire(EventKind::DataChanged, path, header.zxid, acl, events);
         Ok(client_stat(&stat, len, children, self.options))
     }
 

@@ -186,7 +186,7 @@ fn hash(hasher: &FixedState, parent: u32, name: &[u8]) -> u32 {
 }
 
 /// Widens a hash for `HashTable`, which picks the bucket by the lowest bits and compares the highest seven first.
-fn spread(hash: u32) -> u64 {
+pub(super) fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 

@@ -18,14 +18,16 @@ mod sync;
 pub mod watch;
 
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
-pub(crate) use apply::{new_stat, owner_of};
+pub(crate) use apply::{Events, new_stat, owner_of};
 pub use expiry::{ExpiryRule, Search};
 pub use image::{CursorId, ImagePoint};
 pub use loader::{LoadError, Loader, Progress};
 pub use owner::{CONTAINER_OWNER, ExtendedTypes, OwnerKind, TTL_MAX_MS};
 pub use quota::ExceededLimit;
+pub(crate) use watch::Audience;
 pub use watch::{WatchMode, WatchTable, WatcherType};
 
+use crate::auth::SharedAcl;
 use acl_table::AclTable;
 use arena::{Arena, NIL, Node, ROOT};
 use image::Cursors;
@@ -341,6 +343,11 @@ impl<'a> Znode<'a> {
 
     pub fn acl(self) -> AclList<'a> {
         self.tree.acls.list(self.node.acl)
+    }
+
+    /// The parsed form of `acl`; `None` stands for the open one.
+    pub(crate) fn shared_acl(self) -> Option<&'a SharedAcl> {
+        self.tree.acls.shared(self.node.acl)
     }
 
     pub fn stored(self) -> StoredStat {

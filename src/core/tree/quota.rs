@@ -11,6 +11,10 @@ use std::fmt;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, USAGE};
 
+/// The usage of at least so many znodes stays counted after its quota is deleted. Otherwise each of thousands of creates in
+/// a multi could have them counted again.
+const KEPT_FROM_ZNODES: i64 = 256;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Usage {
     /// The path itself counts too.
@@ -21,7 +25,8 @@ pub(super) struct Usage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shown {
     usage: Usage,
-    slot: u32,
+    /// The znode that shows it; `None` if that was deleted.
+    slot: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +47,7 @@ impl fmt::Display for ExceededLimit {
     }
 }
 
-/// The usages that are shown, by the path that is counted.
+/// The usages that are kept up to date, by the path that is counted.
 pub(super) type Usages = BTreeMap<String, Shown>;
 
 /// The path whose usage the znode `path` shows; `None` if it shows none.
@@ -61,7 +66,8 @@ fn upwards(path: &str) -> impl Iterator<Item = &str> {
 impl Tree {
     pub(super) fn begin_usage(&mut self, slot: u32, path: &str) {
         let Some(counted) = counted_path(path) else { return };
-        let shown = Shown { usage: self.count_usage(counted), slot };
+        let usage = self.usages.get(counted).map_or_else(|| self.count_usage(counted), |kept| kept.usage);
+        let shown = Shown { usage, slot: Some(slot) };
         self.usages.insert(counted.to_owned(), shown);
         self.show(shown);
     }
@@ -100,6 +106,9 @@ impl Tree {
             shown.usage.bytes += bytes;
             let shown = *shown;
             self.show(shown);
+            if shown.slot.is_none() && shown.usage.znodes < KEPT_FROM_ZNODES {
+                self.usages.remove(above);
+            }
         }
     }
 
@@ -109,8 +118,11 @@ impl Tree {
             return;
         }
         let path = self.path_of(slot);
-        if let Some(counted) = counted_path(&path) {
-            self.usages.remove(counted);
+        if let Some(counted) = counted_path(&path)
+            && let Some(Shown { usage, .. }) = self.usages.remove(counted)
+            && usage.znodes >= KEPT_FROM_ZNODES
+        {
+            self.usages.insert(counted.to_owned(), Shown { usage, slot: None });
         }
         let bytes = self.arena.node(slot).data_len() as i64;
         self.change_usage(&path, -1, -bytes);
@@ -124,6 +136,7 @@ impl Tree {
     }
 
     fn show(&mut self, Shown { usage, slot }: Shown) {
+        let Some(slot) = slot else { return };
         self.save_before_image(slot);
         let text = format!("count={},bytes={}", usage.znodes, usage.bytes);
         let node = self.arena.node_mut(slot);
@@ -138,8 +151,8 @@ impl Tree {
         if self.usages.is_empty() {
             return None;
         }
-        let (above, limits) = upwards(path).find_map(|above| Some((above, self.limits_of(above)?)))?;
-        let usage = self.usages.get(above)?.usage;
+        let (above, limits) = self.nearest_limits(path)?;
+        let usage = self.usages.get(above).filter(|shown| shown.slot.is_some())?.usage;
         let exceeded = |change: i64, usage: i64, hard: Limit, soft: Limit| {
             let limit = if limits.get(hard) > -1 { hard } else { soft };
             let (max, usage) = (limits.get(limit), usage + change);
@@ -154,8 +167,16 @@ impl Tree {
         }
     }
 
-    fn limits_of(&self, path: &str) -> Option<Quota> {
-        self.find(&format!("{}{path}/{LIMITS}", path::QUOTA))?.data().map(Quota::parse)
+    /// The lowest path at or above `path` that has limits. It is searched downwards, so that a deep path is walked once.
+    fn nearest_limits<'p>(&self, path: &'p str) -> Option<(&'p str, Quota)> {
+        let (mut slot, mut len, mut nearest) = (self.arena.find(path::QUOTA.as_bytes())?, 0, None);
+        for name in path.split('/').skip(1) {
+            let Some(child) = self.arena.child(slot, name.as_bytes()) else { break };
+            (slot, len) = (child, len + 1 + name.len());
+            let limits = self.arena.child(slot, LIMITS.as_bytes()).and_then(|at| self.arena.node(at).data());
+            nearest = limits.map(|limits| (&path[..len], limits)).or(nearest);
+        }
+        nearest.map(|(above, limits)| (above, Quota::parse(limits)))
     }
 
     /// Panics if a usage is not that of the znodes, or is not shown.
@@ -163,9 +184,10 @@ impl Tree {
     pub(super) fn audit_usages(&self) {
         for (path, shown) in &self.usages {
             assert_eq!(shown.usage, self.count_usage(path), "usage of {path}");
-            assert_eq!(self.path_of(shown.slot), format!("{}{path}/{USAGE}", path::QUOTA));
+            let Some(slot) = shown.slot else { continue };
+            assert_eq!(self.path_of(slot), format!("{}{path}/{USAGE}", path::QUOTA));
             let text = format!("count={},bytes={}", shown.usage.znodes, shown.usage.bytes);
-            assert_eq!(self.arena.node(shown.slot).data(), Some(text.as_bytes()), "usage shown of {path}");
+            assert_eq!(self.arena.node(slot).data(), Some(text.as_bytes()), "usage shown of {path}");
         }
     }
 }

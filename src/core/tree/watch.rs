@@ -7,7 +7,7 @@
 //! Deliberately absent: permissions (the caller checks them against the ACL in the `Trigger`, ZOOKEEPER-4799), and
 //! sessions: watches end with the connection.
 
-use super::path::watched_parent;
+use super::arena::spread;
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use std::collections::BTreeMap;
@@ -66,6 +66,17 @@ impl WatcherType {
             WatcherType::Recursive => (RECURSIVE, 0),
         }
     }
+}
+
+/// The connections with one kind of lasting watch on one path. It is valid until a watch is added or removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Audience {
+    /// Persistent and recursive watches, for changes of the znode itself.
+    Znode(u32),
+    /// Persistent watches, for changes of its list of children.
+    Children(u32),
+    /// Recursive watches, for changes below it.
+    Below(u32),
 }
 
 /// The data watchers or the child watchers of one path, each connection with its modes.
@@ -176,6 +187,13 @@ impl Watchers {
         }
     }
 
+    /// Removes the one-shot modes, and appends the connections that had no other to `out`.
+    fn fire_one_shots(&mut self, out: &mut Vec<ConnId>) {
+        let mut all = Vec::new();
+        self.fire(&mut all);
+        out.extend(all.into_iter().filter(|conn| self.modes(*conn) == 0));
+    }
+
     fn connections(&self) -> Vec<ConnId> {
         match self {
             Watchers::None => Vec::new(),
@@ -213,11 +231,13 @@ struct ConnPaths {
 pub struct WatchTable {
     entries: Vec<PathEntry>,
     free: Vec<u32>,
-    by_path: HashTable<u32>,
+    /// Slots with the hashes of their paths, so that a table of millions grows without reading them.
+    by_path: HashTable<(u32, u32)>,
     hasher: FixedState,
     conns: KeyedMap<ConnId, ConnPaths>,
     watches: usize,
-    recursive: usize,
+    /// The number of recursive watches by the length of their path. Only ancestors of these lengths are looked up.
+    recursive: BTreeMap<usize, usize>,
 }
 
 impl WatchTable {
@@ -229,7 +249,7 @@ impl WatchTable {
             hasher: FixedState::with_seed(seed),
             conns: KeyedMap::new(seed),
             watches: 0,
-            recursive: 0,
+            recursive: BTreeMap::new(),
         }
     }
 
@@ -268,8 +288,12 @@ impl WatchTable {
     }
 
     fn find(&self, path: &str) -> Option<u32> {
-        let hash = self.hasher.hash_one(path);
-        self.by_path.find(hash, |&i| *self.entries[i as usize].path == *path).copied()
+        let is_it = |&(i, _): &(u32, u32)| *self.entries[i as usize].path == *path;
+        self.by_path.find(spread(self.hash(path)), is_it).map(|(index, _)| *index)
+    }
+
+    fn hash(&self, path: &str) -> u32 {
+        self.hasher.hash_one(path) as u32
     }
 
     fn find_or_add(&mut self, path: &str) -> u32 {
@@ -287,9 +311,8 @@ impl WatchTable {
                 (self.entries.len() - 1) as u32
             }
         };
-        let (hasher, entries) = (&self.hasher, &self.entries);
-        let rehash = |&i: &u32| hasher.hash_one(&*entries[i as usize].path);
-        self.by_path.insert_unique(hasher.hash_one(path), index, rehash);
+        let hash = self.hash(path);
+        self.by_path.insert_unique(spread(hash), (index, hash), |(_, hash)| spread(*hash));
         index
     }
 
@@ -299,8 +322,8 @@ impl WatchTable {
             return;
         }
         let path = std::mem::take(&mut entry.path);
-        let hash = self.hasher.hash_one(&*path);
-        if let Ok(found) = self.by_path.find_entry(hash, |&i| i == index) {
+        let hash = spread(self.hash(&path));
+        if let Ok(found) = self.by_path.find_entry(hash, |&(i, _)| i == index) {
             found.remove();
             self.free.push(index);
         }
@@ -316,7 +339,7 @@ impl WatchTable {
         let index = self.find_or_add(path);
         let entry = &mut self.entries[index as usize];
         if mode == WatchMode::Recursive && entry.data.modes(conn) & RECURSIVE == 0 {
-            self.recursive += 1;
+            *self.recursive.entry(path.len()).or_default() += 1;
         }
         let known = entry.data.modes(conn) | entry.child.modes(conn) != 0;
         for (set, modes) in [(&mut entry.data, data), (&mut entry.child, child)] {
@@ -345,10 +368,20 @@ impl WatchTable {
     }
 
     pub fn remove_conn(&mut self, conn: ConnId) {
-        let Some(paths) = self.conns.remove(&conn) else { return };
-        for index in paths.paths {
+        self.remove_some(conn, usize::MAX);
+    }
+
+    /// Removes a connection's watches on up to `most` paths, and returns the number of paths.
+    pub(crate) fn remove_some(&mut self, conn: ConnId, most: usize) -> usize {
+        let Some(mut paths) = self.conns.remove(&conn) else { return 0 };
+        let count = paths.paths.len().min(most);
+        for index in paths.paths.drain(paths.paths.len() - count..) {
             self.remove_modes(index, conn, u8::MAX, u8::MAX);
         }
+        if !paths.paths.is_empty() {
+            self.conns.insert(conn, paths);
+        }
+        count
     }
 
     /// Removes modes from a connection's data watches and child watches on a path. Returns whether it had any of them.
@@ -358,7 +391,14 @@ impl WatchTable {
         let taken = entry.data.remove(conn, data);
         let taken_child = entry.child.remove(conn, child);
         self.watches -= before - entry.data.len() - entry.child.len();
-        self.recursive -= usize::from(taken & RECURSIVE != 0);
+        if taken & RECURSIVE != 0
+            && let Some(count) = self.recursive.get_mut(&entry.path.len())
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.recursive.remove(&entry.path.len());
+            }
+        }
         self.drop_if_unwatched(index);
         taken | taken_child != 0
     }
@@ -396,15 +436,7 @@ impl WatchTable {
             self.watches -= before - entry.data.len() - entry.child.len();
             self.drop_if_unwatched(index);
         }
-        if self.recursive > 0 && kind != EventKind::ChildrenChanged {
-            let mut ancestor = path;
-            while ancestor.len() > 1 {
-                ancestor = watched_parent(ancestor);
-                if let Some(index) = self.find(ancestor) {
-                    self.entries[index as usize].data.append_recursive(out);
-                }
-            }
-        }
+        self.visit_ancestors(kind, path, |index| self.entries[index as usize].data.append_recursive(out));
         if out.len() - from > 1 {
             out[from..].sort_unstable();
             let mut kept = from + 1;
@@ -415,6 +447,59 @@ impl WatchTable {
                 }
             }
             out.truncate(kept);
+        }
+    }
+
+    /// Visits the entries above `path` whose recursive watches, if any, get this event.
+    fn visit_ancestors(&self, kind: EventKind, path: &str, visit: impl FnMut(u32)) {
+        if !self.recursive.is_empty() && kind != EventKind::ChildrenChanged {
+            let lens = self.recursive.range(1..path.len().max(1)).map(|(len, _)| *len);
+            let lens = lens.filter(|len| *len == 1 || path.as_bytes()[*len] == b'/');
+            lens.filter_map(|len| self.find(path.get(..len)?)).for_each(visit);
+        }
+    }
+
+    /// Like `fire`, without a step for each lasting watch: these are appended to `audiences`, and only connections with
+    /// one-shot watches to `once`. A connection may be named several times. `has_fired` tells whether an earlier call has
+    /// returned an audience, so that its one-shot watches are gone.
+    pub(crate) fn fire_by_audience(
+        &mut self,
+        kind: EventKind,
+        path: &str,
+        once: &mut Vec<ConnId>,
+        audiences: &mut Vec<Audience>,
+        has_fired: impl Fn(&Audience) -> bool,
+    ) {
+        if let Some(index) = self.find(path) {
+            let entry = &mut self.entries[index as usize];
+            let before = entry.data.len() + entry.child.len();
+            let of_children = matches!(kind, EventKind::ChildrenChanged | EventKind::Deleted);
+            for (fires, watchers, audience) in [
+                (kind != EventKind::ChildrenChanged, &mut entry.data, Audience::Znode(index)),
+                (of_children, &mut entry.child, Audience::Children(index)),
+            ] {
+                if fires && !has_fired(&audience) {
+                    watchers.fire_one_shots(once);
+                }
+                if fires && !watchers.is_empty() {
+                    audiences.push(audience);
+                }
+            }
+            self.watches -= before - entry.data.len() - entry.child.len();
+            self.drop_if_unwatched(index);
+        }
+        self.visit_ancestors(kind, path, |index| audiences.push(Audience::Below(index)));
+    }
+
+    pub(crate) fn members(&self, audience: Audience) -> Vec<ConnId> {
+        match audience {
+            Audience::Znode(index) => self.entries[index as usize].data.connections(),
+            Audience::Children(index) => self.entries[index as usize].child.connections(),
+            Audience::Below(index) => {
+                let mut members = Vec::new();
+                self.entries[index as usize].data.append_recursive(&mut members);
+                members
+            }
         }
     }
 }
@@ -469,7 +554,7 @@ mod tests {
         assert!(table.remove(B, "/", WatcherType::Recursive));
         assert_eq!(fire(&mut table, EventKind::Deleted, "/a"), [1]);
         table.remove_conn(A);
-        assert_eq!((table.watch_count(), table.recursive), (0, 0));
+        assert_eq!((table.watch_count(), table.recursive.len()), (0, 0));
     }
 
     #[test]

@@ -21,6 +21,9 @@ pub fn not_logged(more: u64) -> String {
 #[derive(Debug)]
 pub struct RareWarning {
     every_ms: u64,
+    /// How many warnings are logged in that time, and how many of them are left until `next`.
+    lines: u32,
+    left: u32,
     next: Millis,
     suppressed: u64,
 }
@@ -28,17 +31,25 @@ pub struct RareWarning {
 impl RareWarning {
     /// At most one warning in this many milliseconds.
     pub fn new(every_ms: u64) -> RareWarning {
-        RareWarning { every_ms, next: Millis(0), suppressed: 0 }
+        RareWarning::with_lines(1, every_ms)
+    }
+
+    /// At most `lines` warnings in this many milliseconds.
+    pub(crate) fn with_lines(lines: u32, every_ms: u64) -> RareWarning {
+        RareWarning { every_ms, lines, left: 0, next: Millis(0), suppressed: 0 }
     }
 
     /// Whether to log the warning that is due now: the number of those left out since the last logged one, or `None` to
     /// leave out this one too.
     pub fn admit(&mut self, now: Millis) -> Option<u64> {
-        if now < self.next {
+        if now >= self.next {
+            (self.next, self.left) = (now + self.every_ms, self.lines);
+        }
+        if self.left == 0 {
             self.suppressed += 1;
             return None;
         }
-        self.next = now + self.every_ms;
+        self.left -= 1;
         Some(std::mem::take(&mut self.suppressed))
     }
 }

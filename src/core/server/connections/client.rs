@@ -26,6 +26,8 @@ use zkctl_proto::zxid::Zxid;
 
 /// When more reads than this wait for a write to be committed, further writes of the connection are held back.
 const WAITING_READS_MAX: usize = 64;
+/// A multiRead counts as one more of them for so many bytes, which its shortest operation about has.
+const MULTI_READ_PART: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientStage {
@@ -84,6 +86,8 @@ pub(crate) struct Client {
     pub(super) paused: bool,
     /// Its requests have to wait for the next turn (`TurnBudget`).
     pub(super) postponed: bool,
+    /// It is postponed because its first request has a long answer.
+    pub(super) has_long_read: bool,
     pub(super) inbound: Vec<u8>,
     pub(super) out: Vec<u8>,
     /// How many bytes were sent in the last turn that sent any.
@@ -136,6 +140,7 @@ impl Client {
             last_active: opened,
             paused: false,
             postponed: false,
+            has_long_read: false,
             inbound: Vec::new(),
             out: Vec::new(),
             last_out: 0,
@@ -293,7 +298,13 @@ impl Client {
     pub(super) fn must_hold_write(&self) -> bool {
         let mut reads = 0;
         self.pending.iter().any(|p| {
-            reads += usize::from(matches!(p.state, RequestState::WaitingRead(_)));
+            reads += match &p.state {
+                RequestState::WaitingRead(body) if p.op == OpCode::MultiRead => {
+                    1 + body.len() / MULTI_READ_PART
+                }
+                RequestState::WaitingRead(_) => 1,
+                _ => 0,
+            };
             matches!(p.op, OpCode::Sync | OpCode::GetAllChildrenNumber | OpCode::GetEphemerals)
                 || matches!(p.state, RequestState::HeldWrite(_))
                 || reads > WAITING_READS_MAX

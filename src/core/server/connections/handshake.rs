@@ -5,12 +5,13 @@
 
 use super::Connections;
 use super::client::{Client, ClientStage};
-use crate::server::common::{AfterFrame, SessionScope};
+use crate::server::common::{AfterFrame, Level, SessionScope};
 use crate::server::metrics::Counter;
 use crate::server::sessions::Sessions;
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
 use bytes::Bytes;
+use std::net::SocketAddr;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::mutant;
 use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
@@ -19,6 +20,26 @@ use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps};
 
+const IS_AHEAD: &str = "client must try another server";
+
+fn refuse_session(
+    ctx: &mut Ctx<'_>,
+    address: SocketAddr,
+    request: &ConnectRequest<'_>,
+    reason: &'static str,
+) -> AfterFrame {
+    let (session, seen, last) = (SessionId(request.session), request.last_zxid_seen, ctx.last_zxid());
+    ctx.log(Level::Info, reason, || {
+        let zxids = if reason == IS_AHEAD {
+            format!("it has seen zxid {seen:#x} our last zxid is {last:#x} ")
+        } else {
+            String::new()
+        };
+        format!("Refusing session request for client {address}, session {session}, as {zxids}{reason}")
+    });
+    AfterFrame::Close(reason)
+}
+
 /// The scope of the session that a client gets, or why it gets none.
 fn admit(ctx: &mut Ctx<'_>, request: &ConnectRequest<'_>) -> Result<SessionScope, &'static str> {
     let resumes = request.session != 0;
@@ -26,14 +47,14 @@ fn admit(ctx: &mut Ctx<'_>, request: &ConnectRequest<'_>) -> Result<SessionScope
     ctx.metrics.tally().count(Counter::SessionResumed, u64::from(resumes));
     if !ctx.replica.serves() || refuses_clients {
         ctx.metrics.tally().count(Counter::NotServing, 1);
-        return Err("this server does not serve clients now");
+        return Err("this server does not serve clients now (ZooKeeperServer not running)");
     }
     if ctx.replica.is_read_only() && request.read_only != Some(true) {
-        return Err("there is no quorum, and the client does not accept a read-only server");
+        return Err("there is no quorum, and it is a not-read-only client");
     }
     if mutant!(request.last_zxid_seen > ctx.last_zxid(), AheadClientAccepted => false) {
         // Single system image: the client would see a state that is older than what it has seen already.
-        return Err("the client has seen a later zxid than this server's last one");
+        return Err(IS_AHEAD);
     }
     let is_local = Sessions::are_new_ones_local(ctx.settings, ctx.replica);
     if !resumes && !is_local && ctx.refuses_writes() {
@@ -54,9 +75,10 @@ impl Connections {
         conn: ConnId,
         request: &ConnectRequest<'_>,
     ) -> AfterFrame {
+        let Some(address) = self.clients.get(&conn).map(Client::address) else { return AfterFrame::KeepOpen };
         let mut is_local = match admit(ctx, request) {
             Ok(scope) => scope == SessionScope::Local,
-            Err(reason) => return AfterFrame::Close(reason),
+            Err(reason) => return refuse_session(ctx, address, request, reason),
         };
         let (is_read_only, resumes) = (ctx.replica.is_read_only(), request.session != 0);
         let session = if resumes { SessionId(request.session) } else { ctx.sessions.allocate_id() };
@@ -70,12 +92,15 @@ impl Connections {
         (client.session, client.resumes) = (session, resumes);
         if resumes {
             if !ctx.settings.passwords.is_valid(session, request.password) {
+                ctx.log(Level::Warn, "password", || {
+                    format!("Incorrect password from {address} for session {session}")
+                });
                 return self.finish_handshake(ctx, conn, false);
             }
             self.close_session(ctx, session);
             is_local = ctx.sessions.local().is_alive(session);
             if is_read_only && !is_local {
-                return AfterFrame::Close("there is no quorum to revalidate its session");
+                return refuse_session(ctx, address, request, "there is no quorum to revalidate its session");
             }
         }
         self.by_session.insert(session, conn);
@@ -129,11 +154,18 @@ impl Connections {
         client.stage = if valid { ClientStage::Open } else { ClientStage::Closing };
         client.established = ctx.now.wall;
         client.traffic.answered(OpCode::CreateSession, 0, ctx.last_zxid(), client.handshake_at);
-        self.debug(ctx, conn, |client| match (valid, client.resumes) {
-            (true, false) => format!("its session begins, with a timeout of {} ms", client.timeout_ms),
-            (true, true) => "its session goes on at this server".into(),
-            (false, _) => "it has presented an expired session or a wrong password".into(),
-        });
+        let (session, address) = (client.session, client.address());
+        if !valid {
+            ctx.log(Level::Info, "invalid", || {
+                format!("Invalid session {session} for client {address}, probably expired")
+            });
+        } else {
+            ctx.sessions.set_address(session, address);
+            ctx.metrics.debug(|| match client.resumes {
+                false => format!("{client}: its session begins, with a timeout of {} ms", client.timeout_ms),
+                true => format!("{client}: its session goes on at this server"),
+            });
+        }
         self.mark_dirty(conn);
         if valid {
             AfterFrame::KeepOpen

@@ -10,14 +10,16 @@ mod handshake;
 mod leader_transfer;
 mod replies;
 mod requests;
+mod shared_events;
 mod table;
 mod turn_budget;
 mod watches;
 
 pub(crate) use client::Client;
 pub(crate) use requests::WordRequest;
+pub use shared_events::SharedEvents;
 
-use crate::server::common::{Action, Intake, Level, RareWarning, Settings, not_logged};
+use crate::server::common::{Action, Intake, Level, Settings};
 use crate::server::front::AtFront;
 use crate::server::metrics::{Counter, Traffic};
 use crate::server::writes::Ctx;
@@ -29,9 +31,9 @@ use std::net::IpAddr;
 use std::ops::RangeBounds;
 use table::ClientTable;
 use turn_budget::TurnBudget;
+use watches::Sharing;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::keyed_map::KeyedMap;
-use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 
@@ -59,7 +61,7 @@ pub(crate) struct Connections {
     budget: TurnBudget,
     audit: Audit,
     next_idle_check: Millis,
-    refusal_warning: RareWarning,
+    sharing: Sharing,
 }
 
 pub(crate) struct Counts {
@@ -88,7 +90,7 @@ impl Connections {
             budget: TurnBudget::new(settings.turn_work),
             audit: Audit::new(settings.audit_user.clone()),
             next_idle_check: Millis(0),
-            refusal_warning: RareWarning::new(limits::LINK_WARNING_MS),
+            sharing: Sharing::default(),
         }
     }
 
@@ -144,20 +146,19 @@ impl Connections {
         let refusal = if ctx.replica.is_stopping() {
             Some("this server is stopping".to_owned())
         } else if per_ip > 0 && *count > per_ip {
-            Some(format!("this address has {per_ip} already (maxClientCnxns)"))
+            Some(format!("Too many connections from /{} - max is {per_ip} (maxClientCnxns)", client.ip))
         } else if all > 0 && self.clients.len() >= all {
-            Some(format!("there are {all} already (maxCnxns)"))
+            Some(format!("Too many connections max allowed is {all} (maxCnxns)"))
         } else {
             None
         };
-        let ip = client.ip;
+        let address = client.address();
         self.clients.insert(conn, client);
         if let Some(reason) = refusal {
             stats.connections_rejected += 1;
-            if let Some(more) = self.refusal_warning.admit(ctx.now.mono) {
-                let text = format!("refused a client connection from {ip}: {reason}{}", not_logged(more));
-                ctx.out.push(Action::Log(Level::Warn, text));
-            }
+            ctx.log(Level::Warn, "connection", || {
+                format!("refused a client connection from {address}: {reason}")
+            });
             self.close(ctx, conn);
         }
     }
@@ -174,7 +175,14 @@ impl Connections {
 
     /// The client, or the network, has ended the connection.
     pub(crate) fn on_closed(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
-        self.debug(ctx, conn, |_| "its connection has ended".into());
+        match self.clients.get(&conn) {
+            Some(client) if client.stage == ClientStage::Open && client.undecided_close().is_none() => {
+                ctx.log(Level::Info, "ended", || {
+                    format!("Unable to read additional data from {client}: its connection has ended, and its session is open")
+                });
+            }
+            _ => self.debug(ctx, conn, |_| "its connection has ended".into()),
+        }
         ctx.metrics.tally().count(Counter::ConnectionDropped, 1);
         self.forget(ctx, conn);
     }
@@ -189,7 +197,7 @@ impl Connections {
         }
         self.outstanding -= client.counted;
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
-        self.watches.remove_conn(conn);
+        self.remove_watches(conn);
         if self.by_session.get(&client.session) == Some(&conn) {
             self.by_session.remove(&client.session);
         }
@@ -210,6 +218,18 @@ impl Connections {
             self.closed.push(conn);
             self.forget(ctx, conn);
         }
+    }
+
+    /// Closes a connection that has too much of this turn's output, and drops that output.
+    fn cut_off(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
+        let Some(client) = self.clients.get_mut(&conn) else { return };
+        let bytes = std::mem::take(&mut client.out).len();
+        let text = format!(
+            "Closing the connection of {client}: the answers and watch events made at once exceed zkctl.clientOutputMb, \
+             and with {bytes} bytes it is among the largest"
+        );
+        ctx.out.push(Action::Log(Level::Warn, text));
+        self.close(ctx, conn);
     }
 
     /// Closes the connection of a session, if it has one at this server.
@@ -254,7 +274,17 @@ impl Connections {
         });
         for (conn, stage) in silent.map(|(conn, client)| (*conn, client.stage)).collect::<Vec<_>>() {
             ctx.metrics.tally().sessionless_expired += u64::from(stage == ClientStage::AwaitingHandshake);
-            self.debug(ctx, conn, |_| "closed its connection: nothing has come for too long".into());
+            match self.clients.get(&conn).filter(|_| stage == ClientStage::Open) {
+                Some(client) => ctx.log(Level::Info, "idle", || {
+                    format!(
+                        "Closing the connection of {client}: nothing was heard for its timeout of {}ms",
+                        client.timeout_ms
+                    )
+                }),
+                None => {
+                    self.debug(ctx, conn, |_| "closed its connection: nothing has come for too long".into())
+                }
+            }
             self.close(ctx, conn);
         }
     }
@@ -283,7 +313,8 @@ impl Connections {
             }
         }
         ctx.out.extend(self.closed.drain(..).map(Action::ClientClose));
-        self.budget.reset();
+        self.budget.end_turn();
+        self.sharing.work = 0;
         self.audit.flush(ctx.out);
     }
 

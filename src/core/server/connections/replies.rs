@@ -175,6 +175,12 @@ impl Connections {
     pub(super) fn write_due_replies(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, conn: ConnId) {
         loop {
             while let Some(request) = self.take_due_request(conn) {
+                let bytes = self.clients.get(&conn).map_or(0, |client| client.out.len());
+                let is_read = matches!(request.state, RequestState::WaitingRead(_));
+                if is_read && self.budget.is_spent() && self.budget.is_above_share(bytes, self.clients.len())
+                {
+                    return self.cut_off(ctx, conn);
+                }
                 if self.write_reply(ctx, conn, request) == After::Close {
                     return self.close(ctx, conn);
                 }
@@ -199,7 +205,7 @@ impl Connections {
     fn take_due_request(&mut self, conn: ConnId) -> Option<PendingRequest> {
         let client = self.clients.get(&conn).filter(|client| client.is_reply_due())?;
         let is_full = client.paused || client.out.len() > limits::CLIENT_OUT_BYTES_MAX;
-        let waits = is_full || self.budget.is_spent() && client.is_read_next();
+        let waits = is_full || client.has_long_read || self.budget.is_spent() && client.is_read_next();
         if waits && !client.has_submitted_write() {
             if is_full {
                 self.pause(conn)
@@ -214,9 +220,9 @@ impl Connections {
     fn write_reply(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, request: PendingRequest) -> After {
         match request.state {
             RequestState::Submitted | RequestState::HeldWrite(_) => After::Keep,
-            RequestState::WaitingRead(body) => {
-                self.answer_read(ctx, conn, (request.xid, request.since), request.op, &body)
-            }
+            RequestState::WaitingRead(body) => self
+                .answer_read(ctx, conn, (request.xid, request.since), request.op, &body, false)
+                .unwrap_or(After::Keep),
             RequestState::Answered(mut bytes, after) => {
                 // Replies before this one may have a later zxid. A client must never see the zxid decrease.
                 let zxid = ctx.last_zxid();

@@ -1,9 +1,9 @@
 //! What clients send: splits their bytes into frames, answers reads, and passes writes and syncs to the write path.
 
 use super::Connections;
-use super::client::{ClientStage, PendingRequest, RequestState};
+use super::client::{Client, ClientStage, PendingRequest, RequestState};
 use crate::pipeline::{After, ReadRequest, Reads, WriteRequest};
-use crate::server::common::{AfterFrame, SessionScope};
+use crate::server::common::{AfterFrame, Level, SessionScope};
 use crate::server::metrics::Counter;
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
@@ -94,7 +94,7 @@ impl Connections {
                     }
                 }
                 Err(Error::Short(_)) => break AfterFrame::KeepOpen,
-                Err(_) => break AfterFrame::Close("its request has an invalid length"),
+                Err(_) => break self.refuse_length(ctx, conn, rest),
             }
         };
         self.mark_dirty(conn);
@@ -113,6 +113,20 @@ impl Connections {
             }
         }
         None
+    }
+
+    /// Logs why the frame at the start of `bytes` is refused.
+    fn refuse_length(&self, ctx: &mut Ctx<'_>, conn: ConnId, bytes: &[u8]) -> AfterFrame {
+        if let (Some(client), Some(len)) = (self.clients.get(&conn), bytes.first_chunk()) {
+            let (len, max) = (i32::from_be_bytes(*len), ctx.settings.frame_max);
+            ctx.log(Level::Warn, "length", || {
+                format!(
+                    "Len error. A message from {client} with advertised length of {len} is either a malformed message or too \
+                     large to process (jute.maxbuffer={max}); the connection is closed"
+                )
+            });
+        }
+        AfterFrame::Close("its request has an invalid length")
     }
 
     /// Handles requests that arrived during the handshake, or while the connection was paused or postponed.
@@ -155,26 +169,29 @@ impl Connections {
         ctx.metrics.tally().received += 1;
         let is_large = settings.throttles.large_from.is_some_and(|from| payload.len() > from as usize);
         let large = if is_large { payload.len() } else { 0 };
+        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        self.budget.add_identities(client.identities_wire.len());
         if is_large && self.large_bytes + large > settings.throttles.large_bytes_max as usize {
             ctx.metrics.tally().count(Counter::LargeRequestRejected, 1);
-            return AfterFrame::Close(
-                "too many bytes of large requests are in flight (largeRequestMaxBytes)",
-            );
+            return client
+                .refuse(ctx, "Rejecting large request: too many are in flight (largeRequestMaxBytes)");
         }
-        let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
         client.traffic.received += 1;
         client.on_request_number(ctx.now, xid);
         let Some(op) = OpCode::from_wire(op) else {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
-            return AfterFrame::Close("it asked for an unknown operation");
+            return client.refuse(ctx, "Received packet at server of unknown type");
         };
         let pending = |state, body| PendingRequest { xid, op, since, state, large, body };
         match op {
-            OpCode::Auth => return client.on_auth(&settings.rules, ctx.metrics.tally(), xid, body),
-            OpCode::Sasl => return client.on_sasl(settings, ctx.metrics.tally(), conn, xid, body),
+            OpCode::Auth => return client.on_auth(ctx, xid, body),
+            OpCode::Sasl => return client.on_sasl(ctx, conn, xid, body),
             _ if !settings.rules.admits(&client.identities) => {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
-                return AfterFrame::Close("it has not authenticated itself (enforce.auth.schemes)");
+                return client.refuse(
+                    ctx,
+                    "it has no identity of an expected authentication scheme (enforce.auth.schemes)",
+                );
             }
             _ if ctx.replica.is_read_only() && needs_quorum(op) => {
                 client.put_header(xid, zxid, ErrorCode::NOTREADONLY);
@@ -184,12 +201,8 @@ impl Connections {
                 ctx.sessions.remove_local(ctx.now, client.session);
                 ctx.metrics.debug(|| format!("{client}: its local session is closed"));
             }
-            OpCode::Notification | OpCode::CreateSession | OpCode::Error => {
-                return AfterFrame::Close("it asked for an operation that only servers use");
-            }
-            OpCode::DeleteContainer => {
-                client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
-                return AfterFrame::Close("it asked for an operation that this server does not support");
+            OpCode::Notification | OpCode::CreateSession | OpCode::Error | OpCode::DeleteContainer => {
+                return client.refuse(ctx, "it asked for an operation that only servers use");
             }
             _ if op.is_write() && (ctx.replica.holds_writes() || client.must_hold_write()) => {
                 self.push_request(conn, pending(RequestState::HeldWrite(body.to_vec()), Bytes::new()));
@@ -209,8 +222,15 @@ impl Connections {
         // Everything else is a read, and is answered when the requests before it are.
         if mutant!(!client.pending.is_empty(), ReadOvertakesWrite => false) {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
-        } else if self.answer_read(ctx, conn, (xid, since), op, body) == After::Close {
-            return AfterFrame::Close("it gets no more answers after this one");
+            return AfterFrame::KeepOpen;
+        }
+        match self.answer_read(ctx, conn, (xid, since), op, body, op == OpCode::MultiRead) {
+            Some(After::Keep) => {}
+            Some(After::Close) => return AfterFrame::Close("it gets no more answers after this one"),
+            None => {
+                self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
+                self.postpone_long_read(conn);
+            }
         }
         AfterFrame::KeepOpen
     }
@@ -226,7 +246,8 @@ impl Connections {
         }
     }
 
-    /// Answers a read from the tree. `since` is when the request arrived, in microseconds.
+    /// Answers a read from the tree. `since` is when the request arrived, in microseconds. `None` if it is a multiRead with
+    /// a long answer, and `only_short` is set.
     pub(super) fn answer_read(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -234,23 +255,30 @@ impl Connections {
         (xid, since): (i32, u64),
         op: OpCode,
         body: &[u8],
-    ) -> After {
+        only_short: bool,
+    ) -> Option<After> {
         if matches!(op, OpCode::CheckWatches | OpCode::RemoveWatches)
             && !mutants::on(Mutant::NotedWatchNotRemoved)
         {
             self.collect_watches(ctx.db);
         }
-        let Some(client) = self.clients.get_mut(&conn) else { return After::Keep };
-        client.traffic.answered(op, xid, ctx.last_zxid(), since);
+        let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
         client.make_room();
         let mut reads = Reads::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
         let request =
             ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
         let before = client.out.len();
-        let after = reads.answer(&request, &mut client.out);
+        let after = if only_short {
+            reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
+        } else {
+            Some(reads.answer(&request, &mut client.out))
+        };
         let len = client.out.len() - before;
         self.budget.add_answer(len, &reads);
-        ctx.metrics.tally().reply.record_frame(len);
+        if after.is_some() {
+            client.traffic.answered(op, xid, ctx.last_zxid(), since);
+            ctx.metrics.tally().reply.record_frame(len);
+        }
         after
     }
 
@@ -290,7 +318,17 @@ impl Connections {
             client.keep_body(xid, Bytes::copy_from_slice(body));
         }
         let (identities, owner) = (&client.identities, ctx.settings.me);
-        writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner })
+        let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });
+        self.budget.add_acl_cost(writes.take_acl_cost());
+        after
+    }
+}
+
+impl Client {
+    /// Has the connection closed for a fault of the client, and logs that.
+    pub(super) fn refuse(&self, ctx: &mut Ctx<'_>, reason: &'static str) -> AfterFrame {
+        ctx.log(Level::Warn, reason, || format!("Closing the connection of {self}: {reason}"));
+        AfterFrame::Close(reason)
     }
 }
 

@@ -4,6 +4,7 @@
 //! Work is counted and not timed, so that the same events always lead to the same actions.
 
 use super::Connections;
+use super::shared_events::COMPARISON_WORK;
 use crate::pipeline::Reads;
 use crate::server::writes::{Ctx, WritePath};
 use std::collections::VecDeque;
@@ -13,8 +14,8 @@ use zkctl_proto::ids::ConnId;
 const REQUEST: usize = 1 << 10;
 /// Likewise, the cost of a znode that is visited for an answer and is not in it.
 const ZNODE: usize = 64;
-/// Likewise, the cost of one unit of `auth::check_cost`.
-const ACL_COMPARISON: usize = 4;
+/// The watches of closed connections are removed from so many paths in one turn.
+const UNWATCHED_PATHS: usize = 20_000;
 
 #[derive(Debug)]
 pub(super) struct TurnBudget {
@@ -24,15 +25,52 @@ pub(super) struct TurnBudget {
     most: usize,
     /// Clients with requests that are left over, in the order of their turns.
     postponed: VecDeque<ConnId>,
+    /// The bytes of answers to reads and of watch events that this turn has made, and how many it may make.
+    output: usize,
+    output_max: usize,
+    /// From how many paths this turn has removed the watches of closed connections, and the connections that have more.
+    unwatched: usize,
+    still_watching: Vec<ConnId>,
 }
 
 impl TurnBudget {
     pub(super) fn new(most: usize) -> TurnBudget {
-        TurnBudget { done: 0, most, postponed: VecDeque::new() }
+        TurnBudget {
+            done: 0,
+            most,
+            postponed: VecDeque::new(),
+            output: 0,
+            output_max: usize::MAX,
+            unwatched: 0,
+            still_watching: Vec::new(),
+        }
     }
 
-    pub(super) fn reset(&mut self) {
-        self.done = 0;
+    pub(super) fn end_turn(&mut self) {
+        (self.done, self.output, self.unwatched) = (0, 0, 0);
+    }
+
+    pub(super) fn limit_output(&mut self, bytes: usize) {
+        self.output_max = bytes;
+    }
+
+    pub(super) fn add_output(&mut self, bytes: usize) {
+        self.output += bytes;
+    }
+
+    /// Whether the turn has made too much output, and a client with `bytes` of it has more than its share among `clients`.
+    /// Watch events, and reads between two writes, cannot wait for the next turn. Such a client is cut off instead.
+    pub(super) fn is_above_share(&self, bytes: usize, clients: usize) -> bool {
+        self.output > self.output_max && bytes > self.output_max / clients
+    }
+
+    /// Adds the work for a client's identities, of so many bytes: requests search, encode and forward them.
+    pub(super) fn add_identities(&mut self, bytes: usize) {
+        self.done += bytes.saturating_sub(REQUEST);
+    }
+
+    pub(super) fn add_acl_cost(&mut self, comparisons: usize) {
+        self.done += comparisons * COMPARISON_WORK;
     }
 
     pub(super) fn add_request(&mut self, bytes: usize) {
@@ -41,7 +79,9 @@ impl TurnBudget {
 
     /// Adds an answer of so many bytes, and what else `reads` has done for it.
     pub(super) fn add_answer<W>(&mut self, bytes: usize, reads: &Reads<'_, W>) {
-        self.done += bytes + reads.discarded + reads.visited * ZNODE + reads.acl_cost.get() * ACL_COMPARISON;
+        self.done += bytes + reads.discarded + reads.visited * ZNODE;
+        self.add_acl_cost(reads.acl_cost.get());
+        self.add_output(bytes);
     }
 
     /// Whether the next request has to wait for the next turn.
@@ -52,7 +92,17 @@ impl TurnBudget {
 
 impl Connections {
     pub(crate) fn has_postponed(&self) -> bool {
-        !self.budget.postponed.is_empty()
+        !self.budget.postponed.is_empty() || !self.budget.still_watching.is_empty()
+    }
+
+    /// Removes the watches of a closed connection, or leaves some of them for the next turns. They fire for no client.
+    pub(super) fn remove_watches(&mut self, conn: ConnId) {
+        let most = UNWATCHED_PATHS - self.budget.unwatched;
+        let removed = self.watches.remove_some(conn, most);
+        self.budget.unwatched += removed;
+        if removed == most {
+            self.budget.still_watching.push(conn);
+        }
     }
 
     pub(super) fn postpone(&mut self, conn: ConnId) {
@@ -63,16 +113,28 @@ impl Connections {
         }
     }
 
+    /// Lets a read with a long answer wait among the postponed requests, which have their own budget. Other clients then
+    /// wait for one such read, and not for all that came before their request.
+    pub(super) fn postpone_long_read(&mut self, conn: ConnId) {
+        if let Some(client) = self.clients.get_mut(&conn) {
+            client.has_long_read = true;
+        }
+        self.postpone(conn);
+    }
+
     /// Goes on with requests that were left over. They may cost as much as those that have come since.
     pub(crate) fn continue_postponed(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath) {
-        self.budget.reset();
+        for conn in std::mem::take(&mut self.budget.still_watching) {
+            self.remove_watches(conn);
+        }
+        self.budget.done = 0;
         for _ in 0..self.budget.postponed.len() {
             if self.budget.is_spent() {
                 return;
             }
             let Some(conn) = self.budget.postponed.pop_front() else { return };
             let Some(client) = self.clients.get_mut(&conn) else { continue };
-            client.postponed = false;
+            (client.postponed, client.has_long_read) = (false, false);
             self.write_due_replies(ctx, writes, conn);
             self.handle_buffered(ctx, writes, conn);
         }

@@ -3,48 +3,169 @@
 //! Clients rely on the order: on every connection the watch event comes before any reply that shows the change, even on
 //! the connection that has made it.
 
-use super::{Client, Connections};
-use crate::auth;
+use super::Connections;
+use super::client::ClientStage;
+use super::shared_events::{COMPARISON_WORK, Recorder, SharedEvents};
+use crate::auth::{Access, AuthRules, SharedAcl};
+use crate::server::common::{Action, Settings};
 use crate::server::database::Database;
-use crate::server::metrics::{Counter, Sample};
+use crate::server::metrics::{Counter, Sample, Stats};
 use crate::server::writes::Ctx;
-use crate::tree::Outcome;
+use crate::tree::{Outcome, Trigger};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use zkctl_proto::ids::ConnId;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::wire::acl::perms;
 use zkctl_proto::wire::reply::{EventKind, put_event};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
+/// A turn copies events to their watchers until that has cost as much as so many bytes of answers. Then they are shared,
+/// if that is cheaper.
+const COPY_WORK_MAX: usize = 4 << 20;
+/// The cost of visiting a watcher, in bytes of answers.
+const WATCHER_WORK: usize = 64;
+/// Sharing costs each watcher about as much as so many short events, or as one event of so many bytes.
+const SHARING_EVENTS: usize = 16;
+const SHARING_BYTES: usize = 1 << 10;
+
+/// The state of sharing events among watchers (`shared_events`).
+#[derive(Default)]
+pub(super) struct Sharing {
+    /// `None` if the caller takes no shared events.
+    rules: Option<Arc<AuthRules>>,
+    /// The number of txns whose events were shared.
+    txns: u64,
+    /// What copying events has cost in this turn, in bytes of answers.
+    pub(super) work: usize,
+    untaken: VecDeque<SharedEvents>,
+}
+
+/// The events of the txn that is being applied.
+#[derive(Default)]
+struct Firing {
+    /// The watchers of the present event.
+    watchers: Vec<ConnId>,
+    /// The number of events that were copied.
+    copied: usize,
+    /// Gets all further events, once sharing has begun.
+    recorder: Option<Box<Recorder>>,
+    /// Watchers that have too much output.
+    cut_off: Vec<ConnId>,
+}
+
 impl Connections {
+    pub(crate) fn limit_output(&mut self, settings: &Settings, bytes: usize) {
+        self.budget.limit_output(bytes);
+        self.sharing.rules = Some(Arc::new(settings.rules.clone()));
+    }
+
+    pub(crate) fn take_shared_events(&mut self) -> Option<SharedEvents> {
+        self.sharing.untaken.pop_front()
+    }
+
     /// Has the database apply a txn, and sends each watch event to the watchers that may READ its znode.
     pub(crate) fn apply_with_events(&mut self, ctx: &mut Ctx<'_>, record: &TxnRecord<'_>) -> Outcome {
         mutant!(self.collect_watches(ctx.db), NotedWatchMissesChange => ());
-        let (rules, stats, mut watchers) = (&ctx.settings.rules, ctx.metrics.tally(), Vec::new());
+        let (rules, stats, mut firing) = (&ctx.settings.rules, ctx.metrics.tally(), Firing::default());
         let ends_session = matches!(record.txn, Txn::CloseSession { .. });
-        ctx.db.apply(record, &mut |trigger| {
+        let outcome = ctx.db.apply(record, &mut |trigger, acl| {
             if ends_session && trigger.kind == EventKind::Deleted {
                 self.audit.ephemeral_deleted(record.header.session, trigger.path);
             }
-            self.watches.fire(trigger.kind, trigger.path, &mut watchers);
-            if watchers.is_empty() {
-                return;
-            }
-            stats.record(watchers_of(trigger.kind), watchers.len() as u64);
-            let mut event = Vec::new();
-            put_event(&mut event, trigger.kind, trigger.path, trigger.zxid.wire());
-            for conn in watchers.drain(..) {
-                let may_read = |client: &&mut Client| auth::may_read(rules, trigger.acl, &client.identities);
-                let Some(client) = self.clients.get_mut(&conn).filter(may_read) else { continue };
-                mutant!(client.revoke_permit(), ReadOvertakesEvent => ());
-                client.out.extend_from_slice(&event);
-                client.events += event.len();
-                client.traffic.sent += 1;
-                stats.sent += 1;
-                stats.count(Counter::WatchBytes, event.len() as u64);
-                if !std::mem::replace(&mut client.dirty, true) {
-                    self.dirty.push(conn);
+            let watchers = match &mut firing.recorder {
+                Some(recorder) => {
+                    let watchers = recorder.fire(&mut self.watches, &trigger, acl);
+                    count_sent(stats, &trigger, watchers);
+                    watchers
                 }
+                None => self.fire(&mut firing, rules, stats, &trigger, acl),
+            };
+            if watchers > 0 {
+                stats.record(watchers_of(trigger.kind), watchers as u64);
             }
-        })
+        });
+        firing.cut_off.into_iter().for_each(|conn| self.cut_off(ctx, conn));
+        if let Some(recorder) = firing.recorder {
+            self.hand_out(ctx, *recorder);
+        }
+        outcome
+    }
+
+    /// Fires the watches of one change and copies its event to them, or begins to share. Returns the number of watchers.
+    fn fire(
+        &mut self,
+        firing: &mut Firing,
+        rules: &AuthRules,
+        stats: &mut Stats,
+        trigger: &Trigger<'_>,
+        acl: Option<&SharedAcl>,
+    ) -> usize {
+        firing.watchers.clear();
+        self.watches.fire(trigger.kind, trigger.path, &mut firing.watchers);
+        if firing.watchers.is_empty() {
+            return 0;
+        }
+        let (mut event, clients) = (Vec::new(), self.clients.len());
+        put_event(&mut event, trigger.kind, trigger.path, trigger.zxid.wire());
+        firing.copied += 1;
+        let mut is_costly =
+            firing.copied > SHARING_EVENTS || event.len() > SHARING_BYTES && firing.watchers.len() > 1;
+        for (at, &conn) in firing.watchers.iter().enumerate() {
+            if is_costly
+                && self.sharing.work > COPY_WORK_MAX
+                && let Some(rules) = &self.sharing.rules
+            {
+                self.sharing.txns += 1;
+                let recorder = Box::new(Recorder::new(self.sharing.txns, Arc::clone(rules)));
+                firing.recorder.insert(recorder).add(trigger, acl, &firing.watchers[at..]);
+                count_sent(stats, trigger, firing.watchers.len() - at);
+                break;
+            }
+            self.sharing.work += WATCHER_WORK + event.len();
+            let Some(client) = self.clients.get_mut(&conn) else { continue };
+            let access = Access::new(rules, &client.identities);
+            let (may_read, check_work) = (access.allows(acl, perms::READ), access.cost() * COMPARISON_WORK);
+            self.sharing.work += check_work;
+            is_costly |= check_work > SHARING_BYTES;
+            if !may_read {
+                continue;
+            }
+            mutant!(client.revoke_permit(), ReadOvertakesEvent => ());
+            if self.budget.is_above_share(client.out.len(), clients) {
+                if std::mem::replace(&mut client.stage, ClientStage::Closing) != ClientStage::Closing {
+                    firing.cut_off.push(conn);
+                }
+                continue;
+            }
+            client.out.extend_from_slice(&event);
+            client.events += event.len();
+            client.traffic.sent += 1;
+            self.budget.add_output(event.len());
+            count_sent(stats, trigger, 1);
+            if !std::mem::replace(&mut client.dirty, true) {
+                self.dirty.push(conn);
+            }
+        }
+        firing.watchers.len()
+    }
+
+    /// Sends each watcher what it has got so far, and then its shared events.
+    fn hand_out(&mut self, ctx: &mut Ctx<'_>, recorder: Recorder) {
+        for (conn, mut shared) in recorder.finish() {
+            let Some(client) = self.clients.get_mut(&conn) else { continue };
+            client.revoke_permit();
+            if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
+                let events = std::mem::take(&mut client.events);
+                ctx.out.push(Action::ClientSend { conn, bytes, events, tell: false });
+            }
+            shared.identities = client.identities_wire.clone();
+            self.sharing.untaken.push_back(shared);
+            ctx.out.push(Action::ClientSend { conn, bytes: Vec::new(), events: 0, tell: client.paused });
+            // For its next permit.
+            self.mark_dirty(conn);
+        }
     }
 
     /// Lets the fronts read the tree. Permits must have been revoked for all its changes.
@@ -88,6 +209,14 @@ impl Connections {
             }
         }
     }
+}
+
+/// Shared events count when they are recorded, also for watchers that turn out to lack READ.
+fn count_sent(stats: &mut Stats, trigger: &Trigger<'_>, watchers: usize) {
+    /// Length, header, kind, state and the path's length.
+    const BESIDE_PATH: usize = 32;
+    stats.sent += watchers as u64;
+    stats.count(Counter::WatchBytes, (watchers * (BESIDE_PATH + trigger.path.len())) as u64);
 }
 
 fn watchers_of(kind: EventKind) -> Sample {

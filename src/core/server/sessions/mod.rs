@@ -5,17 +5,20 @@
 //! Local sessions (`localSessionsEnabled`) are known to this server only, and are created and closed without a txn. They write
 //! as others do, but own no ephemerals. Unlike Apache ZooKeeper's, they outlive elections.
 
+mod log;
 mod pending_closes;
 mod throttle;
 
-use crate::server::common::{SessionScope, Settings};
+use crate::server::common::{Action, Level, SessionScope, Settings};
 use crate::server::metrics::{Metrics, Sample, Stats};
 use crate::server::replica::Replica;
 use crate::session::password::SessionIds;
 use crate::session::{SessionTable, SessionTracker, Touches};
 use crate::zab::Service;
+use log::ClientLog;
 use pending_closes::PendingClose;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use throttle::Throttle;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::mutant;
@@ -39,6 +42,7 @@ pub(crate) struct Sessions {
     /// No session expires, and no idle client is closed, before this time. It is set after this server was suspended,
     /// when bytes from clients are still unread.
     expire_from: Millis,
+    log: ClientLog,
 }
 
 fn empty_tracker(settings: &Settings) -> SessionTracker {
@@ -55,7 +59,20 @@ impl Sessions {
             touches: Touches::default(),
             pending_closes: BTreeMap::new(),
             expire_from: Millis(0),
+            log: ClientLog::default(),
         }
+    }
+
+    pub(crate) fn log(&mut self) -> &mut ClientLog {
+        &mut self.log
+    }
+
+    /// Remembers a client's address for the line that is logged if its session expires.
+    pub(crate) fn set_address(&mut self, session: SessionId, address: SocketAddr) {
+        self.global
+            .iter_mut()
+            .chain([&mut self.local])
+            .for_each(|tracker| tracker.set_address(session, address));
     }
 
     pub(crate) fn local(&self) -> &SessionTracker {
@@ -196,10 +213,13 @@ impl Sessions {
         now: Now,
         replica: &Replica,
         metrics: &mut Metrics,
+        out: &mut Vec<Action>,
     ) -> Vec<SessionId> {
         let may_expire = replica.may_expire_sessions() && !self.is_expiry_postponed(now);
         let Some(global) = self.global.as_mut().filter(|_| may_expire) else { return Vec::new() };
-        count_expired(global.expired(now.mono, EXPIRIES_PER_TURN), "session", metrics)
+        let expired = global.expired(now.mono, EXPIRIES_PER_TURN);
+        report_expired(now, &expired, global, &mut self.log, metrics, out);
+        expired
     }
 
     /// Removes the local sessions that have expired, and returns them.
@@ -208,20 +228,42 @@ impl Sessions {
         now: Now,
         replica: &Replica,
         metrics: &mut Metrics,
+        out: &mut Vec<Action>,
     ) -> Vec<SessionId> {
         if !replica.serves() || self.is_expiry_postponed(now) {
             return Vec::new();
         }
         let expired = self.local.expired(now.mono, LOCAL_EXPIRIES_PER_TURN);
+        report_expired(now, &expired, &self.local, &mut self.log, metrics, out);
         expired.iter().for_each(|session| self.local.remove(*session, now.mono));
-        count_expired(expired, "local session", metrics)
+        expired
     }
 }
 
-fn count_expired(sessions: Vec<SessionId>, kind: &str, metrics: &mut Metrics) -> Vec<SessionId> {
-    for session in &sessions {
+fn report_expired(
+    now: Now,
+    sessions: &[SessionId],
+    tracker: &SessionTracker,
+    log: &mut ClientLog,
+    metrics: &mut Metrics,
+    out: &mut Vec<Action>,
+) {
+    for &session in sessions {
         metrics.tally().expired += 1;
-        metrics.debug(|| format!("{kind} {session} expires: its client was silent for its timeout"));
+        let text = || {
+            let client = match tracker.whereabouts(session) {
+                (Some(address), _) => format!("client {address}"),
+                (None, Some(server)) => format!("its client at server {server}"),
+                (None, None) => "its client".to_owned(),
+            };
+            let timeout_ms = tracker.timeout_ms(session).unwrap_or_default();
+            format!(
+                "Expiring session {session}, timeout of {timeout_ms}ms exceeded: nothing was heard from {client}"
+            )
+        };
+        match log.line(now.mono, Level::Info, "expired", text) {
+            Some(line) => out.push(line),
+            None => metrics.debug(text),
+        }
     }
-    sessions
 }

@@ -46,6 +46,14 @@ impl Ctx<'_> {
         self.db.refuses_writes(self.replica.zab())
     }
 
+    /// Logs a line about a client. Beyond the rate limit of its `kind` it is a debug line.
+    pub(crate) fn log(&mut self, level: Level, kind: &'static str, text: impl Fn() -> String) {
+        match self.sessions.log().line(self.now.mono, level, kind, &text) {
+            Some(line) => self.out.push(line),
+            None => self.metrics.debug(text),
+        }
+    }
+
     /// The zxid for the header of a reply.
     pub(crate) fn last_zxid(&self) -> i64 {
         self.db.tree().last_zxid().wire()
@@ -174,6 +182,11 @@ impl WritePath {
         AfterFrame::KeepOpen
     }
 
+    /// What the ACLs of the last proposed request have cost beyond the ordinary, in comparisons of two ids.
+    pub(crate) fn take_acl_cost(&mut self) -> usize {
+        self.leader.as_mut().map_or(0, |leader| leader.prepare.take_acl_cost())
+    }
+
     /// On a learner: forwards a request. On a leader: proposes it without identities, as suits the requests of a session
     /// itself.
     pub(crate) fn submit(
@@ -286,7 +299,7 @@ impl WritePath {
     }
 
     pub(crate) fn expire_sessions(&mut self, ctx: &mut Ctx<'_>) {
-        for session in ctx.sessions.expire_global(ctx.now, ctx.replica, ctx.metrics) {
+        for session in ctx.sessions.expire_global(ctx.now, ctx.replica, ctx.metrics, ctx.out) {
             self.submit(ctx, (session, 0, OpCode::CloseSession), Bytes::new(), Bytes::new());
         }
     }
