@@ -4,14 +4,18 @@
 //! the bytes mean.
 
 use super::logging;
-use super::sockets::{Stream, Wrote};
+use super::outbox::Wrote;
+use super::output_budget::{Account, Cause, CutOff, OutputBudget, Usage};
+use super::sockets::Stream;
 use super::tls::Received;
 use foldhash::fast::FixedState;
 use mio::event::Event;
 use mio::{Events, Interest, Poll, Registry, Token};
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use zkctl_core::server::SharedEvents;
 use zkctl_proto::limits;
 
 /// Lower tokens are free for other things than streams.
@@ -31,6 +35,15 @@ const LONG_ANSWER: usize = 128 << 10;
 const CLOSE_WAIT: Duration = Duration::from_secs(2);
 /// How long to wait until the last answer on a closed connection is sent.
 const FLUSH_WAIT: Duration = Duration::from_secs(10);
+/// Bytes of long output that are written to one client, and to all clients in one turn, before other work is done.
+const WRITE_SLICE: usize = 1 << 20;
+const WRITTEN_PER_TURN: usize = 8 << 20;
+/// How often full sockets are tried. The poller reports one only when a third of its buffer is free, which takes a slow
+/// reader seconds. With many of them the interval grows by `PROBE_SHARE` each, so that trying takes little of the time.
+const PROBE_EVERY: Duration = Duration::from_millis(50);
+const PROBE_SHARE: Duration = Duration::from_micros(50);
+/// How long a client with many unsent watch events may read nothing.
+const EVENTS_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Result of reading a stream.
 #[derive(Debug)]
@@ -55,6 +68,19 @@ pub(super) enum News<W> {
     Drained(W),
     /// It has ended, and this side did not close it.
     Ended(W),
+    /// It was closed for its unsent output.
+    CutOff(W, CutOff),
+}
+
+/// A client whose socket has not taken all its output.
+#[derive(Debug)]
+struct Behind {
+    account: Account,
+    /// When its socket last took bytes, and how much later it last refused some.
+    progress: Instant,
+    stalled: Duration,
+    /// It is in `Streams::unfinished`.
+    is_queued: bool,
 }
 
 #[derive(Debug)]
@@ -69,13 +95,22 @@ pub(super) struct Streams<W> {
     unwritten: VecDeque<usize>,
     /// How many were given watch events in this turn.
     told: usize,
+    /// Those with long output that their sockets would take, in the order of their turns.
+    unfinished: VecDeque<usize>,
+    /// What writing long output has cost in this turn, in bytes.
+    written: usize,
+    budget: Arc<OutputBudget>,
+    behind: BTreeMap<usize, Behind>,
+    next_probe: Instant,
+    /// `OutputBudget::markings` when the accounts were last looked at.
+    markings: u64,
     next_token: usize,
     /// When closing streams are given up.
     ends: BTreeSet<(Instant, usize)>,
 }
 
 impl<W: Copy> Streams<W> {
-    pub(super) fn new(poll: Poll) -> Streams<W> {
+    pub(super) fn new(poll: Poll, budget: Arc<OutputBudget>) -> Streams<W> {
         Streams {
             poll,
             all: HashMap::default(),
@@ -83,6 +118,12 @@ impl<W: Copy> Streams<W> {
             ready_for_long: VecDeque::new(),
             unwritten: VecDeque::new(),
             told: 0,
+            unfinished: VecDeque::new(),
+            written: 0,
+            budget,
+            behind: BTreeMap::new(),
+            next_probe: Instant::now(),
+            markings: 0,
             next_token: FIRST_STREAM,
             ends: BTreeSet::new(),
         }
@@ -93,8 +134,16 @@ impl<W: Copy> Streams<W> {
     }
 
     pub(super) fn poll(&mut self, events: &mut Events, timeout: Option<Duration>) -> io::Result<()> {
-        self.told = 0;
-        let timeout = if self.unwritten.is_empty() { timeout } else { Some(Duration::ZERO) };
+        (self.told, self.written) = (0, 0);
+        let timeout = if !self.unwritten.is_empty() || !self.unfinished.is_empty() {
+            Some(Duration::ZERO)
+        } else if self.behind.is_empty() {
+            timeout
+        } else if self.markings != self.budget.markings() {
+            Some(Duration::ZERO)
+        } else {
+            timeout.into_iter().chain([self.next_probe.saturating_duration_since(Instant::now())]).min()
+        };
         match self.poll.poll(events, timeout) {
             Err(e) if e.kind() == io::ErrorKind::Interrupted => Ok(()),
             other => other,
@@ -118,6 +167,7 @@ impl<W: Copy> Streams<W> {
 
     pub(super) fn remove(&mut self, token: usize) -> Option<(W, Stream)> {
         let (who, mut stream) = self.all.remove(&token)?;
+        self.behind.remove(&token);
         let _ = self.poll.registry().deregister(&mut stream.tcp);
         Some((who, stream))
     }
@@ -232,15 +282,6 @@ impl<W: Copy> Streams<W> {
         tell: bool,
     ) -> Option<News<W>> {
         let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
-        stream.events = stream.events.min(stream.backlog()) + events;
-        if stream.events > limits::CLIENT_EVENTS_BYTES_MAX {
-            // The client sets its watches again when it reconnects.
-            let peer = stream.tcp.peer_addr().map_or_else(|_| String::new(), |peer| format!(" from {peer}"));
-            logging::warn(&format!(
-                "closed the client connection{peer}: the client does not read its watch events"
-            ));
-            return self.lose(token);
-        }
         stream.tell |= tell;
         let is_event = events > 0 && events == bytes.len();
         if !is_event {
@@ -248,7 +289,7 @@ impl<W: Copy> Streams<W> {
         }
         self.told += usize::from(is_event);
         let is_one_of_many = is_event && (self.told > EVENTS_PER_TURN || !self.unwritten.is_empty());
-        if !stream.add(bytes) {
+        if !stream.add(bytes, events) {
             return self.lose(token);
         }
         if is_one_of_many && stream.backlog() <= EVENT_BYTES_WAITING_MAX {
@@ -258,11 +299,19 @@ impl<W: Copy> Streams<W> {
             }
             return None;
         }
-        let wrote = stream.go_on();
-        self.after_write(token, wrote)
+        self.write(token, None)
     }
 
-    /// Writes the watch events that are due in this turn.
+    /// Like `send`, for watch events that other clients get too.
+    pub(super) fn send_shared(&mut self, token: usize, events: SharedEvents, tell: bool) -> Option<News<W>> {
+        let (_, stream) = self.all.get_mut(&token).filter(|(_, stream)| !stream.closing)?;
+        stream.tell |= tell;
+        let shared = events.shared();
+        stream.outbox.add_shared(events);
+        self.write(token, Some(shared))
+    }
+
+    /// Writes the watch events and the long output that are due in this turn, and closes clients that are to be cut off.
     pub(super) fn write_events(&mut self) -> Vec<News<W>> {
         let mut news = Vec::new();
         for _ in 0..(self.unwritten.len() / PARTS).max(EVENTS_PER_TURN) {
@@ -271,25 +320,61 @@ impl<W: Copy> Streams<W> {
             stream.waits_to_write = false;
             // They may have been written already, together with an answer.
             if stream.backlog() > 0 {
-                let wrote = stream.go_on();
-                news.extend(self.after_write(token, wrote));
+                news.extend(self.write(token, None));
             }
+        }
+        while self.written < WRITTEN_PER_TURN
+            && let Some(token) = self.unfinished.pop_front()
+        {
+            let Some(behind) = self.behind.get_mut(&token) else { continue };
+            behind.is_queued = false;
+            news.extend(self.write(token, None));
+        }
+        if !self.behind.is_empty() {
+            self.review(Instant::now(), &mut news);
         }
         news
     }
 
-    pub(super) fn on_writable(&mut self, token: usize) -> Option<News<W>> {
-        let (_, stream) = self.all.get_mut(&token)?;
-        let wrote = stream.on_writable();
-        self.after_write(token, wrote)
+    /// Finds out which clients make progress, if that is due, and which ones the budget has marked.
+    fn review(&mut self, now: Instant, news: &mut Vec<News<W>>) {
+        let (probes, markings) = (now >= self.next_probe, self.budget.markings());
+        if std::mem::replace(&mut self.markings, markings) == markings && !probes {
+            return;
+        }
+        if probes {
+            self.next_probe = now + PROBE_EVERY.max(PROBE_SHARE * self.behind.len() as u32);
+        }
+        for token in self.behind.keys().copied().collect::<Vec<_>>() {
+            news.extend(if probes { self.on_writable(token) } else { self.account(token, None, false) });
+        }
     }
 
-    fn after_write(&mut self, token: usize, wrote: Wrote) -> Option<News<W>> {
+    pub(super) fn on_writable(&mut self, token: usize) -> Option<News<W>> {
+        self.all.get_mut(&token)?.1.blocked = false;
+        self.write(token, None)
+    }
+
+    /// Writes what a stream may write in this turn. `new_shared` is the number and size of shared events that were just added.
+    fn write(&mut self, token: usize, new_shared: Option<(u64, usize)>) -> Option<News<W>> {
         let (who, stream) = self.all.get_mut(&token)?;
+        let wrote = if stream.comes_first || !stream.outbox.is_long() {
+            stream.write(usize::MAX).0
+        } else {
+            // Those that wait already have their turn first.
+            let is_queued = self.behind.get(&token).is_some_and(|behind| behind.is_queued);
+            let (wrote, work) =
+                stream.write(if is_queued || self.written >= WRITTEN_PER_TURN { 0 } else { WRITE_SLICE });
+            self.written += work;
+            wrote
+        };
         match wrote {
-            Wrote::Waits => None,
+            // Links to peers have their own limit.
+            Wrote::Waits if stream.comes_first => None,
+            Wrote::Waits | Wrote::Yields => self.account(token, new_shared, wrote == Wrote::Yields),
             Wrote::Broken => self.lose(token),
             Wrote::All => {
+                self.behind.remove(&token);
                 let (who, closing) = (*who, stream.closing);
                 let tell = std::mem::take(&mut stream.tell) && !closing;
                 let held = std::mem::take(&mut stream.held);
@@ -301,6 +386,40 @@ impl<W: Copy> Streams<W> {
                 tell.then_some(News::Drained(who))
             }
         }
+    }
+
+    /// Charges a client's unsent output to the budget, and closes the connection if it has to go. `yields`: its socket takes more.
+    fn account(&mut self, token: usize, new_shared: Option<(u64, usize)>, yields: bool) -> Option<News<W>> {
+        let (now, outbox) = (Instant::now(), &mut self.all.get_mut(&token)?.1.outbox);
+        let behind = self.behind.entry(token).or_insert_with(|| Behind {
+            account: self.budget.open(),
+            progress: now,
+            stalled: Duration::ZERO,
+            is_queued: false,
+        });
+        if yields && !std::mem::replace(&mut behind.is_queued, true) {
+            self.unfinished.push_back(token);
+        }
+        // Time in which this thread did not try the socket says nothing about the client.
+        match (std::mem::take(&mut outbox.was_taken), std::mem::take(&mut outbox.was_refused)) {
+            (true, _) => (behind.progress, behind.stalled) = (now, Duration::ZERO),
+            (false, true) => behind.stalled = now - behind.progress,
+            (false, false) => {}
+        }
+        let stalled = behind.stalled;
+        let ignores_events = stalled >= EVENTS_PATIENCE && outbox.events() > limits::CLIENT_EVENTS_BYTES_MAX;
+        let usage = Usage { own: outbox.memory(), new_shared, shared: outbox.shared(), stalled };
+        let cause =
+            behind.account.update(usage).or(ignores_events.then_some(Cause::IgnoresEvents(stalled)))?;
+        let (who, stream) = self.remove(token)?;
+        // A reset frees the socket's buffers, too. The client sets its watches again when it reconnects.
+        let _ = rustix::net::sockopt::set_socket_linger(&stream.tcp, Some(Duration::ZERO));
+        let why = CutOff { peer: stream.tcp.peer_addr().ok(), bytes: stream.backlog(), cause };
+        if stream.closing {
+            why.log(None);
+            return None;
+        }
+        Some(News::CutOff(who, why))
     }
 
     pub(super) fn lose(&mut self, token: usize) -> Option<News<W>> {
@@ -363,8 +482,10 @@ mod tests {
     use super::*;
     use std::io::{ErrorKind, Read};
 
+    const BUDGET: usize = 100 << 20;
+
     fn streams(count: usize) -> (Streams<usize>, Vec<usize>, Vec<std::net::TcpStream>) {
-        let mut streams = Streams::new(Poll::new().unwrap());
+        let mut streams = Streams::new(Poll::new().unwrap(), OutputBudget::new(BUDGET));
         let (mut tokens, mut others) = (Vec::new(), Vec::new());
         for who in 0..count {
             let (own, other) = crate::fixtures::connection();
@@ -480,14 +601,16 @@ mod tests {
         while other.read_to_end(&mut got).is_err() {
             // Each event of such a socket also says that it can be read.
             read(&mut streams);
+            streams.poll(&mut Events::with_capacity(8), Some(Duration::ZERO)).unwrap();
             streams.on_writable(token);
+            streams.write_events();
         }
         assert_eq!(got.len(), ANSWER);
         read(&mut streams);
         assert!(streams.get(token).is_none());
     }
 
-    /// Otherwise a front with many orders at once would never write, and close clients for not reading their events.
+    /// Otherwise a front with many orders at once would keep all their events in memory.
     #[test]
     fn events_that_pile_up_within_a_turn_are_written() {
         const EVENT: usize = 1000;
@@ -502,5 +625,73 @@ mod tests {
             got += arrived(&mut others[0]).len();
         }
         assert!(sent - got <= EVENT_BYTES_WAITING_MAX, "{got} of {sent}");
+    }
+
+    fn turn(streams: &mut Streams<usize>) -> Vec<News<usize>> {
+        streams.poll(&mut Events::with_capacity(8), Some(PROBE_EVERY)).unwrap();
+        streams.write_events()
+    }
+
+    /// Lets a client's socket refuse bytes `time` after it last took some.
+    fn stall(streams: &mut Streams<usize>, token: usize, time: Duration) -> Option<News<usize>> {
+        loop {
+            let behind = streams.behind.get_mut(&token)?;
+            if behind.stalled >= time {
+                return None;
+            }
+            behind.progress = Instant::now() - time;
+            if let Some(news) = turn(streams).pop() {
+                return Some(news);
+            }
+        }
+    }
+
+    #[test]
+    fn a_watcher_is_cut_off_only_if_it_reads_nothing() {
+        const EVENTS: usize = 40 << 20;
+        let (mut streams, tokens, mut others) = streams(1);
+        assert!(streams.send(tokens[0], vec![7; EVENTS], EVENTS, false).is_none());
+        assert!(!streams.get(tokens[0]).unwrap().1.has_too_much_unread(), "its pings are read");
+        let mut got = 0;
+        while got < EVENTS {
+            got += others[0].read(&mut vec![0; 4 << 20]).unwrap_or(0);
+            assert!(streams.on_writable(tokens[0]).is_none() && turn(&mut streams).is_empty());
+        }
+        assert_eq!(streams.budget.total(), 0);
+        assert!(streams.send(tokens[0], vec![7; 2 * EVENTS], 2 * EVENTS, false).is_none());
+        let news = stall(&mut streams, tokens[0], EVENTS_PATIENCE);
+        assert!(
+            matches!(news, Some(News::CutOff(0, CutOff { cause: Cause::IgnoresEvents(_), .. }))),
+            "{news:?}"
+        );
+        assert_eq!(streams.budget.total(), 0);
+    }
+
+    #[test]
+    fn output_in_one_thread_cuts_off_a_stalled_client_of_another() {
+        let (mut first, tokens, _others) = streams(1);
+        let (mut second, _, _more) = streams(2);
+        second.budget = Arc::clone(&first.budget);
+        assert!(first.send(tokens[0], vec![0; 30 << 20], 0, false).is_none());
+        assert!(stall(&mut first, tokens[0], Duration::from_secs(2)).is_none());
+        // Peers do not count.
+        second.get_mut(FIRST_STREAM).unwrap().1.comes_first = true;
+        assert!(second.send(FIRST_STREAM, vec![0; BUDGET], 0, false).is_none());
+        assert_eq!(first.budget.total(), 30 << 20);
+        assert!(second.send(FIRST_STREAM + 1, vec![0; 80 << 20], 0, false).is_none());
+        assert!(matches!(turn(&mut first)[..], [News::CutOff(0, CutOff { cause: Cause::Stalled(_), .. })]));
+        assert_eq!(first.budget.total(), 80 << 20);
+    }
+
+    #[test]
+    fn long_output_for_many_clients_is_written_in_several_turns() {
+        let (mut streams, tokens, _others) = streams(4);
+        streams.written = WRITTEN_PER_TURN;
+        for token in &tokens {
+            assert!(streams.send(*token, vec![0; 1 << 20], 0, false).is_none());
+            assert_eq!(streams.get(*token).unwrap().1.backlog(), 1 << 20);
+        }
+        assert!(turn(&mut streams).is_empty());
+        assert!(tokens.iter().all(|token| streams.get(*token).unwrap().1.backlog() < 1 << 20));
     }
 }

@@ -262,7 +262,7 @@ pub(crate) fn attach(server: SocketAddr, session: i64, password: [u8; 16]) -> (T
 /// Who watches everything and reads nothing would have the server keep every event.
 #[test]
 fn a_watcher_that_does_not_read_is_cut_off() {
-    let ensemble = Ensemble::standalone("greedy-watcher", "");
+    let ensemble = Ensemble::standalone("greedy-watcher", "zkctl.clientOutputMb=16\n");
     let server = &ensemble.servers[0];
     let mut writer = Client::of(server.address());
     // Events carry the path: long ones fill the system's buffers soon.

@@ -7,6 +7,7 @@ mod balance;
 mod worker;
 
 use super::mailbox::{Mailbox, Unhandled};
+use super::output_budget::{CutOff, OutputBudget};
 use super::sockets::Stream;
 use balance::{Balance, Workload};
 use mio::Waker;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use worker::Worker;
-use zkctl_core::server::{Front, FrontClient, Permit};
+use zkctl_core::server::{Front, FrontClient, Permit, SharedEvents};
 use zkctl_proto::ids::ConnId;
 
 /// The longest that the main loop waits for a front at a time. The front may hang.
@@ -49,6 +50,11 @@ pub(super) enum Order {
         /// Report when everything is sent.
         tell: bool,
     },
+    /// Like `Send`, for watch events that other clients get too.
+    Share {
+        events: Box<SharedEvents>,
+        tell: bool,
+    },
     Permit(Permit),
     /// Close the connection after everything sent to the client is written.
     Close,
@@ -64,7 +70,7 @@ enum Message {
     End,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) enum Happened {
     /// So many bytes of the client are for the core.
     Read(usize),
@@ -72,6 +78,8 @@ pub(super) enum Happened {
     Drained,
     /// The client sends nothing more, and may wait for an answer. The connection stays until `Order::Close`.
     Finished,
+    /// The connection was closed for its unsent output. `Lost` follows.
+    CutOff(Box<CutOff>),
     Lost,
 }
 
@@ -139,11 +147,16 @@ pub(super) struct Fronts {
 
 impl Fronts {
     /// Starts a thread for each front. They wake the main loop through `waker`. The core's clock counts from `began`.
-    pub(super) fn start(fronts: Vec<Front>, began: Instant, waker: &Arc<Waker>) -> io::Result<Fronts> {
+    pub(super) fn start(
+        fronts: Vec<Front>,
+        began: Instant,
+        waker: &Arc<Waker>,
+        budget: &Arc<OutputBudget>,
+    ) -> io::Result<Fronts> {
         let reports = Arc::new(Mailbox::new(Arc::clone(waker)));
         let mut all = Vec::with_capacity(fronts.len());
         for (index, front) in fronts.into_iter().enumerate() {
-            let mut front = Worker::new(index, front, began, &reports)?;
+            let mut front = Worker::new(index, front, began, &reports, budget)?;
             let (orders, unhandled) = (Arc::clone(&front.orders), Arc::clone(&front.unhandled));
             let unhandled_long = Arc::clone(&front.unhandled_long);
             let name = format!("front-{}", index + 1);
@@ -332,7 +345,13 @@ mod tests {
     #[test]
     fn a_connection_that_moves_while_the_server_stops_gets_its_last_answers() {
         let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
-        let mut fronts = Fronts::start(vec![Front::without_core()], Instant::now(), &waker).unwrap();
+        let mut fronts = Fronts::start(
+            vec![Front::without_core()],
+            Instant::now(),
+            &waker,
+            &OutputBudget::new(usize::MAX),
+        )
+        .unwrap();
         let (own, client) = crate::fixtures::connection();
         let conn = ConnId(1);
         let front = fronts.take(conn, Stream::new(own, None));
@@ -347,7 +366,9 @@ mod tests {
     /// Its orders go into the returned mailbox, which its thread does not know.
     fn with_a_front_that_hangs(began: Instant) -> (Fronts, Arc<Mailbox<Message>>) {
         let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
-        let mut fronts = Fronts::start(vec![Front::without_core()], began, &waker).unwrap();
+        let mut fronts =
+            Fronts::start(vec![Front::without_core()], began, &waker, &OutputBudget::new(usize::MAX))
+                .unwrap();
         let orders = Arc::new(Mailbox::new(waker));
         fronts.all[0].orders = Arc::clone(&orders);
         (fronts, orders)

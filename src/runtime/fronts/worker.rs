@@ -3,6 +3,7 @@
 use super::balance::Meter;
 use super::{Happened, Message, Moved, Order, Report};
 use crate::mailbox::{Mailbox, Unhandled};
+use crate::output_budget::OutputBudget;
 use crate::streams::{Brought, News, READ_BYTES, Streams};
 use foldhash::fast::FixedState;
 use mio::{Events, Poll, Token, Waker};
@@ -51,13 +52,14 @@ impl Worker {
         front: Front,
         began: Instant,
         reports: &Arc<Mailbox<Report>>,
+        budget: &Arc<OutputBudget>,
     ) -> io::Result<Worker> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
         Ok(Worker {
             front,
             began,
-            streams: Streams::new(poll),
+            streams: Streams::new(poll, Arc::clone(budget)),
             clients: HashMap::default(),
             orders: Arc::new(Mailbox::new(waker)),
             reports: Arc::clone(reports),
@@ -122,6 +124,10 @@ impl Worker {
                 let news = self.streams.send(client.token, bytes, events, tell);
                 self.tell(news);
             }
+            (Order::Share { events, tell }, Some(client)) => {
+                let news = self.streams.send_shared(client.token, *events, tell);
+                self.tell(news);
+            }
             (Order::Permit(permit), Some(client)) => client.state.on_permit(permit),
             (Order::Close, Some(client)) => {
                 self.streams.close(client.token);
@@ -155,6 +161,10 @@ impl Worker {
         match news {
             None => {}
             Some(News::Drained(conn)) => self.report.happened.push((conn, Happened::Drained)),
+            Some(News::CutOff(conn, why)) => {
+                self.report.happened.push((conn, Happened::CutOff(Box::new(why))));
+                self.tell(Some(News::Ended(conn)));
+            }
             Some(News::Ended(conn)) => {
                 let left = self.clients.remove(&conn).map(|client| client.state.into_unanswered());
                 if let Some(left) = left.filter(|left| !left.is_empty()) {
@@ -288,7 +298,9 @@ mod tests {
     fn clients_with_long_answers_come_one_at_a_time() {
         let waker = Poll::new().and_then(|poll| Waker::new(poll.registry(), WAKER)).unwrap();
         let reports = Arc::new(Mailbox::new(Arc::new(waker)));
-        let mut front = Worker::new(0, Front::without_core(), Instant::now(), &reports).unwrap();
+        let mut front =
+            Worker::new(0, Front::without_core(), Instant::now(), &reports, &OutputBudget::new(usize::MAX))
+                .unwrap();
         let mut others = Vec::new();
         for conn in [ConnId(1), ConnId(2)] {
             let (own, other) = crate::fixtures::connection();

@@ -3,12 +3,15 @@
 use super::{Exit, HotLoop, STREAMS_PER_TURN, Who};
 use crate::failure::exit_code;
 use crate::fronts::{Arrival, Happened, Moved, Order, Report};
+use crate::output_budget::{CutOff, OutputBudget};
 use crate::streams::{News, READ_BYTES};
 use std::fmt;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, Event, Intake, Permit};
+use zkctl_core::server::{Action, Event, Intake, Permit, Server};
 use zkctl_proto::ids::ConnId;
+use zkctl_proto::limits;
 
 /// How long the main loop is watched before it counts as busy or not.
 const SPAN: Duration = Duration::from_millis(100);
@@ -104,7 +107,21 @@ impl fmt::Display for Load {
     }
 }
 
+/// Applies `zkctl.clientOutputMb` to the server's turns, and returns the budget for what sockets have not taken.
+pub(super) fn limit_output(server: &mut Server, mb: Option<u64>) -> Arc<OutputBudget> {
+    let bytes = mb.map_or(limits::CLIENT_OUTPUT_BYTES, |mb| (mb as usize).saturating_mul(1 << 20));
+    server.limit_output(bytes);
+    OutputBudget::new(bytes)
+}
+
 impl HotLoop {
+    pub(super) fn on_cut_off(&mut self, who: Who, why: CutOff, actions: &mut Vec<Action>) {
+        if let Who::Client(conn) = who {
+            why.log(self.server.session_of(conn));
+        }
+        self.report(Some(News::Ended(who)), actions);
+    }
+
     /// Gives a client that has sent something to a front, if fronts are needed. False if it stays.
     pub(super) fn moves_to_front(&mut self, token: usize, actions: &mut Vec<Action>) -> bool {
         if !self.load.wants_fronts() {
@@ -197,6 +214,7 @@ impl HotLoop {
                     self.hold(*conn).is_all = true;
                 }
                 Happened::Finished => {}
+                Happened::CutOff(why) => why.log(self.server.session_of(*conn)),
                 Happened::Lost => {
                     self.held.remove(conn);
                     self.on_ended(*conn, actions);
@@ -279,13 +297,17 @@ impl HotLoop {
         events: usize,
         tell: bool,
     ) -> Option<News<Who>> {
-        match self.conns.get(&conn).copied()? {
-            Socket::Here(token) => self.streams.send(token, bytes, events, tell),
-            Socket::AtFront(front) => {
-                self.fronts.order(front, conn, Order::Send { bytes, events, tell });
-                None
+        let shared = if bytes.is_empty() { self.server.take_shared_events() } else { None };
+        let (front, order) = match (self.conns.get(&conn).copied()?, shared) {
+            (Socket::Here(token), None) => return self.streams.send(token, bytes, events, tell),
+            (Socket::Here(token), Some(shared)) => return self.streams.send_shared(token, shared, tell),
+            (Socket::AtFront(front), None) => (front, Order::Send { bytes, events, tell }),
+            (Socket::AtFront(front), Some(shared)) => {
+                (front, Order::Share { events: Box::new(shared), tell })
             }
-        }
+        };
+        self.fronts.order(front, conn, order);
+        None
     }
 
     pub(super) fn pass_permit(&mut self, conn: ConnId, permit: Permit) {
