@@ -84,6 +84,9 @@ pub mod auth {
     pub use zkctl_core::auth::*;
     old! {
         pub use may_read as may_hear;
+        pub fn check_cost(acl: crate::wire::acl::AclList<'_>, identities: &[crate::wire::quorum::AuthInfo]) -> usize {
+            (acl.len() * (32 + identities.len())).saturating_sub(1024)
+        }
         pub fn user_of(identity: &crate::wire::quorum::AuthInfo) -> &str {
             AuthRules::default().user_of(identity)
         }

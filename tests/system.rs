@@ -28,6 +28,7 @@ mod processes {
     mod certificate_chains;
     mod certificate_names;
     mod certificate_servers;
+    mod client_log;
     mod client_tls;
     mod clients;
     mod containers;
@@ -48,6 +49,7 @@ mod processes {
     mod reconnect_storm;
     mod sasl;
     mod unauthenticated_peers;
+    mod unsent_output;
 }
 
 mod shell {

@@ -16,8 +16,8 @@ pub const PEER_MESSAGE_BYTES_MIN: usize = 64 << 10;
 pub const IDENTITIES_BYTES_MAX: usize = 64 << 10;
 /// The most entries of a stored ACL. An `auth` entry becomes one entry for each identity of the client.
 pub const ACL_ENTRIES_MAX: usize = 4096;
-/// How much the ACL checks of one read may cost (`auth::check_cost`): about half a second.
-pub const READ_ACL_COST_MAX: usize = 100_000_000;
+/// How much the ACL checks of one request, read or write, may cost, in comparisons of two ids: some tens of milliseconds.
+pub const READ_ACL_COST_MAX: usize = 5_000_000;
 /// Likewise for one batch of reads at a front: a millisecond or two. The core may be waiting for the tree.
 pub const FRONT_ACL_COST_MAX: usize = 250_000;
 /// The largest stored ACL, in bytes.
@@ -71,7 +71,9 @@ pub const CLIENT_OUT_BYTES_MAX: usize = 4 << 20;
 pub const CLIENT_BUFFER_EXPECTED: usize = 64 << 10;
 /// The largest buffer that a link to a peer, or the log, keeps ready for the next turn, in bytes.
 pub const BUFFER_KEPT: usize = 1 << 20;
-/// How many bytes of watch events may wait for a client before its connection is closed: about ten thousand events.
+/// Default of `zkctl.clientOutputMb`: how many bytes of answers and watch events may wait for all clients together.
+pub const CLIENT_OUTPUT_BYTES: usize = 256 << 20;
+/// How many bytes of watch events may wait for a client that has stopped reading before its connection is closed.
 pub const CLIENT_EVENTS_BYTES_MAX: usize = 4 << 20;
 /// The most threads for clients' sockets that zoo.cfg may ask for (`zkctl.fronts`).
 pub const FRONTS_MAX: usize = 64;

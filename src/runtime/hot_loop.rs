@@ -181,6 +181,7 @@ pub(super) struct Parts {
     pub(super) looks: Receiver<Look>,
     /// Number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub(super) fronts: Option<usize>,
+    pub(super) client_output_mb: Option<u64>,
 }
 
 impl HotLoop {
@@ -189,7 +190,8 @@ impl HotLoop {
         let load = Load::new(parts.fronts);
         tracing::info!("{load}");
         let fronts = (0..load.threads()).map(|_| parts.server.add_front()).collect();
-        let fronts = Fronts::start(fronts, parts.began, &parts.waker)?;
+        let budget = clients::limit_output(&mut parts.server, parts.client_output_mb);
+        let fronts = Fronts::start(fronts, parts.began, &parts.waker, &budget)?;
         let mut hot_loop = HotLoop {
             waker: parts.waker,
             server: parts.server,
@@ -199,7 +201,7 @@ impl HotLoop {
             connecting: BTreeSet::new(),
             quorum_addresses: Vec::new(),
             learner_port: None,
-            streams: Streams::new(parts.poll),
+            streams: Streams::new(parts.poll, budget),
             conns: HashMap::default(),
             links: HashMap::new(),
             fronts,
@@ -535,6 +537,7 @@ impl HotLoop {
     fn report(&mut self, news: Option<News<Who>>, actions: &mut Vec<Action>) {
         let event = match news {
             None => return,
+            Some(News::CutOff(who, why)) => return self.on_cut_off(who, why, actions),
             Some(News::Drained(who)) => match who {
                 Who::Peer(link) => Event::PeerDrained(link),
                 Who::Client(conn) => Event::ClientDrained(conn),

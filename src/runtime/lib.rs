@@ -25,6 +25,8 @@ mod logging;
 mod mailbox;
 mod member_files;
 mod oracle;
+mod outbox;
+mod output_budget;
 mod peer_names;
 mod ports;
 mod preflight;

@@ -104,6 +104,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
             encryption,
             looks,
             fronts: config.zkctl.fronts.map(|fronts| fronts as usize),
+            client_output_mb: config.zkctl.client_output_mb,
         })
     };
     let warning_after = Duration::from_millis(config.fsync_warning_ms);

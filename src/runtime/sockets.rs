@@ -1,8 +1,9 @@
 //! A non-blocking TCP connection, encrypted or not, with the bytes that are not sent yet.
 
+use super::outbox::{Outbox, Wrote};
 use super::tls::{Received, Session};
 use mio::net::TcpStream;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::Shutdown;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use zkctl_proto::limits;
@@ -38,27 +39,13 @@ impl Drop for Counted {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wrote {
-    /// The operating system has taken all bytes.
-    All,
-    /// The socket takes no more bytes now. The rest is sent when it is writable again.
-    Waits,
-    Broken,
-}
-
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) tcp: TcpStream,
     tls: Option<Session>,
-    /// As it goes over the wire.
-    unsent: Vec<u8>,
-    /// Number of bytes at the beginning of `unsent` that are sent already.
-    sent: usize,
+    pub(super) outbox: Outbox,
     /// No byte was sent or received yet.
     pub(super) unused: bool,
-    /// Upper limit of how many unsent bytes belong to watch events.
-    pub(super) events: usize,
     /// The server has closed this connection. It ends when all bytes are sent and the peer has closed it as well.
     pub(super) closing: bool,
     /// The peer has closed its side. No further event reports this, so the socket must be read to its end.
@@ -76,7 +63,7 @@ pub(super) struct Stream {
     /// Its last answer was a long one.
     pub(super) asks_for_much: bool,
     /// The socket takes no bytes. Do not write until it is reported as writable.
-    blocked: bool,
+    pub(super) blocked: bool,
     _counted: Counted,
 }
 
@@ -85,10 +72,8 @@ impl Stream {
         Stream {
             tcp,
             tls,
-            unsent: Vec::new(),
-            sent: 0,
+            outbox: Outbox::default(),
             unused: true,
-            events: 0,
             closing: false,
             ended: false,
             held: false,
@@ -103,12 +88,13 @@ impl Stream {
     }
 
     pub(super) fn backlog(&self) -> usize {
-        self.unsent.len() - self.sent
+        self.outbox.len()
     }
 
-    /// Whether the peer has so much to read that nothing more is read from it.
+    /// Whether the peer has so many answers to read that nothing more is read from it. Watch events do not count: the
+    /// pings of a client that takes long for them must keep its session alive.
     pub(super) fn has_too_much_unread(&self) -> bool {
-        self.backlog() > limits::CLIENT_OUT_BYTES_MAX
+        self.backlog() - self.outbox.events() > limits::CLIENT_OUT_BYTES_MAX
     }
 
     /// Whether nothing is under way on it, so that another thread can take it over.
@@ -116,64 +102,30 @@ impl Stream {
         self.backlog() == 0 && !self.closing && !self.tell && !self.held
     }
 
-    /// Adds `bytes` to those that are still unsent. False if the connection is broken.
-    pub(super) fn add(&mut self, bytes: Vec<u8>) -> bool {
+    /// Adds `bytes`, of which `events` belong to watch events, to those that are unsent. False if the connection is broken.
+    pub(super) fn add(&mut self, bytes: Vec<u8>, events: usize) -> bool {
         self.unused = false;
-        // Sent bytes are removed only when they are the larger part, or each message to a slow peer would move megabytes.
-        if self.sent > self.unsent.len() / 2 {
-            self.unsent.drain(..self.sent);
-            self.sent = 0;
-        }
-        match &mut self.tls {
-            Some(tls) => {
-                if tls.encrypt(&bytes, &mut self.unsent).is_err() {
-                    return false;
-                }
-            }
-            None if self.unsent.is_empty() => self.unsent = bytes,
-            None => self.unsent.extend_from_slice(&bytes),
-        }
-        true
+        self.outbox.add(bytes, events, self.tls.as_mut())
     }
 
     /// Tells the peer that nothing follows.
     pub(super) fn end(&mut self) {
         if let Some(tls) = &mut self.tls
-            && tls.end(&mut self.unsent).is_ok()
+            && tls.end(&mut self.outbox.wire).is_ok()
         {
-            self.go_on();
+            self.write(usize::MAX);
         }
         let _ = self.tcp.shutdown(Shutdown::Write);
     }
 
-    /// Writes unsent bytes unless the socket is known to take none.
-    pub(super) fn go_on(&mut self) -> Wrote {
-        if self.blocked { Wrote::Waits } else { self.push() }
-    }
-
-    pub(super) fn on_writable(&mut self) -> Wrote {
-        self.blocked = false;
-        self.push()
-    }
-
-    /// Writes as many unsent bytes as the socket takes.
-    fn push(&mut self) -> Wrote {
-        while self.sent < self.unsent.len() {
-            match self.tcp.write(&self.unsent[self.sent..]) {
-                Ok(0) => return Wrote::Broken,
-                Ok(n) => self.sent += n,
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-                    self.blocked = true;
-                    return Wrote::Waits;
-                }
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(_) => return Wrote::Broken,
-            }
+    /// As `Outbox::write`, unless the socket is known to take nothing.
+    pub(super) fn write(&mut self, enough: usize) -> (Wrote, usize) {
+        if self.blocked {
+            return (Wrote::Waits, 0);
         }
-        // An idle connection keeps no buffer.
-        self.unsent = Vec::new();
-        self.sent = 0;
-        Wrote::All
+        let (wrote, work) = self.outbox.write(&mut self.tcp, self.tls.as_mut(), enough);
+        self.blocked = wrote == Wrote::Waits;
+        (wrote, work)
     }
 
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> Received {
@@ -181,9 +133,9 @@ impl Stream {
             let got = tls.read(&mut self.tcp, buffer);
             self.unused &= matches!(got, Received::Nothing | Received::End);
             // TLS may have output of its own. If bytes are waiting already, it leaves with them.
-            let waits = !self.unsent.is_empty();
-            let is_broken = tls.take_output(&mut self.unsent).is_err();
-            if is_broken || !waits && self.go_on() == Wrote::Broken {
+            let waits = self.outbox.len() > 0;
+            let is_broken = tls.take_output(&mut self.outbox.wire).is_err();
+            if is_broken || !waits && self.write(usize::MAX).0 == Wrote::Broken {
                 return Received::End;
             }
             return got;

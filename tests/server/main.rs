@@ -11,6 +11,8 @@ mod client;
 mod scripted_leader;
 
 mod certificates;
+mod client_log;
+mod costly_requests;
 mod digests;
 mod far_behind;
 mod formats;

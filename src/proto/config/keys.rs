@@ -131,6 +131,7 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
         "zkctl.disk.hardMb" => z.disk_hard_mb = s.number(0..=MB_MAX, FREE_MB),
         "zkctl.slowOperationMs" => z.slow_operation_ms = s.number(0..=i64::MAX, "milliseconds"),
         "zkctl.leader.silenceMs" => z.leader_silence_ms = s.number(1..=i64::MAX, SILENCE_MS),
+        "zkctl.clientOutputMb" => z.client_output_mb = s.number(1..=MB_MAX, "megabytes, at least 1"),
         "zkctl.fronts" => {
             let most = limits::FRONTS_MAX;
             let expected = format!("a number from 0 to {most}, or remove the line for the automatic choice");

@@ -83,6 +83,8 @@ pub struct ZkctlSettings {
     /// `zkctl.slowOperationMs`: a write that takes longer is logged, with where its time went. `None`: as
     /// `fsync.warningthresholdms`.
     pub slow_operation_ms: Option<u64>,
+    /// `zkctl.clientOutputMb`: memory for the unsent answers and watch events of all clients together. `None`: 256.
+    pub client_output_mb: Option<u64>,
     /// `zkctl.fronts`: number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub fronts: Option<u64>,
     /// `zkctl.leader.silenceMs`: how long a leader may say nothing, or wait for its disk, before the others elect another one. `None`:

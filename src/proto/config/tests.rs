@@ -135,6 +135,7 @@ fn a_wrong_number_of_fronts_is_told_how_to_get_the_automatic_choice() {
     let expected = "zoo.cfg:10: zkctl.fronts: `auto` is not valid; write a number from 0 to 64, or remove the line for the \
                     automatic choice";
     assert_eq!(bad(&format!("{ARTICLE}zkctl.fronts=auto\n"), "1"), [expected]);
+    assert!(bad(&format!("{ARTICLE}zkctl.clientOutputMb=0\n"), "1")[0].contains("megabytes, at least 1"));
 }
 
 #[test]

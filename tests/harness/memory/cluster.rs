@@ -68,6 +68,8 @@ pub struct MemoryCluster {
     pub not_reading: BTreeSet<(i64, u64)>,
     /// What the servers have logged.
     pub log: Vec<String>,
+    /// How often a client was sent shared events.
+    pub shared_sends: usize,
 }
 
 impl MemoryCluster {
@@ -88,6 +90,7 @@ impl MemoryCluster {
             held: VecDeque::new(),
             not_reading: BTreeSet::new(),
             log: Vec::new(),
+            shared_sends: 0,
         }
     }
 
@@ -217,7 +220,14 @@ impl MemoryCluster {
     fn carry_out(&mut self, sid: i64, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::ClientSend { conn, bytes, tell, .. } => {
+                Action::ClientSend { conn, mut bytes, tell, .. } => {
+                    if bytes.is_empty() {
+                        let mut events = self.servers.get_mut(&sid).unwrap().0.take_shared_events().unwrap();
+                        while !events.is_done() {
+                            events.write(&mut bytes, 64 << 10);
+                        }
+                        self.shared_sends += 1;
+                    }
                     self.clients.entry((sid, conn.0)).or_default().bytes.extend(bytes);
                     if tell && !self.not_reading.contains(&(sid, conn.0)) {
                         self.due.push_back((sid, Pending::ClientDrained(conn)));

@@ -12,7 +12,7 @@ use crate::storage::{
     Batch, BatchDone, DiskSpaceMarks, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent,
 };
 use crate::tree::shared::Shared;
-use crate::tree::{CursorId, DigestCheck, Outcome, Tree, Trigger};
+use crate::tree::{CursorId, DigestCheck, Events, Outcome, Tree};
 use crate::zab::{DiskSpace, Ticket, Zab};
 use std::collections::VecDeque;
 use zkctl_proto::config::MemberList;
@@ -98,8 +98,8 @@ impl Database {
     }
 
     /// Applies a committed txn. `events` gets each change that can trigger watches.
-    pub(crate) fn apply(&mut self, record: &TxnRecord<'_>, events: &mut dyn FnMut(Trigger<'_>)) -> Outcome {
-        let outcome = self.tree.change().apply(&record.header, &record.txn, record.digest, events);
+    pub(crate) fn apply(&mut self, record: &TxnRecord<'_>, events: Events<'_>) -> Outcome {
+        let outcome = self.tree.change().apply_with_acls(&record.header, &record.txn, record.digest, events);
         self.sessions.apply(&record.header, &record.txn);
         self.is_tree_exact |= outcome.digest == DigestCheck::Match;
         let zxid = record.header.zxid;
