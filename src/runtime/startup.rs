@@ -155,12 +155,21 @@ pub(super) fn recover(config: &ServerConfig, dirs: &Directories) -> Result<(Reco
 /// The properties that the command `envi` reports.
 fn environment() -> Vec<(String, String)> {
     let var = |name: &str| std::env::var(name).unwrap_or_default();
+    // Apache ZooKeeper's value for a property that the JVM lacks. Monitoring scripts look for these keys.
+    let unknown = || "<NA>".to_owned();
     let uname = rustix::system::uname();
     let text = |s: &std::ffi::CStr| s.to_string_lossy().into_owned();
     let cwd = std::env::current_dir().map(|d| d.display().to_string()).unwrap_or_default();
     [
         ("zookeeper.version", version_line()),
         ("host.name", text(uname.nodename())),
+        ("java.version", unknown()),
+        ("java.vendor", unknown()),
+        ("java.home", unknown()),
+        ("java.class.path", unknown()),
+        ("java.library.path", unknown()),
+        ("java.io.tmpdir", unknown()),
+        ("java.compiler", unknown()),
         ("os.name", text(uname.sysname())),
         ("os.arch", text(uname.machine())),
         ("os.version", text(uname.release())),

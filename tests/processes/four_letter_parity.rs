@@ -150,9 +150,8 @@ fn compare(ours: &Server, theirs: &Server, what: &str) {
     }
     assert_eq!(keys(&ask(ours, "conf"), '='), keys(&ask(theirs, "conf"), '='), "conf of {what}");
     let [ours_envi, theirs_envi] = [ours, theirs].map(|server| keys(&ask(server, "envi"), '='));
-    // What is Java's is not here.
-    let without_java: Vec<_> = theirs_envi.into_iter().filter(|key| !key.starts_with("java.")).collect();
-    assert_eq!(ours_envi, without_java, "envi of {what}");
+    assert_eq!(ours_envi, theirs_envi, "envi of {what}");
+    assert!(ask(ours, "envi").contains("\njava.version=<NA>\n"), "envi of {what}");
 }
 
 fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {

@@ -118,7 +118,8 @@ fn srvr(place: &HostPort, keys: Option<&Keys>) -> io::Result<ServerReport> {
         Some(keys) => ask(StreamOwned::new(keys.dial(&place.host)?, stream)),
         None => ask(stream),
     };
-    ServerReport::parse(&text.map_err(zkctl_security::explain_io)?).map_err(|_| io::Error::other("it does not serve"))
+    ServerReport::parse(&text.map_err(zkctl_security::explain_io)?)
+        .map_err(|_| io::Error::other("it does not serve"))
 }
 
 fn ask(mut stream: impl Read + Write) -> io::Result<String> {
