@@ -60,10 +60,13 @@ pub(crate) async fn of_jaas(
     config: &ServerConfig,
     has_only_own_jars: bool,
 ) -> Result<Option<Issue>, String> {
-    let Some(file) = &config.logins.jaas_file else { return Ok(None) };
+    // Only the server can fill in the properties of a path.
+    let Some(file) = config.logins.jaas_file.as_ref().filter(|file| !file.contains("${")) else {
+        return Ok(None);
+    };
     let checked = files.read(file).await?.and_then(|bytes| match engine.profile().runs_on_jvm {
-        true => for_java(file, bytes, config, has_only_own_jars),
-        false => for_zkctl(file, &text_of(bytes), config),
+        true => for_java(file, &bytes, config, has_only_own_jars),
+        false => for_zkctl(file, &bytes, config),
     });
     let title = engine.profile().title;
     Ok(checked.err().map(|why| (format!("{title} could not use its JAAS file: {why}"), String::new())))
@@ -72,17 +75,35 @@ pub(crate) async fn of_jaas(
 /// The sections of the JAAS file that a server reads, each with whether it must exist.
 fn sections(config: &ServerConfig) -> Vec<(&str, bool)> {
     let (logins, peers) = (&config.logins, &config.logins.peers);
-    let is_required = logins.jaas_section.is_some() || logins.schemes.iter().any(|scheme| scheme == "sasl");
+    let is_required = logins.enforced && logins.schemes.iter().any(|scheme| scheme == "sasl");
     let mut out = vec![(logins.jaas_section.as_deref().unwrap_or("Server"), is_required)];
     if peers.enabled {
         out.push((peers.users_section.as_deref().unwrap_or("QuorumServer"), true));
-        out.push((peers.own_section.as_deref().unwrap_or("QuorumLearner"), peers.logs_in));
+        out.push((peers.own_section.as_deref().unwrap_or("QuorumLearner"), true));
     }
     out
 }
 
-fn for_zkctl(file: &str, text: &str, config: &ServerConfig) -> Result<(), String> {
-    let jaas = Jaas::parse(file, text).map_err(|problem| problem.to_string())?;
+/// Parses the file as zkctl's server does. The properties that it takes from its host get a placeholder.
+fn parse(file: &str, bytes: &[u8], config: &ServerConfig) -> Result<Jaas, String> {
+    let of_host = [
+        "user.name",
+        "user.home",
+        "user.dir",
+        "java.io.tmpdir",
+        "file.separator",
+        "path.separator",
+        "os.name",
+    ];
+    let property = |name: &str| {
+        let set = config.properties.get(name.strip_prefix("zookeeper.").unwrap_or(name)).cloned();
+        set.or_else(|| of_host.contains(&name).then(|| name.to_owned()))
+    };
+    Jaas::read(file, bytes, &sections(config), &property).map_err(|problem| problem.to_string())
+}
+
+fn for_zkctl(file: &str, bytes: &[u8], config: &ServerConfig) -> Result<(), String> {
+    let jaas = parse(file, bytes, config)?;
     for (name, is_required) in sections(config) {
         if jaas.section(name).map_err(|problem| problem.to_string())?.is_none() && is_required {
             return Err(format!("{file} has no section {name}; add it"));
@@ -92,17 +113,17 @@ fn for_zkctl(file: &str, text: &str, config: &ServerConfig) -> Result<(), String
 }
 
 /// Finds what zkctl's server reads and Java does not.
-fn for_java(
-    file: &str,
-    bytes: Vec<u8>,
-    config: &ServerConfig,
-    has_only_own_jars: bool,
-) -> Result<(), String> {
-    let marks: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-    if marks.iter().any(|mark| bytes.starts_with(mark)) {
+fn for_java(file: &str, bytes: &[u8], config: &ServerConfig, has_only_own_jars: bool) -> Result<(), String> {
+    let jaas = parse(file, bytes, config)?;
+    if let Some(warning) =
+        jaas.warnings().iter().find(|warning| warning.reason.contains("Apache ZooKeeper cannot use it"))
+    {
+        return Err(warning.to_string());
+    }
+    if bytes.starts_with("\u{feff}".as_bytes()) {
         return Err(format!("{file} begins with a byte order mark; save it as UTF-8 without one"));
     }
-    let text = text_of(bytes);
+    let text = String::from_utf8_lossy(bytes);
     let needs_kafka = |(name, _): &(&str, bool)| {
         let mut entries = text.split('}').filter_map(|entry| entry.split_once('{'));
         entries.any(|(head, body)| {
@@ -131,21 +152,22 @@ mod tests {
         let config = |more: &str| configuration(Some(&format!("dataDir=/d\nclientPort=1\n{more}"))).unwrap();
         let file =
             |section: &str, module: &str| format!("{section} {{ {module} required user_bob=\"tulip\"; }};\n");
+        let required = "sasl.serverconfig=Zk\nsessionRequireClientSASLAuth=true\njava.security.auth.login.config=f\n\
+            authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
         let good = file("Server", "org.apache.zookeeper.server.auth.DigestLoginModule");
         let kafka = |section| file(section, "org.apache.kafka.common.security.plain.PlainLoginModule");
-        assert_eq!(for_zkctl("f", &good, &config("")), Ok(()));
-        assert!(
-            for_zkctl("f", &good, &config("sasl.serverconfig=Zk")).unwrap_err().contains("no section Zk")
-        );
+        assert_eq!(for_zkctl("f", good.as_bytes(), &config("")), Ok(()));
+        assert!(for_zkctl("f", good.as_bytes(), &config(required)).unwrap_err().contains("no section Zk"));
         let kerberos = file("Server", "com.sun.security.auth.module.Krb5LoginModule");
-        assert!(for_zkctl("f", &kerberos, &config("")).unwrap_err().contains("Kerberos"));
+        assert!(for_zkctl("f", kerberos.as_bytes(), &config("")).unwrap_err().contains("Kerberos"));
         for (text, is_archive, expected) in [
             (kafka("KafkaServer") + &good, true, None),
             (kafka("Server"), false, None),
+            (good.replace('"', "\u{201d}"), false, Some("cannot use it")),
             (kafka("Server"), true, Some("a class of Kafka")),
             (format!("\u{feff}{good}"), false, Some("byte order mark")),
         ] {
-            let found = for_java("f", text.clone().into_bytes(), &config(""), is_archive).err();
+            let found = for_java("f", text.as_bytes(), &config(""), is_archive).err();
             assert_eq!(found.is_some(), expected.is_some(), "{text}: {found:?}");
             assert!(found.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
         }
