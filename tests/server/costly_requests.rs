@@ -244,6 +244,24 @@ fn a_short_read_overtakes_the_long_multi_reads_of_other_clients() {
 }
 
 #[test]
+fn large_sessions_expire_one_in_a_turn() {
+    let mut stage = MemoryCluster::standalone_made(sharing);
+    for conn in 1..=3 {
+        connect(&mut stage, 1, conn);
+        ask(&mut stage, conn, &create_with("/e", AclList::OPEN, 3).repeat(5000));
+    }
+    stage.pass(7999);
+    let mut left = vec![stage.server(1).tree().ephemeral_count()];
+    for _ in 0..1000 {
+        stage.suspend(1);
+        stage.give(1, Event::Tick);
+        left.push(stage.server(1).tree().ephemeral_count());
+    }
+    left.dedup();
+    assert_eq!(left, [15_000, 10_000, 5000, 0]);
+}
+
+#[test]
 fn the_watches_of_a_closed_connection_are_removed_in_several_turns() {
     let mut stage = with_identities(0);
     ask(&mut stage, 1, &(0..50_000).flat_map(|n| exists(2, &format!("/{n}"), true)).collect::<Vec<_>>());

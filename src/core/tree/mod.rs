@@ -138,6 +138,10 @@ impl Tree {
         self.owners.values().map(BTreeSet::len).sum()
     }
 
+    pub(crate) fn ephemeral_count_of(&self, session: SessionId) -> usize {
+        self.owners.get(&session).map_or(0, BTreeSet::len)
+    }
+
     pub fn owner_count(&self) -> usize {
         self.owners.len()
     }

@@ -309,6 +309,9 @@ impl Connections {
         }
         client.upgrade_session_for(ctx, writes, op, body);
         let (session, cxid) = (client.session, client.cxid_of(xid));
+        if op == OpCode::CloseSession {
+            self.budget.add_close(ctx.db.tree().ephemeral_count_of(session));
+        }
         if !ctx.replica.leads() {
             let body = Bytes::copy_from_slice(body);
             client.keep_body(xid, body.clone());

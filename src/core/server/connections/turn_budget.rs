@@ -14,6 +14,8 @@ use zkctl_proto::ids::ConnId;
 const REQUEST: usize = 1 << 10;
 /// Likewise, the cost of a znode that is visited for an answer and is not in it.
 const ZNODE: usize = 64;
+/// Closing a session with up to so many ephemerals is an ordinary request. Each further one costs as much as a request.
+const FEW_EPHEMERALS: usize = 64;
 /// The watches of closed connections are removed from so many paths in one turn.
 const UNWATCHED_PATHS: usize = 20_000;
 
@@ -67,6 +69,10 @@ impl TurnBudget {
     /// Adds the work for a client's identities, of so many bytes: requests search, encode and forward them.
     pub(super) fn add_identities(&mut self, bytes: usize) {
         self.done += bytes.saturating_sub(REQUEST);
+    }
+
+    pub(super) fn add_close(&mut self, ephemerals: usize) {
+        self.done += ephemerals.saturating_sub(FEW_EPHEMERALS) * REQUEST;
     }
 
     pub(super) fn add_acl_cost(&mut self, comparisons: usize) {

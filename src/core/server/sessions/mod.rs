@@ -14,6 +14,7 @@ use crate::server::metrics::{Metrics, Sample, Stats};
 use crate::server::replica::Replica;
 use crate::session::password::SessionIds;
 use crate::session::{SessionTable, SessionTracker, Touches};
+use crate::tree::Tree;
 use crate::zab::Service;
 use log::ClientLog;
 use pending_closes::PendingClose;
@@ -27,7 +28,9 @@ use zkctl_proto::wire::txn::{Txn, TxnRecord};
 
 /// Expired global sessions that are closed in one tick, so that many at once do not block the server (ZOOKEEPER-1049).
 const EXPIRIES_PER_TURN: usize = 200;
-/// Likewise for local sessions, which need no txn.
+/// No further session expires in a tick when those before it have so many ephemerals.
+const EPHEMERALS_PER_TURN: usize = 5000;
+/// Like `EXPIRIES_PER_TURN` for local sessions, which need no txn.
 const LOCAL_EXPIRIES_PER_TURN: usize = 1000;
 
 pub(crate) struct Sessions {
@@ -211,13 +214,21 @@ impl Sessions {
     pub(crate) fn expire_global(
         &mut self,
         now: Now,
+        tree: &Tree,
         replica: &Replica,
         metrics: &mut Metrics,
         out: &mut Vec<Action>,
     ) -> Vec<SessionId> {
         let may_expire = replica.may_expire_sessions() && !self.is_expiry_postponed(now);
         let Some(global) = self.global.as_mut().filter(|_| may_expire) else { return Vec::new() };
-        let expired = global.expired(now.mono, EXPIRIES_PER_TURN);
+        let (mut expired, mut ephemerals) = (Vec::new(), 0);
+        while expired.len() < EXPIRIES_PER_TURN
+            && ephemerals < EPHEMERALS_PER_TURN
+            && let Some(session) = global.expired(now.mono, 1).pop()
+        {
+            ephemerals += tree.ephemeral_count_of(session);
+            expired.push(session);
+        }
         report_expired(now, &expired, global, &mut self.log, metrics, out);
         expired
     }

@@ -299,7 +299,7 @@ impl WritePath {
     }
 
     pub(crate) fn expire_sessions(&mut self, ctx: &mut Ctx<'_>) {
-        for session in ctx.sessions.expire_global(ctx.now, ctx.replica, ctx.metrics, ctx.out) {
+        for session in ctx.sessions.expire_global(ctx.now, ctx.db.tree(), ctx.replica, ctx.metrics, ctx.out) {
             self.submit(ctx, (session, 0, OpCode::CloseSession), Bytes::new(), Bytes::new());
         }
     }
