@@ -112,7 +112,7 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
             return Err(refuse(&problem));
         }
         // Otherwise the file may be there for other programs, or for servers only.
-        if logins.jaas_section.is_some() {
+        if logins.jaas_section.is_some() || (logins.sasl_acls && !logins.peers.enabled) {
             logging::warn(&problem.to_string());
         }
         return Ok(None);

@@ -116,8 +116,7 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
         return;
     }
     let bare = s.key.strip_prefix("zookeeper.").unwrap_or(s.key);
-    let fix = nearest(bare, KNOWN.iter().copied()).map(|known| format!("did you mean {known}?"));
-    s.warn("unknown key, ignored", fix);
+    s.warn_of_unknown("unknown key, ignored", bare, KNOWN);
 }
 
 /// Applies keys that only zkctl has. Returns whether this is one of them.
@@ -348,6 +347,8 @@ const DECIMAL: [&str; 2] = ["preAllocSize", "cnxTimeout"];
 const PORT: &str = "a port between 1 and 65535";
 const FREE_MB: &str = "free MB, 0 for never";
 const SILENCE_MS: &str = "a number of milliseconds above 0, or remove the line to turn it off";
+/// Number of warnings after which no more similar words are searched for, since that is slow.
+const SUGGESTIONS_MAX: usize = 100;
 const MB_MAX: i64 = 1 << 30;
 
 impl Setting<'_> {
@@ -363,6 +364,12 @@ impl Setting<'_> {
     pub(super) fn warn(&mut self, reason: &str, fix: Option<String>) {
         let problem = self.problem(reason, fix);
         self.warnings.push(problem);
+    }
+
+    /// Warns of a `word` that is not among the `known` ones, and suggests the nearest.
+    fn warn_of_unknown(&mut self, reason: &str, word: &str, known: &[&str]) {
+        let near = (self.warnings.len() < SUGGESTIONS_MAX).then(|| nearest(word, known.iter().copied()));
+        self.warn(reason, near.flatten().map(|near| format!("did you mean {near}?")));
     }
 
     /// Reports a value that cannot be used: an error, or a warning if Apache ZooKeeper ignores such values too.
@@ -514,11 +521,7 @@ impl Setting<'_> {
         let (all, words): (Vec<&str>, Vec<&str>) = words.partition(|w| *w == "*");
         for word in &words {
             if !FOUR_LETTER_WORDS.contains(word) {
-                let fix = nearest(word, FOUR_LETTER_WORDS.iter().copied());
-                self.warn(
-                    &format!("`{word}` is no four-letter word"),
-                    fix.map(|known| format!("did you mean {known}?")),
-                );
+                self.warn_of_unknown(&format!("`{word}` is no four-letter word"), word, FOUR_LETTER_WORDS);
             }
         }
         Whitelist { all: !all.is_empty(), words: words.into_iter().map(str::to_owned).collect() }

@@ -898,7 +898,9 @@ impl Draft {
             }
             for (host, port, what) in ports {
                 let this = format!("the {what} of {key}");
-                if let Some(other) = taken.insert((host.clone(), port), this.clone()) {
+                if let Some(other) = taken.insert((host.clone(), port), this.clone())
+                    && clashes.len() < CLASHES_MAX
+                {
                     clashes.push((key.clone(), format!("port {port} of {host} is both {other} and {this}")));
                 }
             }
@@ -910,6 +912,9 @@ impl Draft {
         }
     }
 }
+
+/// Most port clashes that are reported.
+const CLASHES_MAX: usize = 100;
 
 /// The settings that SASL authentication of clients needs.
 const SASL_FIX: &str = "set authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider, and \

@@ -187,13 +187,21 @@ fn colon_parts(text: &str) -> Result<Vec<&str>, Refused> {
     let Some((host, rest)) = inner.split_once(']') else {
         return refused(format!("`{text}` opens `[` and never closes it"), "write [address]:port");
     };
-    let mut out = vec![host];
+    let mut out = vec![host.trim_ascii()];
     if let Some(rest) = rest.strip_prefix(':') {
         out.extend(rest.split(':').map(str::trim_ascii));
     } else if !rest.is_empty() {
         return refused(format!("`{rest}` follows `]` without a colon"), "write [address]:port");
     }
     Ok(out)
+}
+
+/// Refuses characters with which the line would be read differently after it is written.
+fn host_name(text: &str) -> Result<String, Refused> {
+    if text.contains(|c: char| c.is_ascii_control() || "[]\\".contains(c)) {
+        return refused("a host name has a control character, a backslash or a stray bracket", FORM);
+    }
+    Ok(text.into())
 }
 
 fn port(text: &str, what: &str) -> Result<u16, Refused> {
@@ -235,7 +243,7 @@ fn peer_address(text: &str) -> Result<(PeerAddress, Option<Role>), Refused> {
             return refused(format!("`{word}` is no role"), "a role is `participant` or `observer`");
         }
     };
-    Ok((PeerAddress { host: host.into(), quorum_port, election_port }, role))
+    Ok((PeerAddress { host: host_name(host)?, quorum_port, election_port }, role))
 }
 
 /// Parses `clientPort` or `address:clientPort`. `None` if the text is empty.
@@ -250,5 +258,5 @@ fn listener(text: &str) -> Result<Option<HostPort>, Refused> {
         [host, number] => (host, number),
         _ => return refused(format!("`{text}` is not [address:]clientPort"), FORM),
     };
-    Ok(Some(HostPort { host: host.into(), port: port(number, "client")? }))
+    Ok(Some(HostPort { host: host_name(host)?, port: port(number, "client")? }))
 }

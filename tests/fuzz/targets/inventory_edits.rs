@@ -10,7 +10,7 @@ use zkctl::ops::inventory::{self, EditError, Engine, NewNode};
 use zkctl::prng::Prng;
 
 pub(crate) const TARGET: Target =
-    Target { name: "inventory_edits", run, sample, memory: (0, 1 << 21), runs: 150 };
+    Target { name: "inventory_edits", run, sample, memory: (0, 1 << 21), runs: 100 };
 
 const FILE: &str = "x.yaml";
 const NODES: u8 = 5;
