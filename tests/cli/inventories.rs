@@ -69,6 +69,19 @@ fn a_directory_named_tilde_is_left_only_when_it_is_moved() {
 }
 
 #[test]
+fn switches_without_effect_are_warned_of_and_stay() {
+    let project = Project::empty("switches");
+    project.write("inv.yaml", &inventory(&project, "config: { leaderServes: false, forceSync: false }"));
+    for line in ["lint inv.yaml", "render inv.yaml", "deploy inv.yaml --dry-run"] {
+        let said = project.expect(line, 0);
+        for key in ["leaderServes", "forceSync"] {
+            assert!(said.contains(&format!("{key}: `false` has no effect: only `no` counts")), "{said}");
+            assert!(line.starts_with("lint") || said.contains(&format!("{key}=false")), "{said}");
+        }
+    }
+}
+
+#[test]
 fn init_takes_hosts_as_ssh_does() {
     let project = Project::empty("init-hosts");
     project.expect(

@@ -31,7 +31,7 @@ impl Destination {
         };
         let port = port.map(|port| port.parse().ok().filter(|port| *port > 0).ok_or(())).transpose().ok()?;
         let destination = Destination { user: user.map(str::to_owned), host: host.to_owned(), port };
-        (is_host(host) && user.is_none_or(is_user)).then_some(destination)
+        (is_host(host) && user.is_none_or(|user| is_user(user) && !user.contains(':'))).then_some(destination)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Parses YAML into the typed ensemble and fills in defaults. All problems are reported at once, each with its position.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::check;
@@ -20,7 +20,7 @@ use super::spans::{self, line_and_column};
 use super::syntax::{Cause, explain};
 use super::tls;
 use super::walk::{At, Document, Findings};
-use super::yaml::{self, Fault};
+use super::yaml::{self, Fault, Value};
 use crate::engine::Engine;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
@@ -133,6 +133,7 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Ensemble>) {
     });
     let cause = match value {
         Ok(Ok(value)) => {
+            report_anchors(&document);
             let top = At { document: &document, value: &value, path: Vec::new() };
             let ensemble = read(&top, base).inspect(|ensemble| check::check(&top, ensemble));
             return (document, ensemble);
@@ -147,6 +148,16 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Ensemble>) {
     (document, None)
 }
 
+/// Warns of anchors that are defined again: serde_yaml then lets their aliases stand for the next new anchor's value.
+fn report_anchors(document: &Document<'_>) {
+    let (mut anchors, mut seen) = (Vec::new(), BTreeSet::new());
+    document.tree.iter().for_each(|tree| tree.anchors(document.text, &mut anchors));
+    for span in anchors.into_iter().filter(|span| !seen.insert(&document.text[span.clone()])) {
+        let message = "this anchor is defined twice, so its aliases may get another value";
+        document.warnings.add(Some(span), message.into(), Some("give each anchor its own name".into()));
+    }
+}
+
 /// Returns whether any were found.
 fn report_duplicates(document: &Document<'_>) -> bool {
     for found in document.tree.iter().flat_map(spans::Tree::duplicates).take(PROBLEMS_MAX + 1) {
@@ -158,6 +169,10 @@ fn report_duplicates(document: &Document<'_>) -> bool {
 }
 
 fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
+    if matches!(top.value, Value::Null(_)) {
+        top.problem("this inventory is empty", Some("`zkctl init` writes one".into()));
+        return None;
+    }
     if !top.expect_keys(TOP) {
         return None;
     }

@@ -54,7 +54,12 @@ impl Snippet {
     fn of(text: &str, span: Range<usize>) -> Snippet {
         let start = line_start(text, span.start);
         let whole = text[start..].lines().next().unwrap_or("");
-        let secret = secret_in(whole);
+        // A secret may stand on the line below its key.
+        let above = text[..start].trim_end();
+        let above = &above[line_start(above, above.len())..];
+        let is_below =
+            secret_in(above).is_some_and(|at| above[at..].trim_matches([' ', '|', '>', '-']).is_empty());
+        let secret = if is_below { Some(0) } else { secret_in(whole) };
         let line = secret.map_or_else(|| whole.to_owned(), |at| format!("{} (hidden)", &whole[..at]));
         let (at, width) = match (secret, span.start - start) {
             (Some(secret), at) if at >= secret => (secret + 1, "(hidden)".len()),

@@ -101,9 +101,9 @@ fn verdict(key: &str, value: &str) -> Verdict {
         Ok((_, warnings)) => (Vec::new(), warnings),
         Err(refused) => (refused.errors, refused.warnings),
     };
-    let quoted = format!("`{value}` is not");
+    let quoted = format!("`{value}` ");
     let is_about =
-        |problem: &Problem| problem.key.as_deref() == Some(key) && problem.reason.contains(&quoted);
+        |problem: &Problem| problem.key.as_deref() == Some(key) && problem.reason.starts_with(&quoted);
     if errors.iter().any(is_about) {
         Verdict::Refused
     } else if warnings.iter().any(is_about) {

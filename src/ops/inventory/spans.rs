@@ -73,6 +73,21 @@ impl Tree {
         }
     }
 
+    /// Adds the position of each `&anchor`, at any depth.
+    pub(super) fn anchors(&self, text: &str, into: &mut Vec<Range<usize>>) {
+        let source = &text[self.span.clone()];
+        if source.starts_with('&') {
+            into.push(
+                self.span.start..self.span.start + source.find(char::is_whitespace).unwrap_or(source.len()),
+            );
+        }
+        match &self.kind {
+            Kind::Scalar => {}
+            Kind::Seq { items, .. } => items.iter().for_each(|item| item.anchors(text, into)),
+            Kind::Map { pairs, .. } => pairs.iter().for_each(|pair| pair.value.anchors(text, into)),
+        }
+    }
+
     /// All duplicate keys, at any depth.
     pub(super) fn duplicates(&self) -> Vec<Duplicate> {
         let mut out = Vec::new();

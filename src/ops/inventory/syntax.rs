@@ -110,6 +110,14 @@ fn of_value(text: &str, at: usize, message: &str) -> Option<Cause> {
     if let Some(first) = first.filter(|_| before.ends_with(':')) {
         return Some(needs_quotes(at, first));
     }
+    let is_colon = says("while parsing a flow") && before.ends_with(':') && text[at..].starts_with(':');
+    if is_colon || says("found unexpected ':'") {
+        return Some(cause(
+            at,
+            "in braces or brackets, a value that starts or ends with `:` needs quotes",
+            QUOTE,
+        ));
+    }
     if says("did not find expected") && before.ends_with(['"', '\'']) {
         let help = "close each quote where its value ends; inside single quotes, write a single quote twice";
         return Some(cause(at, "text follows a closing quote", help));
@@ -136,6 +144,10 @@ fn of_structure(text: &str, at: usize, message: &str) -> Cause {
         // The line was taken to continue the text of the one above.
         let above = text[..start].trim_end();
         let line = line_at(above, above.len());
+        if line.trim_start().strip_prefix('-').is_some_and(|rest| rest.starts_with(char::is_alphabetic)) {
+            let dash = above.len() - line.trim_start().len();
+            return cause(dash, "the dash of a list item needs a space after it", "write `- key: value`");
+        }
         if !line.trim().is_empty() && !line.contains(": ") && !line.ends_with(':') && !line.contains('#') {
             return no_key(above.len() - line.trim_start().len());
         }

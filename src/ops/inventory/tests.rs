@@ -198,7 +198,7 @@ fn sudo_is_refused_beside_a_user_s_unit() {
 #[test]
 fn what_is_no_inventory_is_refused() {
     for (text, part) in [
-        ("", "a mapping is expected"),
+        ("", "this inventory is empty"),
         ("- a\n", "a mapping is expected"),
         ("a: [", "closing bracket is missing"),
         ("a: 1\na: 2\n", "said twice"),

@@ -184,9 +184,10 @@ impl<'a> At<'a> {
     pub(super) fn text(&self) -> Option<String> {
         let (message, help) = match self.value {
             Value::Scalar { text, .. } => return Some(text.clone()),
-            Value::Null(_) => {
-                ("this key has no value", "`~`, `null`, and text that starts with `#` or `&` need quotes")
-            }
+            Value::Null(_) => (
+                "this key has no value",
+                "`~`, `null`, and text that starts with `#` or `&` need quotes; in braces, so does text with a comma",
+            ),
             _ => ("a plain value is expected here", "text that starts with `[` or `{` needs quotes"),
         };
         self.problem(message, Some(help.into()));

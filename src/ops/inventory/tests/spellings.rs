@@ -121,6 +121,7 @@ fn numbers_and_booleans_of_the_server_take_any_usual_spelling() {
         ("admin.enableServer: no", "false"),
         ("extendedTypesEnabled: ON", "true"),
         ("extendedTypesEnabled: 'yes'", "yes"),
+        ("datadir.autocreate: yes", "true"),
         ("forceSync: no", "no"),
         ("forceSync: false", "false"),
         ("leaderServes: false", "false"),
@@ -176,6 +177,7 @@ fn mappings_are_merged() {
     let ports: Vec<_> = nodes.iter().map(|n| (n.name.as_str(), n.client_port, n.quorum_port)).collect();
     assert_eq!(ports, [("zk1", 2191, 2182), ("zk2", 2191, 2182), ("zk3", 2, 5)]);
     assert_eq!(Vec::from_iter(nodes[2].config.values()), ["1.50", "2"]);
+    assert!(warnings(&format!("{text}x-c: &first\n  a: 1\n")).contains("12:6: this anchor is defined twice"));
     refused(&text.replace("<<: *c", "<<: 5"), "11:", "only mappings can be merged");
     refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is no port");
 }
@@ -230,6 +232,7 @@ fn a_host_is_what_ssh_takes() {
         ("h:70000", "is no host"),
         ("'h:'", "is no host"),
         ("-o@h", "is no host"),
+        ("a:b@h", "is no host"),
         ("a b@h", "is no host"),
         ("h:2182:2183", "is no address for the other servers"),
         ("h:22\n    ssh: {port: 24}", "`ssh.port` disagree"),
@@ -273,6 +276,9 @@ fn a_yaml_error_names_its_cause() {
         ("cluster: demo", "cluster=demo", "1:1:", "is not `key: value`"),
         ("cluster: demo", "```yaml\ncluster: demo", "1:1:", "Markdown"),
         ("    id: 2", "<<<<<<< HEAD\n    id: 2\n=======", "7:1:", "merge conflict"),
+        ("- name: zk1", "-name: zk1", "3:3:", "needs a space after it"),
+        ("nodes:", "ssh: {jump: ::1}\nnodes:", "2:13:", "starts or ends with `:` needs quotes"),
+        ("nodes:", "ssh: {jump: fd00::}\nnodes:", "2:", "starts or ends with `:` needs quotes"),
         ("demo", "{{ cluster }}", "1:10:", "placeholder of a template"),
         ("demo", "\"demo", "1:10:", "never closed"),
         ("192.0.2.2", "[2001:db8::2]:22", "8:11:", "IPv6 address in brackets needs quotes"),
@@ -308,6 +314,7 @@ fn a_yaml_error_names_its_cause() {
         refused(&text, "13:", part);
         assert!(!problems(&text).concat().contains("tulip"), "{:?}", problems(&text));
     }
+    assert!(!problems(&format!("{THREE}config:\n  a.password:\n    *tulip\n"))[0].contains("tulip"));
     refused(&format!("{THREE}config:\n  4lw.commands.whitelist: *\n"), "13:27:", "`*` needs quotes");
 }
 
