@@ -10,12 +10,13 @@ const PAGES: [&str; 2] = [FEATURES, "docs/reference/compatibility.md"];
 /// How a cell says "same" without beginning with that word.
 const CLAIMS: [&str; 5] = ["as in Apache", "as by Apache", "as Apache's", "are Apache's", "same as Apache"];
 /// What a file of tests names if it runs Apache's server, client or scripts, or reads bytes that Apache wrote.
-const SIGNS: [&str; 6] = [
+const SIGNS: [&str; 7] = [
     "Apache38",
     "Apache39",
     "Pair::start",
     "golden(",
-    "org.apache.zookeeper.ZooKeeperMain",
+    "apache_jars",
+    "originals/zookeeper",
     "/usr/share/zookeeper",
 ];
 
