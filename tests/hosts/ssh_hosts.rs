@@ -114,7 +114,9 @@ impl SshHosts {
         let mut world = SshHosts { dir, hosts: Vec::new(), prefix, init: start_init() };
         let mut made = MOUNT_POINTS.lock().unwrap();
         sweep();
-        for point in ["/data", "/root/.ssh", "/var/lib/zkctl"] {
+        // An sshd that is not Debian's confines its unauthenticated processes to /var/empty.
+        let empty = other_openssh().map(|_| "/var/empty");
+        for point in ["/data", "/root/.ssh", "/var/lib/zkctl"].into_iter().chain(empty) {
             if !Path::new(point).exists() {
                 fs::create_dir_all(point).unwrap();
                 made.push(point);
