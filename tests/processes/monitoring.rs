@@ -248,7 +248,7 @@ fn fields(value: &Value, at: &str, found: &mut BTreeSet<String>) {
                 let is_absent = ABSENT_FIELDS.contains(&format!("{key}{suffix}").as_str());
                 let is_data = key.starts_with('/') || key.parse::<i64>().is_ok();
                 let key = if is_data { "*" } else { key };
-                if !is_absent && !key.starts_with("java.") {
+                if !is_absent {
                     fields(value, &format!("{at}.{key}"), found);
                 }
             }
