@@ -26,6 +26,7 @@ fn create(dir: &Path, names: &[&str]) {
 /// Reads a zoo.cfg in which `@` stands for `dir`. Returns the warnings that say which spelling is used.
 fn read(dir: &Path, lines: &[u8]) -> Result<(ServerConfig, Vec<String>), String> {
     let bytes = lines.split(|byte| *byte == b'@').collect::<Vec<_>>().join(dir.as_os_str().as_bytes());
+    let bytes = [b"clientPort=2181\n", &bytes[..]].concat();
     let mut draft = Draft::read("zoo.cfg", &text_of(bytes.clone()), &[]);
     draft.find_paths(&bytes, fs::read_dir).map_err(|problem| problem.to_string())?;
     let (config, warnings) = draft.finish(MyId::Unchecked, None).unwrap();
@@ -136,7 +137,7 @@ fn a_reconfig_keeps_the_bytes_of_zoo_cfg_and_escapes_the_path_that_it_adds() {
     let server = &mut ensemble.servers[0];
     server.start();
     server.wait_serving();
-    let observer = format!("server.2=127.0.0.1:{}:{}:observer", free_port(), free_port());
+    let observer = format!("server.2=127.0.0.1:{}:{}:observer;{}", free_port(), free_port(), free_port());
     let mut body = Vec::new();
     ReconfigRequest { joining: Some(&observer), leaving: None, members: None, from_version: -1 }
         .encode(&mut body);

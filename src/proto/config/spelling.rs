@@ -20,12 +20,13 @@ type ListDir = fn(PathBuf) -> io::Result<ReadDir>;
 
 /// `value` as it must be written in a properties file so that Java reads it unchanged, whatever the file's encoding.
 pub fn escaped(value: &str) -> String {
-    let unit = |unit: u16| match u8::try_from(unit) {
+    let escape = |(at, unit): (usize, u16)| match u8::try_from(unit) {
         Ok(b'\\') => r"\\".to_owned(),
-        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        Ok(b' ') if at == 0 => r"\ ".to_owned(),
+        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
         _ => format!("\\u{unit:04x}"),
     };
-    value.encode_utf16().map(unit).collect()
+    value.encode_utf16().enumerate().map(escape).collect()
 }
 
 impl Draft {
@@ -125,7 +126,7 @@ impl Finder<'_> {
         *path = best.to_owned();
         let reason = match (best == java, best == visible) {
             (true, true) => return Ok(None),
-            _ if !is_read_by_apache => return Ok(None),
+            (false, _) if !is_read_by_apache => return Ok(None),
             (true, false) => {
                 format!("`{best}` is used, not `{visible}`, because Java reads this file as Latin-1")
             }
