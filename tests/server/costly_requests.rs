@@ -237,6 +237,8 @@ fn a_short_read_overtakes_the_long_multi_reads_of_other_clients() {
     assert_eq!(answered(&stage), 1);
     stage.hand(1, Event::Tick);
     assert_eq!(answered(&stage), 2, "one long answer in a turn");
+    stage.hand(1, Event::Tick);
+    assert_eq!(answered(&stage), 2, "and none in the next");
     stage.pass(0);
     for replies in (2..=4).map(|conn| take(&mut stage, 1, conn)) {
         assert!(replies.len() > 9_000_000 && error(&replies[replies.len() - 20..]) == ErrorCode::NONODE);

@@ -27,6 +27,8 @@ pub(super) struct TurnBudget {
     most: usize,
     /// Clients with requests that are left over, in the order of their turns.
     postponed: VecDeque<ConnId>,
+    /// A long read has used up the last turn. The next one is for the requests that arrived meanwhile.
+    rests: bool,
     /// The bytes of answers to reads and of watch events that this turn has made, and how many it may make.
     output: usize,
     output_max: usize,
@@ -41,6 +43,7 @@ impl TurnBudget {
             done: 0,
             most,
             postponed: VecDeque::new(),
+            rests: false,
             output: 0,
             output_max: usize::MAX,
             unwatched: 0,
@@ -133,6 +136,9 @@ impl Connections {
         for conn in std::mem::take(&mut self.budget.still_watching) {
             self.remove_watches(conn);
         }
+        if std::mem::take(&mut self.budget.rests) {
+            return;
+        }
         self.budget.done = 0;
         for _ in 0..self.budget.postponed.len() {
             if self.budget.is_spent() {
@@ -140,8 +146,10 @@ impl Connections {
             }
             let Some(conn) = self.budget.postponed.pop_front() else { return };
             let Some(client) = self.clients.get_mut(&conn) else { continue };
-            (client.postponed, client.has_long_read) = (false, false);
+            client.postponed = false;
+            let is_long = std::mem::take(&mut client.has_long_read);
             self.write_due_replies(ctx, writes, conn);
+            self.budget.rests = is_long && self.budget.is_spent();
             self.handle_buffered(ctx, writes, conn);
         }
     }
