@@ -140,7 +140,7 @@ impl Renderer {
         let mut out: Vec<String> = Vec::new();
         for node in &ensemble.nodes {
             let is_ours = node.engine.profile().reads_zkctl_settings;
-            out.extend(jvm_settings::fips_warning(&node.config).filter(|_| !is_ours));
+            out.extend(jvm_settings::fips_warning(&node.config).filter(|_| node.needs_java()));
             let Ok(files) = self.render(ensemble, node, &ensemble.members()) else { continue };
             let draft = Draft::read("zoo.cfg", &files.zoo_cfg, &[]);
             let Ok((config, warnings)) = draft.finish(MyId::Text(&files.my_id), None) else { continue };

@@ -139,7 +139,8 @@ pub(crate) fn hidden(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
 /// What zkctl's server makes of a zoo.cfg and properties; `None` if it refuses them.
 fn effect(zoo_cfg: &str, settings: &[Setting]) -> Option<ServerConfig> {
     let (mut config, _) = Draft::read("zoo.cfg", zoo_cfg, settings).finish(MyId::Unchecked, None).ok()?;
-    config.properties.retain(|key, _| key == FIPS_MODE);
+    // Of the keys that the parser does not know, only this one has an effect: it forbids DIGEST-MD5.
+    config.properties.retain(|key, value| key == FIPS_MODE && value.eq_ignore_ascii_case("true"));
     Some(ServerConfig { unused: Vec::new(), ..config })
 }
 

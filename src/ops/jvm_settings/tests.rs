@@ -39,7 +39,8 @@ fn what_only_the_jvm_has_is_found() {
     let whitelist = "-Dzookeeper.4lw.commands.whitelist=*";
     for (flags, zoo_cfg, config, expected) in [
         ("-Dzookeeper.globalOutstandingLimit=1000 -Dzookeeper.nio.numSelectorThreads=3", "", None, ""),
-        ("-Dzookeeper.tickTime=1", "", None, ""),
+        ("-Dzookeeper.tickTime=1 -Dzookeeper.fips-mode=false", "", None, ""),
+        ("-Dzookeeper.fips-mode=true", "", None, "fips-mode: true"),
         ("-Dzookeeper.skipACL=yes", "", None, "skipACL: yes"),
         ("-Dzookeeper.skipACL=yes", "skipACL=no", None, ""),
         ("-Dzookeeper.admin.serverPort=9090", "", None, "admin.serverPort: 9090"),

@@ -163,7 +163,7 @@ mod tests {
         for (text, is_archive, expected) in [
             (kafka("KafkaServer") + &good, true, None),
             (kafka("Server"), false, None),
-            (good.replace('"', "\u{201d}"), false, Some("cannot use it")),
+            (good.replace("required ", "required\u{a0}"), false, Some("cannot use it")),
             (kafka("Server"), true, Some("a class of Kafka")),
             (format!("\u{feff}{good}"), false, Some("byte order mark")),
         ] {
