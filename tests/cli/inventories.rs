@@ -76,7 +76,7 @@ fn switches_without_effect_are_warned_of_and_stay() {
         let said = project.expect(line, 0);
         for key in ["leaderServes", "forceSync"] {
             assert!(said.contains(&format!("{key}: `false` has no effect: only `no` counts")), "{said}");
-            assert!(line.starts_with("lint") || said.contains(&format!("{key}=false")), "{said}");
+            assert!(!line.starts_with("render") || said.contains(&format!("{key}=false")), "{said}");
         }
     }
 }
