@@ -19,6 +19,8 @@ struct Variant {
     sudoers: &'static str,
     /// Keys of the inventory's `ssh`, besides the user.
     ssh: &'static str,
+    /// Further keys of the node.
+    node: &'static str,
     /// Further lines of the inventory.
     inventory: &'static str,
     steps: &'static [Step],
@@ -40,8 +42,16 @@ enum Step {
     Typed(&'static str, &'static [(&'static str, &'static str)], i32, &'static [&'static str]),
 }
 
-const PLAIN: Variant =
-    Variant { name: "", sshd: "", shell: "/bin/sh", sudoers: "", ssh: "", inventory: "", steps: &[] };
+const PLAIN: Variant = Variant {
+    name: "",
+    sshd: "",
+    shell: "/bin/sh",
+    sudoers: "",
+    ssh: "",
+    node: "",
+    inventory: "",
+    steps: &[],
+};
 
 /// The password of `deploy`, for ssh and sudo.
 const PASSWORD: &str = r#"it's "$ecret" \n é"#;
@@ -119,10 +129,10 @@ const VARIANTS: &[Variant] = &[
             Run("mkdir 'inventories/my keys' 'inventories/100%d ${x} \"#'", 0, &[]),
             Ssh("known_hosts: 'my keys/known hosts'"),
             WORKS,
-            Run("cp inventories/my*/known* inventories/100*/known && test ! -e inventories/my", 0, &[]),
+            Run("cd inventories && cp my*/known* 100*/ && test ! -e my", 0, &[]),
             NewHostKey,
             CHANGED,
-            Ssh("known_hosts: '100%d ${x} \"#/known'"),
+            Ssh("known_hosts: '100%d ${x} \"#/known hosts'"),
             CHANGED,
         ],
         ..PLAIN
@@ -154,7 +164,7 @@ const VARIANTS: &[Variant] = &[
         ],
         ..PLAIN
     },
-    Variant { name: "shell: tcsh", shell: "/usr/bin/tcsh", steps: &[NOISY, EXACT, DEPLOY], ..PLAIN },
+    Variant { name: "shell: tcsh", shell: "/usr/bin/tcsh", steps: &[NOISY, EXACT], ..PLAIN },
     Variant { name: "shell: fish", shell: "/usr/bin/fish", steps: &[NOISY, EXACT], ..PLAIN },
     Variant { name: "shell: zsh", shell: "/usr/bin/zsh", steps: &[NOISY, EXACT], ..PLAIN },
     Variant {
@@ -176,27 +186,30 @@ const VARIANTS: &[Variant] = &[
         ..PLAIN
     },
     Variant {
-        name: "MaxSessions 1",
+        name: "MaxSessions 1, with a noisy tcsh",
+        shell: "/usr/bin/tcsh",
         sshd: "MaxSessions 1",
         steps: &[
+            NOISY,
             Run("zkctl check", 0, &["ready: 1 host"]),
             DEPLOY,
-            Run("zkctl restart --yes --force", 0, &["healthy: 1 of 1"]),
+            Run("zkctl restart --yes", 0, &["healthy: 1 of 1"]),
         ],
         ..PLAIN
     },
     Variant {
         name: "a client configuration for interactive use",
+        sshd: "Port 22\nPort 2222",
         steps: &[
             Client(
                 "Host *\n  RequestTTY force\n  RemoteCommand tmux attach\n  LogLevel QUIET\n  VisualHostKey yes\n  \
                  ControlMaster auto\n  ControlPath ~/.ssh/master-%C\n  ControlPersist yes\n  ForwardAgent yes\n  \
                  ForwardX11 yes\n  PermitLocalCommand yes\n  LocalCommand touch ~/.ssh/ran\n  ExitOnForwardFailure yes\n  \
                  LocalForward 8080 localhost:80\n  RemoteForward 22 localhost:22\n  IgnoreUnknown UseKeychain\n  \
-                 UseKeychain yes\n",
+                 UseKeychain yes\nHost gate\n  HostName 192.168.10.126\n  Port 2222\n",
             ),
             EXACT,
-            Ssh("jump: deploy@192.168.10.126"),
+            Ssh("jump: deploy@gate"),
             EXACT,
             Run("ls ssh", 0, &["!ran", "!master"]),
             Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
@@ -239,7 +252,7 @@ const VARIANTS: &[Variant] = &[
                 "trap : INT; zkctl status; echo code $?; stty -a",
                 &[("Enter passphrase", "half\x03")],
                 0,
-                &["code 130", " echo ", " isig ", "!half"],
+                &["code 130", " echo ", "\nisig ", "!half"],
             ),
         ],
         ..PLAIN
@@ -314,7 +327,7 @@ const VARIANTS: &[Variant] = &[
     },
     Variant {
         name: "client ports: bound to loopback, on a host that forwards or does not",
-        inventory: "defaults: { bind: 127.0.0.1 }\n",
+        node: "bind: 127.0.0.1",
         steps: &[
             DEPLOY,
             Run("zkctl shell ls /", 0, &["going through ssh", "[zookeeper]"]),
@@ -332,7 +345,7 @@ fn try_variant(variant: &Variant) {
     let mut world = SshHosts::new(&HOSTS[..1]);
     let inventory = |world: &SshHosts, ssh: &str| {
         let head = format!("cluster: one\nssh: {{ user: deploy, {ssh} }}\npaths: {{ base: /data/server }}\n");
-        let node = "nodes:\n  - { name: zk1, id: 1, host: 192.168.10.126 }\n";
+        let node = format!("nodes:\n  - {{ name: zk1, id: 1, host: 192.168.10.126, {} }}\n", variant.node);
         world.write("inventories/one.yaml", &format!("{head}{node}{}", variant.inventory));
     };
     if !variant.sshd.is_empty() {
