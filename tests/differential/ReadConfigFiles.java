@@ -27,6 +27,8 @@ public class ReadConfigFiles {
                 results.add(file[0].equals("jaas") ? jaas(file[1]) : zooCfg(file[1]));
             } catch (QuorumPeerConfig.ConfigException | SecurityException | ClassNotFoundException refused) {
                 results.add(null);
+            } catch (NullPointerException groupNamesUnknownServer) {
+                results.add(null);
             }
         }
         Files.write(Path.of(arguments[1]), json.writeValueAsBytes(results));
