@@ -168,7 +168,8 @@ fn names_are_read_as_apache_reads_them() {
     };
     for (row, ((certificate, id), answer)) in subjects.iter().zip(&mut java).enumerate() {
         assert_eq!(subject(certificate).as_deref(), Some(*id));
-        assert!(is_valid(id), "{id}");
+        // Java cannot parse the escape that it writes for a carriage return.
+        assert_eq!(is_valid(id), !id.contains('\r'), "{id}");
         assert!(answer == hex(id.as_bytes()) || (is_old_java && row < DECODED.len()), "{id}: {answer}");
     }
     let differing: Vec<_> =
