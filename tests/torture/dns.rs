@@ -77,8 +77,9 @@ fn a_new_pod_waits_for_its_own_name_and_answers_probes_meanwhile() {
     dns.zone().names.insert("zk2.test".into(), OLD_ADDRESS);
     ensemble.servers[0].engine = Engine::Apache39;
     // Java would remember for 10 s that a name is missing.
+    // Java would keep the old address for 30 s, and a failure for 10 s.
     let security = ensemble.servers[0].data().with_file_name("java.security");
-    fs::write(&security, "networkaddress.cache.negative.ttl=0\n").unwrap();
+    fs::write(&security, "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n").unwrap();
     ensemble.servers[0].environment =
         vec![("JAVA_TOOL_OPTIONS", format!("-Djava.security.properties={}", security.display()).into())];
     ensemble.servers.iter_mut().for_each(Server::start);

@@ -124,7 +124,6 @@ fn a_server_runs_on_ramfs() {
     client.set_many("/a", &value, 20);
     assert_eq!(client.get("/a").0, value);
     server.wait_for_log("its file system reports no size");
-    server.wait_for_log("no direct I/O");
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(super) enum Outage {
 pub(super) struct Zone {
     pub(super) names: HashMap<String, Ipv4Addr>,
     pub(super) outage: Option<Outage>,
-    /// The names whose addresses were sent, each with the address at which it was asked for.
+    /// The names whose lookups were answered, each with the address at which it was asked for.
     pub(super) resolved: HashSet<(Ipv4Addr, String)>,
 }
 
@@ -85,6 +85,9 @@ fn answer(query: &[u8], asked_at: Ipv4Addr, zone: &mut Zone) -> Option<Vec<u8>> 
         // The question's name, type A, class IN, no caching, four bytes.
         answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
         answer.extend(address.octets());
+    }
+    // The resolver asks for IPv6 addresses last.
+    if code == 0 && !asks_for_ipv4 {
         zone.resolved.insert((asked_at, labels.join(".")));
     }
     Some(answer)
