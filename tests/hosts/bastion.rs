@@ -78,7 +78,9 @@ fn many_hosts_neither_overrun_a_bastion_nor_fail_there_one_by_one() {
 
     world.forget_key("gate");
     let refused = world.zkctl("exec -- true").expect(4);
-    assert_eq!(refused.stderr.matches("root@192.168.10.5: Permission denied").count(), COUNT);
+    let is_told =
+        |line: &&str| line.starts_with("zk") && line.contains("root@192.168.10.5: Permission denied");
+    assert_eq!(refused.stderr.lines().filter(is_told).count(), COUNT);
     let failures = || world.read("gate.sshd.log").matches("closed by authenticating user").count();
     until("sshd has logged the failure", || failures() > 0);
     assert_eq!(failures(), 1);
