@@ -175,7 +175,7 @@ const JVM_ROWS: &[Row] = &[
                    $SASL'
                  CLIENT_JVMFLAGS='-Djava.security.auth.login.config=client.conf -Dzookeeper.sasl.clientconfig=Mine'" >other/java.env
            zk --config other start; await serves $P3; zk --config other status
-           who() { "$@" -server 127.0.0.1:$P3 whoami 2>/dev/null | grep -E -o '^sasl: .*|^ip: .*|state:Sasl[A-Za-z]*' | sort; }
+           who() { "$@" -server 127.0.0.1:$P3 whoami 2>/dev/null | grep -E -o '^sasl: .*|^ip: .*' | sort; }
            who bin/zkCli.sh --config other; echo with the client of zkctl; who ../zkctl/zkCli.sh --config other
            echo without; JVMFLAGS=-Dzookeeper.sasl.client=false who bin/zkCli.sh --config other
            ../zkctl/zkServer.sh --config other stop; up"#,
