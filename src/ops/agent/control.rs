@@ -17,7 +17,7 @@ use super::probe::{has_systemd, takes_clients};
 use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, Unit};
-use super::{owner, process, units};
+use super::{owner, process, read_config, units};
 
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
@@ -271,7 +271,7 @@ pub(super) async fn wait(wanted: &AwaitRequest) -> Result<Awaited, String> {
     let short = Duration::from_millis(500);
     loop {
         let state = state::running(node);
-        let zoo_cfg = fs::read_to_string(node.zoo_cfg()).ok();
+        let zoo_cfg = read_config(node.zoo_cfg()).ok();
         let server = ClientPort::of(node, state.as_ref(), zoo_cfg.as_deref());
         let answer = server.ask(short).await;
         let reason = match &answer {
