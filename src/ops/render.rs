@@ -4,7 +4,6 @@
 //! back with the server's parser, and must match the inventory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::path::Path;
 
 use minijinja::Environment;
@@ -17,7 +16,9 @@ use super::engine::JVM_OPTIONS;
 use super::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
 use super::jvm_settings;
 use super::template::environment;
-use zkctl_proto::config::{Draft, Member, MemberList, MyId, Problem, Properties, names_members, without};
+use zkctl_proto::config::{
+    Draft, Member, MemberList, MyId, Problem, Properties, escaped, names_members, without,
+};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ impl Rendered {
         };
         let kept = lines.entries.iter().filter(|entry| stays(&entry.key));
         let kept: String =
-            kept.map(|entry| format!("{}={}\n", escape(&entry.key), escape(&entry.value))).collect();
+            kept.map(|entry| format!("{}={}\n", escaped(&entry.key), escaped(&entry.value))).collect();
         Rendered { zoo_cfg: kept + &without(&self.zoo_cfg, stays), ..self }
     }
 }
@@ -238,8 +239,8 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
         ("id", node.sid.to_string()),
         ("address", node.address.clone()),
         ("role", role.to_string()),
-        ("data", escape(&node.paths.data)),
-        ("txlog", escape(&node.paths.txlog)),
+        ("data", escaped(&node.paths.data)),
+        ("txlog", escaped(&node.paths.txlog)),
         ("client_port", node.client_port.to_string()),
         ("clients", if node.takes_only_tls() { "tls" } else { "any" }.to_owned()),
         ("quorum_port", node.quorum_port.to_string()),
@@ -251,7 +252,7 @@ fn context(ensemble: &Ensemble, node: &Node, list: &MemberList) -> Context {
 
     // Groups and weights go with the members.
     let own = settings(node).filter(|(key, _)| !names_members(key));
-    let own = own.map(|(key, value)| BTreeMap::from([("key", escape(key)), ("value", escape(value))]));
+    let own = own.map(|(key, value)| BTreeMap::from([("key", escaped(key)), ("value", escaped(value))]));
     // A single voter still runs as an ensemble, so that others can join without a restart.
     let is_ours = node.engine.profile().reads_zkctl_settings;
     let lone = is_ours && list.voters().count() == 1 && !node.config.contains_key(STANDALONE);
@@ -344,25 +345,6 @@ fn unit_word(word: &str) -> String {
     }
     let escaped = word.replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%");
     format!("\"{escaped}\"")
-}
-
-/// Escapes a value for a Java properties file, which Apache ZooKeeper reads as ISO-8859-1.
-fn escape(value: &str) -> String {
-    let mut out = String::with_capacity(value.len());
-    for (i, c) in value.chars().enumerate() {
-        match c {
-            '\\' => out.push_str("\\\\"),
-            ' ' if i == 0 => out.push_str("\\ "),
-            c if c.is_ascii() => out.push(c),
-            c => {
-                for unit in c.encode_utf16(&mut [0; 2]) {
-                    // Writing to a String cannot fail.
-                    let _ = write!(out, "\\u{unit:04x}");
-                }
-            }
-        }
-    }
-    out
 }
 
 /// Checks that the server accepts the rendered zoo.cfg, and that it matches the inventory.
