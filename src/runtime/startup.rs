@@ -21,7 +21,7 @@ use zkctl_core::zab;
 use zkctl_proto::config::{Draft, DynamicFile, KeyedSessions, MyId, SESSION_KEY_MIN, ServerConfig, text_of};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
-use zkctl_proto::text::Kind;
+use zkctl_proto::text::{Kind, Text};
 use zkctl_proto::time::build_date;
 use zkctl_proto::zxid::Zxid;
 
@@ -215,9 +215,9 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
                 "other users can read or write it; chmod 600 it, and make a new key if they did",
             ));
         }
-        let text =
-            File::open(file).and_then(|file| Kind::Secret.read(file)).map_err(|e| refuse(&e.to_string()))?;
-        let key = text.as_str().trim();
+        let bytes = File::open(file).and_then(|file| Kind::Secret.read_bytes(file));
+        let text = bytes.and_then(key_text).map_err(|e| refuse(&e.to_string()))?;
+        let key = text.trim();
         if key.len() < SESSION_KEY_MIN {
             return Err(refuse("the key is too short; let `openssl rand -hex 32` make one"));
         }
@@ -234,6 +234,11 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
     };
     let passwords = key.map(|key| Passwords::keyed(&key, from_ms)).unwrap_or_default();
     Ok(if zkctl.session_key_optional { passwords.or_of_original() } else { passwords })
+}
+
+/// A key in UTF-8 counts byte for byte, with any byte order mark and line ends: the passwords of open sessions depend on it.
+fn key_text(bytes: Vec<u8>) -> std::io::Result<String> {
+    String::from_utf8(bytes).or_else(|other| Text::decode(other.as_bytes()).map(Text::into_string))
 }
 
 /// How many requests may be in flight: the smaller one of two limits. Apache ZooKeeper pauses in another way at each.
