@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::facts::new_id;
-use super::inventory::state_dir;
+use super::inventory::{create_state_dir, state_dir};
 use super::plan::{Need, NodePlan, Plan};
 
 /// File name of the log in the project's state directory.
@@ -61,8 +61,7 @@ impl Entry {
 
     /// Appends the entry to the project's log. The log is not world-readable: a command line may contain a secret.
     pub fn write_here(&self, directory: &Path) -> io::Result<()> {
-        let dir = state_dir(directory);
-        fs::create_dir_all(&dir)?;
+        let dir = create_state_dir(directory)?;
         let mut file = fs::OpenOptions::new().create(true).append(true).mode(0o640).open(dir.join(FILE))?;
         writeln!(file, "{}", self.to_line())
     }

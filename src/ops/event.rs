@@ -81,4 +81,9 @@ pub enum Approval {
 
 pub trait Approver: Send + Sync {
     fn approve(&self, question: &Question) -> Approval;
+
+    /// Whether an inventory may be deployed that is older than the ensemble (`--allow-older`).
+    fn allows_older_inventory(&self) -> bool {
+        false
+    }
 }

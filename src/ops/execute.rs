@@ -16,9 +16,11 @@ use super::agent::protocol::{
     Answer, ApplyRequest, AwaitRequest, Awaited, FileSpec, NodeSpec, Request, Response,
 };
 use super::event::{Event, Reporter};
+use super::facts::member_history::MemberHistory;
 use super::facts::{self, ANSWER, NodeView};
 use super::failure::{Failure, exit};
 use super::inventory::{Ensemble, Node};
+use super::job::{operator_here, utc_now};
 use super::plan::control::leads;
 use super::plan::converge::Goal;
 use super::plan::model::Effect;
@@ -80,6 +82,7 @@ impl Executor {
     /// Executes a plan that the operator agreed to, given facts gathered since. Succeeds only if, in the end, every host with a
     /// step in the plan responds and has nothing left to do.
     pub async fn run(&self, agreed: &Plan, mut views: Vec<NodeView>) -> Result<(), Failure> {
+        let history = MemberHistory::after(&self.ensemble, &views, operator_here(), utc_now());
         let mut done = 0;
         let mut silent_since = None;
         let mut may_reconfigure = false;
@@ -117,7 +120,7 @@ impl Executor {
             done += 1;
             let of = (done + plan.steps.len() - 1).max(agreed.steps.len());
             self.reporter.report(&Event::Step { number: done, of, text: step.title() });
-            if let Err(mut failure) = self.carry_out(step, &plan, &views).await {
+            if let Err(mut failure) = self.carry_out(step, &plan, &views, &history).await {
                 failure.step.get_or_insert_with(|| step.title());
                 return Err(self.with_state(failure, &plan).await);
             }
@@ -132,7 +135,7 @@ impl Executor {
             return Ok(());
         }
         if let Some(step) = plan.steps.first().filter(|step| step.action == Action::Upload) {
-            self.carry_out(step, plan, views).await?;
+            self.carry_out(step, plan, views, &MemberHistory::default()).await?;
         }
         self.may_reconfigure(plan, views).await
     }
@@ -143,10 +146,16 @@ impl Executor {
         facts::gather_settled(&self.fleet, &self.ensemble, interrupted, tell).await
     }
 
-    async fn carry_out(&self, step: &Step, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
+    async fn carry_out(
+        &self,
+        step: &Step,
+        plan: &Plan,
+        views: &[NodeView],
+        history: &MemberHistory,
+    ) -> Result<(), Failure> {
         let nodes: Vec<NodeView> =
             views.iter().filter(|view| step.nodes.contains(&view.node.name)).cloned().collect();
-        let cluster_file = self.goal.as_ref().map(|goal| goal.cluster_file(views).to_text());
+        let cluster_file = self.goal.as_ref().map(|goal| history.in_file(&goal.cluster_file(views)));
         let common = Arc::new(StepContext {
             initialize: plan.initialize,
             forget_members: plan.may_lose_writes,

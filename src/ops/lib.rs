@@ -26,6 +26,7 @@ pub mod execute;
 pub mod facts;
 pub mod failure;
 pub mod files;
+pub mod git_ignore;
 pub mod import;
 pub mod inventory;
 mod job;

@@ -1,6 +1,7 @@
 //! Members of a local ensemble change: by the inventory, or by a client.
 
 use std::fs;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -165,5 +166,35 @@ fn an_ensemble_grows_and_moves_to_other_nodes_while_a_client_writes() {
     let written = writer.join().unwrap();
     eprintln!("{} writes, the longest took {:?}", written.count, written.longest);
     assert!(written.longest < Duration::from_secs(3), "{:?}", written.longest);
+    project.expect("stop --yes", 0);
+}
+
+/// A CI job deploys the commit from before a colleague added a node.
+#[test]
+fn an_older_commit_is_refused_and_git_takes_no_key() {
+    let project = Project::new("older");
+    let git = |line: &str| {
+        let mut git = Command::new("git");
+        git.args(line.split(' ')).current_dir(&project.path).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        let output = git.env_remove("GIT_DIR").env_remove("GIT_INDEX_FILE").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let [old, new] = [1, 2].map(|last| nodes_of(&project, 1..=last).replace("nodes:", "tls: auto\nnodes:"));
+    git("init -q");
+    for text in [&old, &new] {
+        project.write("inventories/local.yaml", text);
+        project.expect("deploy inventories/local.yaml --yes", 0);
+    }
+    project.expect("tls client anna", 0);
+    let taken = git("ls-files --others --exclude-standard");
+    assert_eq!(taken, ".gitignore\nca.pem\ninventories/.gitignore\ninventories/local.yaml\n");
+
+    project.write("inventories/local.yaml", &old);
+    let said = project.expect("deploy --yes", 1);
+    assert!(said.contains("this inventory is older than the ensemble"), "{said}");
+    assert!(said.contains(": added zk2 on 127.0.0.1\n"), "{said}");
+    let said = project.expect("deploy --yes --allow-older", 0);
+    assert!(said.contains("healthy: 1 of 1 voters serve"), "{said}");
     project.expect("stop --yes", 0);
 }

@@ -28,6 +28,7 @@ pub(super) struct Deploy {
 impl Run for Deploy {
     fn run(self, cli: Invocation) -> u8 {
         let options = self.forget.allow(self.converge.options());
-        cli.on(self.file).change(&self.converge.dry, async |context| verbs::deploy(context, &options).await)
+        let cli = cli.on(self.file).allowing(&self.converge.older);
+        cli.change(&self.converge.dry, async |context| verbs::deploy(context, &options).await)
     }
 }

@@ -3,6 +3,7 @@
 use clap::value_parser;
 
 use super::prelude::*;
+use crate::cli::invocation::flags::Older;
 use zkctl_ops::verbs::{ConvergeOptions, MemberChange, NewMember, Ports};
 use zkctl_proto::config::Role;
 
@@ -38,7 +39,7 @@ impl Run for Add {
     fn run(self, cli: Invocation) -> u8 {
         let new = self.ports.node(self.node, self.host, self.id, self.engine);
         let wanted = MemberChange::Add { new, role: Role::Participant };
-        change(&cli, &self.converge.dry, self.converge.options(), &wanted)
+        change(&cli.allowing(&self.converge.older), &self.converge.dry, self.converge.options(), &wanted)
     }
 }
 
@@ -82,7 +83,12 @@ impl Run for AddObserver {
             }
             None => MemberChange::Convert { name: self.node, role },
         };
-        change(&cli, &self.converge.dry, self.forget.allow(self.converge.options()), &wanted)
+        change(
+            &cli.allowing(&self.converge.older),
+            &self.converge.dry,
+            self.forget.allow(self.converge.options()),
+            &wanted,
+        )
     }
 }
 
@@ -106,7 +112,12 @@ pub(super) struct Promote {
 impl Run for Promote {
     fn run(self, cli: Invocation) -> u8 {
         let wanted = MemberChange::Convert { name: self.node, role: Role::Participant };
-        change(&cli, &self.converge.dry, self.forget.allow(self.converge.options()), &wanted)
+        change(
+            &cli.allowing(&self.converge.older),
+            &self.converge.dry,
+            self.forget.allow(self.converge.options()),
+            &wanted,
+        )
     }
 }
 
@@ -129,12 +140,14 @@ pub(super) struct Remove {
     gone: bool,
     #[command(flatten)]
     dry: DryRun,
+    #[command(flatten)]
+    older: Older,
 }
 
 impl Run for Remove {
     fn run(self, cli: Invocation) -> u8 {
         let wanted = MemberChange::Remove { name: self.node, gone: self.gone };
-        change(&cli, &self.dry, ConvergeOptions::default(), &wanted)
+        change(&cli.allowing(&self.older), &self.dry, ConvergeOptions::default(), &wanted)
     }
 }
 
@@ -159,13 +172,15 @@ pub(super) struct Replace {
     ports: Endpoints,
     #[command(flatten)]
     dry: DryRun,
+    #[command(flatten)]
+    older: Older,
 }
 
 impl Run for Replace {
     fn run(self, cli: Invocation) -> u8 {
         let NewMember { name, host, address, ports, .. } = self.ports.node(self.node, self.host, None, None);
         let wanted = MemberChange::Replace { name, host, address, ports };
-        change(&cli, &self.dry, ConvergeOptions::default(), &wanted)
+        change(&cli.allowing(&self.older), &self.dry, ConvergeOptions::default(), &wanted)
     }
 }
 

@@ -38,7 +38,8 @@ pub(super) struct Migrate {
 impl Run for Migrate {
     fn run(self, cli: Invocation) -> u8 {
         let (options, nodes) = (self.converge.options(), self.nodes.names());
-        cli.on(self.nodes.inventory()).change(&self.converge.dry, async |context| match self.to {
+        let cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
+        cli.change(&self.converge.dry, async |context| match self.to {
             Some(engine) => verbs::migrate(context, &options, engine.into(), &nodes).await,
             None => verbs::finish_migration(context, &options, &nodes).await,
         })

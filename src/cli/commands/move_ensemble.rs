@@ -32,7 +32,7 @@ impl Run for Move {
     fn run(self, cli: Invocation) -> u8 {
         let mut options = self.converge.options();
         options.allowed.keep_old = self.keep_old;
-        let cli = cli.on(Some(self.file));
+        let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
             verbs::move_ensemble(context, &options, &self.from).await
         })

@@ -86,6 +86,15 @@ async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
 fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8, Failure> {
     let made = zkctl_ops::certificates::client_certificate(context, name)?;
     let (own, authority) = (to.join(format!("{name}.pem")), to.join("ca.pem"));
+    let is_in_git =
+        std::path::absolute(to).is_ok_and(|to| to.ancestors().any(|dir| dir.join(".git").exists()));
+    if is_in_git
+        && to.is_dir()
+        && !own.exists()
+        && let Err(error) = zkctl_ops::git_ignore::add(&own)
+    {
+        err(&format!("warning: git does not ignore {}: {error}\n", own.display()));
+    }
     write(&own, &made.pem, 0o600)?;
     // It is the same for all clients of the cluster.
     if std::fs::read_to_string(&authority).ok().as_ref() != Some(&made.authority) {

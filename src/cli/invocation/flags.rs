@@ -106,6 +106,14 @@ pub(crate) struct DryRun {
     pub(super) exit_code: bool,
 }
 
+/// The flag of commands that deploy a member list.
+#[derive(Args)]
+pub(crate) struct Older {
+    /// Go on although the inventory is older than the ensemble
+    #[arg(long)]
+    pub(super) allow_older: bool,
+}
+
 /// The flags of commands that make the nodes match the inventory.
 #[derive(Args)]
 pub(crate) struct Converge {
@@ -123,6 +131,8 @@ pub(crate) struct Converge {
     /// The host of the member with this id is permanently lost
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     gone: Vec<i64>,
+    #[command(flatten)]
+    pub(crate) older: Older,
 }
 
 impl Converge {

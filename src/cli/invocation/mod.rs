@@ -19,7 +19,7 @@ use crate::cli::output::prompt::Prompt;
 use crate::cli::output::terminal::LoginTerminal;
 use crate::cli::output::{Screen, err, error_json, out, plan, print_json, status};
 pub(crate) use flags::Globals;
-use flags::{Colour, DryRun, Format};
+use flags::{Colour, DryRun, Format, Older};
 use zkctl_client::Tls;
 use zkctl_ops::event::Question;
 use zkctl_ops::failure::{Failure, exit};
@@ -42,6 +42,7 @@ pub(crate) struct Invocation {
     pub(crate) definition: fn() -> clap::Command,
     /// The value of `--confirm`, for commands that have it.
     pub(crate) confirm: Option<String>,
+    allow_older: bool,
     /// The command's name.
     name: String,
     /// The inventory that a positional argument names.
@@ -66,12 +67,25 @@ impl Invocation {
             (colour(std::io::stdout().is_terminal() && !dumb), colour(terminal_err));
         let screen = Screen { json: globals.output == Format::Json, colour_out, colour_err, terminal_err };
         let name = matches.subcommand_name().unwrap_or_default().to_owned();
-        Ok(Invocation { globals, screen, definition, confirm: None, name, positional: None })
+        Ok(Invocation {
+            globals,
+            screen,
+            definition,
+            confirm: None,
+            allow_older: false,
+            name,
+            positional: None,
+        })
     }
 
     /// Acts on the inventory that a positional argument names, if one does.
     pub(crate) fn on(self, positional: Option<PathBuf>) -> Invocation {
         Invocation { positional, ..self }
+    }
+
+    /// Accepts an inventory that is older than the ensemble, if the flag says so.
+    pub(crate) fn allowing(self, older: &Older) -> Invocation {
+        Invocation { allow_older: older.allow_older, ..self }
     }
 
     /// Runs an operation that has no plan. Returns the exit code.
@@ -129,7 +143,11 @@ impl Invocation {
             environment: std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from),
             transport: Arc::new(SshClient::new(Arc::new(LoginTerminal::new(Arc::clone(&progress))))),
             reporter: progress,
-            approver: Arc::new(Prompt { yes: *yes, confirm: self.confirm.clone() }),
+            approver: Arc::new(Prompt {
+                yes: *yes,
+                confirm: self.confirm.clone(),
+                allow_older: self.allow_older,
+            }),
             interrupted: Arc::default(),
             changes: Arc::default(),
             command: command_line(),

@@ -16,6 +16,8 @@ pub(crate) struct Prompt {
     pub(crate) yes: bool,
     /// `--confirm`.
     pub(crate) confirm: Option<String>,
+    /// `--allow-older`.
+    pub(crate) allow_older: bool,
 }
 
 impl Prompt {
@@ -26,6 +28,10 @@ impl Prompt {
 }
 
 impl Approver for Prompt {
+    fn allows_older_inventory(&self) -> bool {
+        self.allow_older
+    }
+
     fn approve(&self, question: &Question) -> Approval {
         // `--confirm` accepts the loss of all data, so it answers the milder questions too.
         let confirmed =

@@ -49,6 +49,9 @@ impl NewAuthority {
             "the key of the cluster's certificate authority is in {file}: keep it, keep it secret, and out of git"
         );
         context.note(text);
+        if let Err(error) = crate::git_ignore::add(&self.file) {
+            context.warning(format!("git does not ignore {file}: {error}"));
+        }
         let open = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.file);
         let failed = |e| {
             let what = format!("the certificate authority could not be kept in {}: {e}", self.file.display());

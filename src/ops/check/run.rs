@@ -1,6 +1,6 @@
 //! `zkctl check`: queries all hosts in parallel for what would make a deploy fail or a server slow. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,9 @@ use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::Failure;
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, archive, chosen, earlier_readings, goal, in_order, program, renderer};
+use crate::job::{
+    Context, Job, archive, chosen, earlier_readings, goal, in_order, older_inventory, program, renderer,
+};
 use crate::plan::Obstacle;
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::transport::{Command, Fleet, Output, by_host};
@@ -52,6 +54,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     }
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
     let reread = earlier_readings::obstacles(&job, &inventory, &views).await;
+    let older = older_inventory::obstacle(&job, &views, &job.ensemble.members(), &BTreeSet::new());
     crate::migration::prove(&job, &renderer, &mut views).await;
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
@@ -67,7 +70,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         let (nodes, hosts, from) = (Vec::from_iter(node), Vec::new(), Vec::new());
         Finding { severity: Severity::Error, nodes, hosts, from, what, fix }
     };
-    findings.splice(..0, reread.into_iter().map(finding));
+    findings.splice(..0, older.into_iter().chain(reread).map(finding));
     if let Some(why) = &refused {
         findings.insert(0, Finding::of_ensemble(why));
     }

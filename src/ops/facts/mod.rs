@@ -3,6 +3,7 @@
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod cluster_file;
+pub(crate) mod member_history;
 pub(crate) mod named_files;
 
 use std::collections::{BTreeMap, BTreeSet};

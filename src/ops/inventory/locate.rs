@@ -57,6 +57,12 @@ pub fn state_dir(directory: &Path) -> PathBuf {
     project(directory).join(".zkctl")
 }
 
+/// Creates `state_dir`, which git ignores.
+pub(crate) fn create_state_dir(directory: &Path) -> io::Result<PathBuf> {
+    let dir = state_dir(directory);
+    crate::git_ignore::create_dir(&dir).map(|()| dir)
+}
+
 /// The file that names the last successfully deployed inventory.
 pub fn current_file(directory: &Path) -> PathBuf {
     directory.join(".zkctl/current")
@@ -115,9 +121,7 @@ fn candidates(directory: &Path) -> Vec<PathBuf> {
 pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     let absolute = fs::canonicalize(inventory)?;
     let file = current_file(project(directory));
-    if let Some(parent) = file.parent() {
-        fs::create_dir_all(parent)?;
-    }
+    create_state_dir(directory)?;
     let text = format!("{}\n", absolute.display());
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         return Ok(());

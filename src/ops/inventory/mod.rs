@@ -46,6 +46,7 @@ pub use ensemble::{
     Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Paths, Scope, Service, Ssh,
     may_clash, one_address,
 };
+pub(crate) use locate::create_state_dir;
 pub use locate::{NotLocated, Why, current_file, locate, remember, state_dir};
 pub use parse::{Parsed, parse};
 pub(crate) use paths::normal;

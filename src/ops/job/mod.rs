@@ -4,6 +4,7 @@ pub(crate) mod apache_archive;
 mod audit_log;
 pub(crate) mod earlier_readings;
 mod goal;
+pub(crate) mod older_inventory;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use super::event::{Approval, Approver, Event, Question, Reporter};
 use super::execute::{Executor, Planner};
 use super::facts::{self, NodeView};
 use super::failure::{Failure, exit};
-use super::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
+use super::git_ignore;
+use super::inventory::{self, Connection, Ensemble, Inventory, InventoryProblem, Node, locate};
 use super::plan::Plan;
 use super::plan::converge::Goal;
 use super::status::{Status, status};
@@ -218,6 +220,7 @@ impl Job<'_> {
     ) -> Result<Vec<Arc<HostLock>>, Failure> {
         self.context.changes.store(true, Ordering::Relaxed);
         let nodes: Vec<Node> = views.iter().filter(|v| v.facts.is_ok()).map(|v| v.node.clone()).collect();
+        self.ignore_local_nodes();
         let locks = self.fleet.lock(&self.ensemble, &nodes, &holder(verb)).await;
         let locks = locks.map_err(|(node, error)| match error {
             LockError::Taken(who) => {
@@ -232,6 +235,18 @@ impl Job<'_> {
         })?;
         self.note_begin(nodes, plan).await;
         Ok(locks)
+    }
+
+    /// Keeps the `.zkctl` directories of local nodes out of git. They need not be the project's own.
+    fn ignore_local_nodes(&self) {
+        if self.ensemble.connection != Connection::Local {
+            return;
+        }
+        let dirs = self.ensemble.nodes.iter().flat_map(|node| Path::new(&node.paths.dir).ancestors());
+        for dir in dirs.filter(|dir| dir.ends_with(".zkctl")) {
+            // If the directory cannot be written, taking the lock reports it.
+            let _ = git_ignore::create_dir(dir);
+        }
     }
 }
 
@@ -277,7 +292,7 @@ fn holder(verb: &str) -> String {
 }
 
 /// The operator and this machine, as `USER@HOST`.
-fn operator_here() -> String {
+pub(crate) fn operator_here() -> String {
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     format!("{}@{machine}", operator(|name| std::env::var(name).ok()))
 }

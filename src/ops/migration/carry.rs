@@ -81,6 +81,7 @@ impl Carried {
         if fs::read(file).is_ok_and(|known| known == line.as_bytes()) {
             return Ok(false);
         }
+        crate::git_ignore::add(file)?;
         let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?;
         file.write_all(line.as_bytes()).map(|()| true)
     }

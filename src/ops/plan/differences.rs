@@ -8,7 +8,7 @@ use similar::TextDiff;
 use super::converge::Goal;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::agent::{settings_sha256, sha256};
-use crate::facts::NodeView;
+use crate::facts::{ClusterFile, NodeView};
 use crate::inventory::{Manager, Node, Scope};
 use crate::render::{Rendered, settings};
 use zkctl_proto::config::MemberList;
@@ -104,7 +104,7 @@ pub(super) fn of(
 /// from its host if the move is reverted.
 pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.zoo_cfg.is_some())?;
-    let is_old = facts.cluster_file.as_deref() != Some(cluster_file);
+    let is_old = !has_cluster_file(facts, cluster_file);
     let why = vec!["other nodes make up the cluster".to_owned()];
     is_old.then(|| NodePlan {
         node: view.node.name.clone(),
@@ -259,15 +259,20 @@ fn file_changes(
     }
     // zkctl's own two files are listed without a diff, which would not help the operator.
     let node_file = spec.to_node_file(view.under_systemd());
-    for (path, old, new) in [
-        (spec.node_file(), &facts.node_file, node_file),
-        (spec.cluster_file(), &facts.cluster_file, cluster_file.to_owned()),
+    for (path, old, is_same) in [
+        (spec.node_file(), &facts.node_file, facts.node_file.as_ref() == Some(&node_file)),
+        (spec.cluster_file(), &facts.cluster_file, has_cluster_file(facts, cluster_file)),
     ] {
-        if old.as_deref() != Some(&new) {
+        if !is_same {
             out.push(FileChange { path, new: old.is_none(), diff: String::new() });
         }
     }
     out
+}
+
+/// Whether the node has this cluster file. The record of member lists in it is no reason for a change.
+fn has_cluster_file(facts: &NodeFacts, text: &str) -> bool {
+    facts.cluster_file.as_deref().and_then(ClusterFile::read) == ClusterFile::read(text)
 }
 
 fn change(goal: &Goal, facts: &NodeFacts, path: &str, old: Option<&str>, new: &str) -> Option<FileChange> {

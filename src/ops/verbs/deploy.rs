@@ -14,9 +14,12 @@ use crate::facts::NodeView;
 use crate::facts::named_files;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Inventory, read_text, refuse_second, remember, remember_nodes};
-use crate::job::{Context, Job, Outcome, archive, changed_since, earlier_readings, goal, program, renderer};
+use crate::job::{
+    Context, Job, Outcome, archive, changed_since, earlier_readings, goal, older_inventory, program, renderer,
+};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal, refusals};
+use zkctl_proto::config::MemberList;
 
 /// Options of `deploy` and the commands built on it.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +40,8 @@ pub(super) struct Deployment<'a> {
     pub(super) inventory: Inventory,
     /// The inventory's original text, if the file is to be rewritten after consent.
     pub(super) before: Option<String>,
+    /// The member list before the command's own change.
+    pub(super) origin: MemberList,
     pub(super) question: Option<String>,
     /// A node that is new on its host. Nothing begins unless that host is reachable.
     pub(super) new_node: Option<String>,
@@ -68,6 +73,13 @@ pub(super) async fn converge(
     let archive = archive(context, &ensemble)?;
     let job = Job::new(context, ensemble);
     let mut views = job.settled_facts().await;
+    let gone = &options.allowed.gone | &options.allowed.forget;
+    let older = older_inventory::obstacle(&job, &views, &deployment.origin, &gone);
+    if older.is_some() && !context.approver.allows_older_inventory() {
+        // The other refusals would advise flags that make the older inventory work.
+        let plan = Plan { refusals: refusals(older, exit::FAILED), ..Plan::default() };
+        return job.end(Ok(Outcome::not_run(plan))).await;
+    }
     named_files::look(&job.fleet, &job.ensemble, &mut views).await;
     crate::migration::prove(&job, &renderer, &mut views).await;
     let mut allowed = options.allowed.clone();
@@ -91,6 +103,8 @@ fn question(cluster: &str, deployment: &Deployment<'_>, plan: &Plan) -> Question
     } else if plan.stranded_clients > 0 {
         let text = format!("{question}\nClient connections that this ends: {}.", plan.stranded_clients);
         Question::typed(text, cluster)
+    } else if plan.is_empty() {
+        Question::plain(format!("No host changes now, only {}.\n{question}", deployment.path.display()))
     } else {
         Question::plain(question)
     }
@@ -124,12 +138,14 @@ async fn carry_out(
     if options.dry_run || !plan.refusals.is_empty() {
         return Ok(Outcome::not_run(plan));
     }
+    if !plan.is_empty() || deployment.before.is_some() {
+        context.agree_to(&question(&job.ensemble.name, deployment, &plan))?;
+    }
     if plan.is_empty() {
-        deployment.save_text()?;
+        deployment.save_text(job, &views)?;
         deployment.remember(context);
         return Ok(job.outcome(plan, false, &views));
     }
-    context.agree_to(&question(&job.ensemble.name, deployment, &plan))?;
     let locks = job.lock(&views, deployment.verb, &plan).await?;
     let views = job.settled_facts().await;
     if !plan.covers(&plan_for(&goal, &views)) {
@@ -163,9 +179,9 @@ async fn begin(
     plan: &Plan,
     views: Vec<NodeView>,
 ) -> Result<Vec<NodeView>, Failure> {
-    let Some(leaving) = &deployment.leaving else { return deployment.save_text().map(|()| views) };
+    let Some(leaving) = &deployment.leaving else { return deployment.save_text(job, &views).map(|()| views) };
     executor.prepare(plan, &views).await?;
-    deployment.save_text()?;
+    deployment.save_text(job, &views)?;
     leaving.stop().await?;
     Ok(job.settled_facts().await)
 }
@@ -176,6 +192,7 @@ impl Deployment<'_> {
         Deployment {
             verb,
             path,
+            origin: inventory.ensemble.members(),
             inventory,
             before: None,
             question: None,
@@ -187,8 +204,13 @@ impl Deployment<'_> {
     }
 
     /// Writes the inventory's new text. From here on, any later `deploy` completes the change.
-    fn save_text(&self) -> Result<(), Failure> {
+    fn save_text(&self, job: &Job<'_>, views: &[NodeView]) -> Result<(), Failure> {
         let Some(before) = &self.before else { return Ok(()) };
+        if let Err(error) = older_inventory::note_edit(job, views) {
+            let text =
+                format!(".zkctl could not be written ({error}); resuming this change may need --allow-older");
+            job.context.warning(text);
+        }
         replace_file(&self.path, before, &self.inventory.text)
     }
 

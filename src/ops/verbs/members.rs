@@ -93,6 +93,7 @@ pub async fn change_members(
     let mut options = options.clone();
     let mut deployment = Deployment {
         before,
+        origin: old.members(),
         question: Some(edited.question),
         ..Deployment::new(edited.verb, path, inventory)
     };

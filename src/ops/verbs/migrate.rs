@@ -166,6 +166,7 @@ impl Drop for SecretFiles<'_> {
             let is_named = |node: &Node| node.config.values().any(|value| *value == reference(file));
             if read(self.inventory).is_ok_and(|now| !now.ensemble.nodes.iter().any(is_named)) {
                 let _ = std::fs::remove_file(file);
+                crate::git_ignore::withdraw(file);
             }
         }
     }

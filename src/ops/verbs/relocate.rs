@@ -37,8 +37,12 @@ pub async fn move_ensemble(
     }
     question.push('?');
     inventory.ensemble.leaving = leaving;
-    let deployment =
-        Deployment { question: Some(question), secrets, ..Deployment::new("move", path, inventory) };
+    let deployment = Deployment {
+        question: Some(question),
+        secrets,
+        origin: old.members(),
+        ..Deployment::new("move", path, inventory)
+    };
     converge(context, options, deployment).await
 }
 

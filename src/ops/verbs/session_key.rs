@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::event::{Approval, Approver, Question};
 use crate::failure::{Failure, exit};
+use crate::git_ignore;
 use crate::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
 use crate::job::{Context, Outcome, utc_now};
 
@@ -69,6 +70,10 @@ impl Approver for AlreadyApproved {
     fn approve(&self, question: &Question) -> Approval {
         if question.typed.is_some() { self.0.approve(question) } else { Approval::Yes }
     }
+
+    fn allows_older_inventory(&self) -> bool {
+        self.0.allows_older_inventory()
+    }
 }
 
 /// Whether a node has a session key.
@@ -113,6 +118,7 @@ pub(super) async fn enable_key(
     if made && !inventory.ensemble.nodes.iter().any(has_key) {
         // Nothing was begun.
         let _ = fs::remove_file(&file);
+        git_ignore::withdraw(&file);
     }
     let outcome = outcome?;
     if !outcome.is_complete(steps.options) {
@@ -196,6 +202,7 @@ fn make_key(file: &Path) -> Result<bool, Failure> {
     }
     let write = || {
         let digits = random_digits()?;
+        git_ignore::add(file)?;
         let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?;
         writeln!(file, "{digits}")
     };

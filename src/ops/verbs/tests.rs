@@ -5,6 +5,7 @@ mod audit;
 mod connections;
 mod earlier_readings;
 mod lost;
+mod older;
 mod reconfig;
 
 use std::path::{Path, PathBuf};
@@ -499,7 +500,7 @@ fn a_server_keeps_the_time_of_its_id_until_it_has_left() {
         "also with an inventory that lacks it"
     );
     world.write(&before);
-    world.run(&Invocation::Deploy).unwrap();
+    world.deploy_older();
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 
@@ -880,7 +881,7 @@ fn a_node_that_has_left_is_not_started() {
     world.run(&Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
     world.write(&before);
     world.refuses(&Invocation::Control(Verb::Start, &["zk4"]), "zk4: it was moved, replaced or removed");
-    world.run(&Invocation::Deploy).unwrap();
+    world.deploy_older();
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
 

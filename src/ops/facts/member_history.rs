@@ -1,0 +1,130 @@
+//! The member lists that were deployed to a cluster. Each node keeps them in its cluster file, under `deployed`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterFile, NodeView, live_members};
+use crate::inventory::Ensemble;
+use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::ids::Sid;
+
+/// Number of lists that are kept. An inventory from before the oldest is not recognised as older.
+const KEPT: usize = 100;
+
+/// A member list that was deployed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DeployedList {
+    /// Counts the cluster's lists. The operators' clocks cannot order them.
+    pub(crate) number: u64,
+    /// As dynamic configuration.
+    members: String,
+    /// How it differs from the list before it.
+    pub(crate) change: String,
+    /// The operator. Empty, like `at`, for the list that the servers had when the record began.
+    pub(crate) by: String,
+    /// RFC 3339.
+    pub(crate) at: String,
+}
+
+impl DeployedList {
+    pub(crate) fn members(&self) -> Option<MemberList> {
+        MemberList::from_dynamic_text("members", &self.members).ok()
+    }
+
+    /// Whether this list has these members, roles, peer addresses and weights.
+    pub(crate) fn is(&self, list: &MemberList) -> bool {
+        let text = list.to_dynamic_text();
+        // Both are parsed, so that both are spelled alike.
+        let parsed = || self.members().zip(MemberList::from_dynamic_text("members", &text).ok());
+        self.members == text || parsed().is_some_and(|(own, other)| own.is_same_but_for_clients(&other))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct MemberHistory {
+    /// Oldest first.
+    deployed: Vec<DeployedList>,
+}
+
+impl MemberHistory {
+    /// The newest record that a reachable node of this cluster has. A host that missed a change has an older one.
+    pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
+        let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| file.name == cluster));
+        let files = own.filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
+        let records = files.filter_map(|text| serde_json::from_str::<MemberHistory>(text).ok());
+        let age = |record: &MemberHistory| record.current().map(|list| (list.number, list.at.clone()));
+        records.max_by_key(age).unwrap_or_default()
+    }
+
+    pub(crate) fn current(&self) -> Option<&DeployedList> {
+        self.deployed.last()
+    }
+
+    /// The lists that were deployed since `list` was last current. Empty if it is current, or never was.
+    pub(crate) fn since(&self, list: &MemberList) -> &[DeployedList] {
+        match self.deployed.iter().rposition(|known| known.is(list)) {
+            Some(last) => &self.deployed[last + 1..],
+            None => &[],
+        }
+    }
+
+    /// The record after the operator `by` has deployed this ensemble at the time `at`.
+    pub(crate) fn after(ensemble: &Ensemble, views: &[NodeView], by: String, at: String) -> MemberHistory {
+        let mut history = MemberHistory::of(&ensemble.name, views);
+        let name = |sid: Sid| {
+            let view = views.iter().find(|view| view.node.sid == sid);
+            view.map_or_else(|| format!("server {sid}"), |view| view.node.name.clone())
+        };
+        if let Some(live) = live_members(views).filter(|_| history.deployed.is_empty()) {
+            history.push(&live, &name, String::new(), String::new());
+        }
+        history.push(&ensemble.members(), &name, by, at);
+        history
+    }
+
+    fn push(&mut self, list: &MemberList, name: &dyn Fn(Sid) -> String, by: String, at: String) {
+        let current = self.current();
+        if current.is_some_and(|current| current.is(list)) {
+            return;
+        }
+        let number = current.map_or(1, |current| current.number.saturating_add(1));
+        let change = difference(&current.and_then(DeployedList::members).unwrap_or_default(), list, name);
+        self.deployed.push(DeployedList { number, members: list.to_dynamic_text(), change, by, at });
+        self.deployed.drain(..self.deployed.len().saturating_sub(KEPT));
+    }
+
+    /// The text of a cluster file with this record. Earlier releases ignore the additional key.
+    pub(crate) fn in_file(&self, file: &ClusterFile) -> String {
+        #[derive(Serialize)]
+        struct Both<'a> {
+            #[serde(flatten)]
+            file: &'a ClusterFile,
+            deployed: &'a [DeployedList],
+        }
+        // Serializing strings, numbers and lists cannot fail.
+        let text = serde_json::to_string_pretty(&Both { file, deployed: &self.deployed });
+        text.map(|text| text + "\n").unwrap_or_default()
+    }
+}
+
+/// Describes a change of members, such as `added zk4 on 10.0.0.4, removed zk1`.
+fn difference(old: &MemberList, new: &MemberList, name: &dyn Fn(Sid) -> String) -> String {
+    let mut out = Vec::new();
+    for member in &new.members {
+        let (node, host) = (name(member.sid), &member.address().host);
+        let Some(before) = old.get(member.sid) else {
+            out.push(format!("added {node} on {host}"));
+            continue;
+        };
+        if before.address().host != *host {
+            out.push(format!("moved {node} from {} to {host}", before.address().host));
+        } else if before.addresses != member.addresses {
+            out.push(format!("changed the peer addresses of {node}"));
+        }
+        if before.role != member.role {
+            out.push(format!("made {node} {}", if member.votes() { "a voter" } else { "an observer" }));
+        }
+    }
+    let has_left = |member: &&Member| new.get(member.sid).is_none();
+    out.extend(old.members.iter().filter(has_left).map(|member| format!("removed {}", name(member.sid))));
+    if out.is_empty() { "changed the groups or weights".into() } else { out.join(", ") }
+}

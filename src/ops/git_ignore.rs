@@ -1,0 +1,75 @@
+//! Keeps keys and zkctl's state out of git, with a `.gitignore` in their directory. It works before `git init` too.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+const FILE: &str = ".gitignore";
+
+/// Creates a directory that git ignores with all its content.
+pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    append(&dir.join(FILE), "*")
+}
+
+/// Makes git ignore a file. Call it before the file is written.
+pub fn add(file: &Path) -> io::Result<()> {
+    let (list, line) = entry(file);
+    append(&list, &line)
+}
+
+/// Reverts `add` for a file that was not kept. Errors are ignored: a leftover line does no harm.
+pub(crate) fn withdraw(file: &Path) {
+    let (list, line) = entry(file);
+    let Ok(text) = fs::read_to_string(&list) else { return };
+    let rest: String = text.split_inclusive('\n').filter(|known| known.trim_end() != line).collect();
+    if rest.is_empty() {
+        let _ = fs::remove_file(&list);
+    } else if rest != text {
+        let _ = fs::write(&list, rest);
+    }
+}
+
+/// The `.gitignore` beside a file, and the pattern that matches only that file.
+fn entry(file: &Path) -> (PathBuf, String) {
+    let mut line = String::from("/");
+    for c in file.file_name().unwrap_or_default().to_string_lossy().chars() {
+        if matches!(c, '\\' | '*' | '?' | '[' | ' ') {
+            line.push('\\');
+        }
+        line.push(c);
+    }
+    (file.with_file_name(FILE), line)
+}
+
+fn append(list: &Path, line: &str) -> io::Result<()> {
+    let known = fs::read(list).unwrap_or_default();
+    if String::from_utf8_lossy(&known).lines().any(|known| known == line) {
+        return Ok(());
+    }
+    let start = if known.is_empty() || known.ends_with(b"\n") { "" } else { "\n" };
+    let file = fs::OpenOptions::new().create(true).append(true).open(list);
+    let written = file.and_then(|mut file| file.write_all(format!("{start}{line}\n").as_bytes()));
+    written.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", list.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_added_once_and_the_others_stay() {
+        let place = crate::scratch::dir("git-ignore");
+        let (list, key) = (place.join(FILE), place.join("my [ca].pem"));
+        fs::create_dir_all(&*place).unwrap();
+        add(&key).unwrap();
+        withdraw(&key);
+        assert!(!list.exists());
+        fs::write(&list, "*.bak").unwrap();
+        add(&key).unwrap();
+        add(&key).unwrap();
+        assert_eq!(fs::read_to_string(&list).unwrap(), "*.bak\n/my\\ \\[ca].pem\n");
+        withdraw(&key);
+        assert_eq!(fs::read_to_string(&list).unwrap(), "*.bak\n");
+    }
+}
