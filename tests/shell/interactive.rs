@@ -152,6 +152,23 @@ fn a_person_types_completes_and_watches() {
     assert!(history.contains("ls /application") && !history.contains("secret"), "{history}");
 }
 
+/// `ls` rejects a path that ends with a slash.
+#[test]
+fn tab_completes_only_to_paths() {
+    let ensemble = Ensemble::standalone("tab-paths", "");
+    let server = ensemble.servers[0].address().to_string();
+    let mut terminal = Terminal::open(&server);
+    terminal.shows("(CONNECTED) 0] ");
+    terminal.type_keys("create /brokers\rcreate /brokers/ids\rcreate /brokers/topics\r");
+    terminal.shows("(CONNECTED) 3] ");
+    terminal.type_keys(&format!("ls /brokers{TAB}{TAB}"));
+    terminal.shows("/brokers/topics");
+    terminal.type_keys("\r");
+    terminal.shows("[ids, topics]");
+    terminal.type_keys(CTRL_D);
+    assert!(until("Ctrl-D leaves", || terminal.child.try_wait().unwrap()).success());
+}
+
 /// The editor waited for the answer, and the thread that takes answers waited for the editor to print the watches.
 #[test]
 fn watches_that_fire_while_tab_waits_for_a_slow_server_do_not_stop_the_shell() {

@@ -64,13 +64,12 @@ impl Run for Init {
             }
             Err(error) => return refuse(exit::USAGE, &error.to_string()),
         };
-        let default = || format!("inventories/{}.yaml", draft.cluster).into();
-        let file = cli.globals.inventory.unwrap_or_else(default);
+        let file = cli.globals.inventory.unwrap_or_else(|| default_file(&draft.cluster));
         if file == Path::new("-") {
             return refuse(exit::USAGE, "init writes a file, not standard output; name one with -i FILE");
         }
         // The default, `../.zkctl`, lies outside the project if the file is not in `inventories`.
-        if draft.hosts.is_empty() && !file.parent().is_some_and(|dir| dir.ends_with("inventories")) {
+        if draft.hosts.is_empty() && !is_in_inventories(&file) {
             draft.base.get_or_insert_with(|| format!(".zkctl/{}", draft.cluster));
         }
         let text = match draft.text(&file) {
@@ -101,6 +100,16 @@ impl Run for Init {
         }
         0
     }
+}
+
+/// `inventories/CLUSTER.yaml`, or only the file's name if the current directory is `inventories`.
+fn default_file(cluster: &str) -> PathBuf {
+    let file = PathBuf::from(format!("{cluster}.yaml"));
+    if is_in_inventories(&file) { file } else { Path::new("inventories").join(file) }
+}
+
+fn is_in_inventories(file: &Path) -> bool {
+    std::path::absolute(file).is_ok_and(|file| file.parent().is_some_and(|dir| dir.ends_with("inventories")))
 }
 
 /// The values of the flags, completed at the terminal if `ask` is set.

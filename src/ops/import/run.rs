@@ -65,7 +65,8 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     }
     let imported = found.ok_or_else(|| nothing_found(&asked, options))?;
     let cluster = options.name.clone().or(imported.name.clone()).unwrap_or_else(|| "zookeeper".into());
-    let file = options.file.clone().unwrap_or_else(|| format!("inventories/{cluster}.yaml").into());
+    let dir = if context.directory.ends_with("inventories") { "" } else { "inventories/" };
+    let file = options.file.clone().unwrap_or_else(|| format!("{dir}{cluster}.yaml").into());
     let checked = host_checks::check(&fleet, &imported, |host| target(host, &options.login)).await;
     let text = text_with(
         &imported,

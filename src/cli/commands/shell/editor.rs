@@ -184,12 +184,16 @@ impl Completer for Help {
             Wanted::Words(words) => words,
             Wanted::Child { parent, prefix } => {
                 let mut paths = complete::paths(&parent, &prefix, &self.children(&parent));
-                // The path is complete: offer its children next.
+                // The path is complete: offer its children next. Several stand beside the path itself, or the editor would
+                // insert their common beginning, which ends with a slash and is no path.
                 if let [only] = paths.as_slice()
                     && *only == line[start..pos]
-                    && !self.children(only).is_empty()
                 {
-                    paths = vec![format!("{only}/")];
+                    let children = complete::paths(only, "", &self.children(only));
+                    if children.len() == 1 {
+                        paths.clear();
+                    }
+                    paths.extend(children);
                 }
                 paths
             }
