@@ -40,7 +40,7 @@ Exit codes
   6 another operator holds the lock   7 changes are pending (--exit-code)
   8 a host cannot work as it is   9 declined, or --yes is needed
   130 interrupted
-  status: 0 healthy, 10 degraded, 11 no quorum
+  status: 0 healthy, 4 unknown, 10 degraded, 11 no quorum
   serve: those of Apache ZooKeeper (0 to 4, 10, 12 to 14); its own from 64";
 
 /// The first line is the version alone: every release reads it from a binary that it deploys.

@@ -25,6 +25,7 @@ use super::plan::control::leads;
 use super::plan::converge::Goal;
 use super::plan::model::Effect;
 use super::plan::{Action, Plan, Step};
+use super::status::{Health, status};
 use super::transport::{Fleet, Patience, Program, Target};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -586,10 +587,10 @@ impl Executor {
     /// Adds to a failure whether writes are acknowledged, and which nodes are not done.
     async fn with_state(&self, mut failure: Failure, plan: &Plan) -> Failure {
         let views = facts::gather(&self.fleet, &self.ensemble, true, Patience::ForAnswers(ANSWER)).await;
-        let writes = if facts::acknowledges_writes(&views) {
-            "the ensemble still acknowledges writes"
-        } else {
-            "the ensemble does not acknowledge writes now"
+        let writes = match status(&self.ensemble, &views).health {
+            Health::Healthy | Health::Degraded => "the ensemble still acknowledges writes",
+            Health::Unknown => "whether the ensemble acknowledges writes is not known",
+            Health::NoQuorum => "the ensemble does not acknowledge writes now",
         };
         let left: Vec<&str> = plan.touched().into_iter().collect();
         failure.state = Some(format!("{writes}; not yet done: {}", left.join(", ")));

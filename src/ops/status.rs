@@ -34,38 +34,12 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
             ),
         );
     }
-    let writes = nodes.iter().any(|r| r.writes == Some(true));
-    let unasked = nodes.iter().all(|r| r.writes.is_none()) && leader.is_some();
-    // A node without a write probe, such as a leader that takes no clients, is judged by its state.
-    let serves = |r: &Row| r.writes.unwrap_or(r.state == NodeState::Serving);
-    let whole = nodes.iter().all(|r| serves(r) && r.remark.is_none());
-    let health = match (writes, whole) {
-        (true, true) => Health::Healthy,
-        (true, false) => Health::Degraded,
-        (false, _) if unasked => Health::Degraded,
-        (false, _) => Health::NoQuorum,
-    };
     // Prefer the servers' own member list to the inventory's: a client may have changed it with `reconfig`.
     let list = live.unwrap_or_else(|| ensemble.members());
-    let voters = list.voters().count();
-    let serves = |sid: Sid| nodes.iter().any(|row| row.id == sid.0 && row.state == NodeState::Serving);
-    let up = list.voters().filter(|member| serves(member.sid)).count();
-    let leads = leader.map(|view| format!(", {} leads", view.node.name)).unwrap_or_default();
-    let acknowledged =
-        if unasked { "whether writes are acknowledged was not asked" } else { "writes are acknowledged" };
-    let summary = match health {
-        Health::Healthy | Health::Unknown => {
-            format!("healthy: {up} of {voters} voters serve{leads}; {acknowledged}")
-        }
-        Health::Degraded => format!("degraded: {up} of {voters} voters serve{leads}; {acknowledged}"),
-        Health::NoQuorum if views.iter().any(NodeView::is_half_restored) => {
-            "NO QUORUM: a restore was interrupted; run the same `zkctl restore` again, which completes it"
-                .into()
-        }
-        Health::NoQuorum => no_quorum(&nodes, up, &list, list.is_quorum(serves)),
-    };
+    let health = health(views, &nodes, &list);
+    let summary = summary(health, views, &nodes, &list);
     let split = split(views);
-    let health = if split.is_some() { health.max(Health::Degraded) } else { health };
+    let health = if split.is_some() && health == Health::Healthy { Health::Degraded } else { health };
     let summary = match split {
         None => summary,
         Some((a, b)) => format!(
@@ -74,6 +48,56 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
         ),
     };
     Status { schema: 1, cluster: ensemble.name.clone(), health, summary, tls: tls_states(views), nodes }
+}
+
+/// What the answers prove. A quorum is lost only if it would be so with every server that could not be asked.
+fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
+    if nodes.iter().any(|row| row.writes == Some(true)) {
+        // A node without a write probe, such as a leader that takes no clients, is judged by its state.
+        let serves = |row: &Row| row.writes.unwrap_or(row.state == NodeState::Serving);
+        let is_whole = nodes.iter().all(|row| serves(row) && row.remark.is_none());
+        return if is_whole { Health::Healthy } else { Health::Degraded };
+    }
+    let fails = |(view, row): (&NodeView, &Row)| {
+        row.writes == Some(false) || view.service() == Service::No || view.is_silent()
+    };
+    let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));
+    if list.is_quorum(may_serve) { Health::Unknown } else { Health::NoQuorum }
+}
+
+fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> String {
+    let serves = |sid: Sid| nodes.iter().any(|row| row.id == sid.0 && row.state == NodeState::Serving);
+    let (up, voters) = (list.voters().filter(|member| serves(member.sid)).count(), list.voters().count());
+    let leader = views.iter().find(|view| view.says_it_leads());
+    let leads = leader.map(|view| format!(", {} leads", view.node.name)).unwrap_or_default();
+    let unasked = views.iter().filter(|view| view.facts.is_err() && !serves(view.node.sid));
+    let unasked = match unasked.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => names,
+        names => format!("; {names} could not be asked"),
+    };
+    let word = if health == Health::Healthy { "healthy" } else { "degraded" };
+    match health {
+        Health::Unknown if up == 0 => {
+            format!("unknown: whether writes are acknowledged is not known{unasked}")
+        }
+        Health::Unknown => format!(
+            "unknown: at least {up} of {voters} voters serve{leads}; whether writes are acknowledged is not known{unasked}"
+        ),
+        Health::Healthy | Health::Degraded if !list.is_quorum(serves) => {
+            format!(
+                "{word}: writes are acknowledged, so a quorum of the {voters} voters serves{leads}{unasked}"
+            )
+        }
+        Health::Healthy | Health::Degraded => {
+            let weight = if up * 2 <= voters { ", since these voters are a quorum by weight" } else { "" };
+            format!("{word}: {up} of {voters} voters serve{leads}; writes are acknowledged{weight}{unasked}")
+        }
+        Health::NoQuorum if views.iter().any(NodeView::is_half_restored) => {
+            "NO QUORUM: a restore was interrupted; run the same `zkctl restore` again, which completes it"
+                .into()
+        }
+        Health::NoQuorum => no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
+    }
 }
 
 /// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
@@ -216,7 +240,7 @@ fn add_remark(row: &mut Row, text: &str) {
 }
 
 /// The summary when no write is acknowledged, with a fix where one is evident.
-fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> String {
+fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unasked: &str) -> String {
     let voters = list.voters().count();
     let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
     if all(NodeState::NotDeployed) {
@@ -231,11 +255,6 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> St
             hung_leader_hint(nodes)
         );
     }
-    let unseen = match nodes.iter().filter(|r| r.state == NodeState::Unreachable).count() {
-        0 => String::new(),
-        n if n == nodes.len() => ", as far as can be seen from here: no host can be reached".into(),
-        n => format!(", as far as can be seen from here: {n} of {} hosts cannot be reached", nodes.len()),
-    };
     let stopped: Vec<&str> =
         nodes.iter().filter(|r| r.state == NodeState::Stopped).map(|r| r.node.as_str()).collect();
     let start = match stopped.is_empty() {
@@ -246,7 +265,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool) -> St
         None => format!("{} are needed", list.majority()),
         Some(_) => "which are no quorum by their groups and weights".to_owned(),
     };
-    format!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unseen}{start}")
+    format!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{start}")
 }
 
 /// Names the leader if it hangs: the followers wait for it until `syncLimit` expires.
@@ -355,7 +374,7 @@ pub fn duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::protocol::ProcessFacts;
+    use crate::agent::protocol::{NO_ANSWER, ProcessFacts};
 
     #[test]
     fn durations() {
@@ -385,13 +404,53 @@ mod tests {
             summary(&[stopped(), nothing(), stopped()]),
             format!("{start}; `zkctl start a d` starts what is stopped")
         );
-        let unseen = |text: &str| format!("{start}, as far as can be seen from here: {text}");
-        assert_eq!(summary(&[None, None, None]), unseen("no host can be reached"));
-        let two = unseen("2 of 3 hosts cannot be reached");
         assert_eq!(
-            summary(&[stopped(), None, None]),
-            format!("{two}; `zkctl start a` starts what is stopped")
+            summary(&[stopped(), stopped(), None]),
+            format!("{start}; d could not be asked; `zkctl start a b` starts what is stopped")
         );
+    }
+
+    /// Each letter is a voter: it acknowledges a `w`rite, `f`ails one, is `s`topped, is `u`nreachable, answers only on its
+    /// client `p`ort, or `c`loses the connection.
+    #[test]
+    fn health_is_what_the_answers_prove() {
+        let ensemble = ensemble(THREE);
+        let members = ensemble.members().to_dynamic_text();
+        let view = |(node, letter): (&Node, char)| {
+            let mut view = serving(node, Mode::Follower, &members, 2181);
+            let facts = view.facts.as_mut().unwrap();
+            let mut gone = crate::facts::Unreachable::new("x".into());
+            gone.srvr = (letter == 'p').then(|| Srvr::example(Mode::Follower));
+            match letter {
+                'w' => {}
+                'f' => facts.session = Some(Err("no answer".into())),
+                's' => (facts.process, facts.answer, facts.session) = (None, Answer::Refused, None),
+                'c' => (facts.answer, facts.session) = (Answer::Silent(NO_ANSWER.into()), None),
+                _ => view.facts = Err(gone),
+            }
+            view
+        };
+        for (letters, exit, summary) in [
+            ("www", 0, "healthy: 3 of 3 voters serve; writes are acknowledged"),
+            ("wwu", 10, "degraded: 2 of 3 voters serve; writes are acknowledged; d could not be asked"),
+            (
+                "wuu",
+                10,
+                "degraded: writes are acknowledged, so a quorum of the 3 voters serves; b, d could not",
+            ),
+            ("uuu", 4, "unknown: whether writes are acknowledged is not known; a, b, d could not be asked"),
+            ("suu", 4, "unknown: "),
+            ("fuu", 4, "unknown: at least 1 of 3 voters serve"),
+            ("ppp", 4, "unknown: at least 3 of 3 voters serve"),
+            ("ccc", 4, "unknown: "),
+            ("ssu", 11, "NO QUORUM: "),
+            ("fsu", 11, "NO QUORUM: "),
+        ] {
+            let views: Vec<NodeView> = ensemble.nodes.iter().zip(letters.chars()).map(view).collect();
+            let status = status(&ensemble, &views);
+            assert!(status.summary.starts_with(summary), "{letters}: {}", status.summary);
+            assert_eq!(status.exit(), exit, "{letters}");
+        }
     }
 
     /// The followers keep following a hung leader until `syncLimit` expires.

@@ -335,12 +335,12 @@ fn hosts_behind_a_jump_host_are_operated_through_it() {
         .expect(10)
         .says("zk3: 192.168.20.128: ssh says through root@192.168.10.5: channel 0: ");
     world.cut("gate", true);
-    world.zkctl("status").expect(11).says("reachable through root@192.168.10.5?");
+    world.zkctl("status").expect(4).says("reachable through root@192.168.10.5?");
     world.cut("gate", false);
     world.forget_key("gate");
     world
         .zkctl("status")
-        .expect(11)
+        .expect(4)
         .says("the login was refused")
         .says("root@192.168.10.5: Permission denied");
 }

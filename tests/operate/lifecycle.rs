@@ -295,3 +295,31 @@ fn a_server_that_cannot_start_is_shown_with_what_it_said() {
     fs::remove_file(misplaced).unwrap();
     assert!(project.expect("start", 0).contains("healthy"));
 }
+
+/// Clients on the servers' own host hold every connection that `maxClientCnxns` allows for 127.0.0.1.
+#[test]
+fn servers_restart_while_local_clients_hold_all_connections() {
+    let project = Project::new("crowded");
+    project.edit("nodes:", "config: { maxClientCnxns: 2 }\nnodes:");
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    let mut held = Vec::new();
+    for server in project.servers() {
+        // Connections that send nothing count too. Those beyond the limit are closed.
+        held.extend((0..4).map(|_| std::net::TcpStream::connect(&server).unwrap()));
+    }
+    project.wait_until_healthy();
+    let said = project.expect("restart --yes", 0);
+    assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
+    drop(held);
+    project.expect("stop --yes", 0);
+}
+
+#[test]
+fn init_inside_the_inventories_nests_no_other_directory() {
+    let project = Project::new("nested");
+    let inside = project.path.join("inventories");
+    let output = project.command("init try --local").current_dir(&inside).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(fs::read_to_string(inside.join("try.yaml")).unwrap().contains("../.zkctl/try"));
+    assert!(!inside.join("inventories").exists());
+}

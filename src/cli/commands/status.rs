@@ -16,7 +16,8 @@ Examples
   zkctl status -o json | jq -r .health
 
 Writes are proven by opening a session on each node that serves. Exit code: 0
-healthy, 10 degraded, 11 no write is acknowledged.")]
+healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too few servers
+could be asked.")]
 pub(super) struct Status {
     #[command(flatten)]
     nodes: Nodes,

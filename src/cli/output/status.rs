@@ -52,6 +52,10 @@ fn text(status: &Status, wide: bool, colour: bool, width: Option<u16>) -> String
     }
     let mut out: String =
         table(status, &shown, colour).lines().map(|line| format!("{}\n", line.trim_end())).collect();
+    let has_latency = status.nodes.iter().any(|row| row.latency_ms.is_some());
+    if has_latency && shown.iter().any(|i| COLUMNS[*i].0 == "LATENCY") {
+        out.push_str("LATENCY: min/avg/max of client requests, in ms\n");
+    }
     for row in status.nodes.iter().filter(|r| r.remark.is_some()) {
         out.push_str(&format!("{}: {}\n", row.node, row.remark.as_deref().unwrap_or("")));
     }
@@ -190,6 +194,8 @@ mod tests {
         assert_eq!(header(Some(110)), "NODE ID HOST ROLE MODE STATE WRITES ZXID CLIENTS LATENCY UPTIME");
         assert_eq!(header(Some(80)), "NODE ID HOST ROLE MODE STATE WRITES ZXID");
         assert_eq!(header(Some(60)), "NODE ID MODE STATE WRITES ZXID");
+        let has_legend = |width| text(&all, false, false, Some(width)).contains("LATENCY: min/avg/max");
+        assert!(has_legend(110) && !has_legend(80));
         let mut mixed = all.clone();
         mixed.nodes[0].version = Some("Apache 3.8.0".into());
         let text = text(&mixed, false, false, Some(100));

@@ -2,10 +2,12 @@
 //! client certificate.
 
 use std::fs::File;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use super::probe::srvr_answer;
 use super::protocol::{Answer, NodeSpec};
+use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
@@ -19,6 +21,8 @@ pub(super) struct ClientPort {
     pub(super) port: u16,
     /// `None` if the port accepts plaintext; an error if the server's certificate cannot be read.
     tls: Option<Result<Tls, String>>,
+    /// Set once the server has closed a direct connection, and answered through a relay.
+    relay: OnceLock<Relay>,
 }
 
 impl ClientPort {
@@ -39,7 +43,7 @@ impl ClientPort {
             let text = zoo_cfg.map(str::to_owned).or_else(|| read_config(node.zoo_cfg()).ok());
             as_server(apache::configuration(text.as_deref()).map(|config| config.tls.clients))
         });
-        ClientPort { host: local(bind), port, tls }
+        ClientPort { host: local(bind), port, tls, relay: OnceLock::new() }
     }
 
     /// Like `of`, reading the server's state and zoo.cfg from disk.
@@ -59,7 +63,28 @@ impl ClientPort {
     /// Sends a four-letter word and returns the response.
     pub(super) async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
         let tls = self.tls().map_err(|why| WordError::Other(std::io::Error::other(why)))?;
-        four_letter_word(&self.host, self.port, tls, word, within).await
+        let (host, port) = self.address();
+        let direct = four_letter_word(&host, port, tls, word, within).await;
+        let was_closed = matches!(direct.as_deref(), Ok("") | Err(WordError::Other(_)));
+        if was_closed
+            && self.relay.get().is_none()
+            && let Ok(relay) = Relay::to(&host, port).await
+        {
+            let (host, port) = (relay.address.ip().to_string(), relay.address.port());
+            let relayed = four_letter_word(&host, port, tls, word, within).await;
+            if relayed.as_ref().is_ok_and(|text| !text.is_empty()) {
+                let _ = self.relay.set(relay);
+                return relayed;
+            }
+        }
+        direct
+    }
+
+    fn address(&self) -> (String, u16) {
+        match self.relay.get() {
+            Some(relay) => (relay.address.ip().to_string(), relay.address.port()),
+            None => (self.host.clone(), self.port),
+        }
     }
 
     /// Sends `srvr` and parses the response.
@@ -72,7 +97,7 @@ impl ClientPort {
     }
 
     pub(super) fn servers(&self) -> ServerList {
-        ServerList { servers: vec![(self.host.clone(), self.port)], chroot: String::new() }
+        ServerList { servers: vec![self.address()], chroot: String::new() }
     }
 
     /// Opens a session and commits an empty write, since opening a local session needs no quorum. Returns the time, in

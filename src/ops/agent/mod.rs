@@ -17,6 +17,7 @@ mod probe;
 mod process;
 pub mod protocol;
 mod reconfig;
+mod relay;
 mod srvr;
 mod state;
 mod units;

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+/// Exit code of `zkctl status` when too few servers could be asked.
+pub const EXIT_UNKNOWN: u8 = 4;
 /// Exit code of `zkctl status` when a quorum serves but some server has a problem.
 pub const EXIT_DEGRADED: u8 = 10;
 /// Exit code of `zkctl status` when no quorum serves.
@@ -66,7 +68,7 @@ pub struct Row {
 pub enum Health {
     /// Every node serves in its role.
     Healthy,
-    /// One server serves, and cannot see how the others are. Only the web UI of an admin port says so.
+    /// Too few servers could be asked: the answers prove neither a write nor a lost quorum.
     Unknown,
     /// Writes are acknowledged, but something is wrong.
     Degraded,
@@ -138,7 +140,8 @@ impl TlsState {
 impl Status {
     pub fn exit(&self) -> u8 {
         match self.health {
-            Health::Healthy | Health::Unknown => 0,
+            Health::Healthy => 0,
+            Health::Unknown => EXIT_UNKNOWN,
             Health::Degraded => EXIT_DEGRADED,
             Health::NoQuorum => EXIT_NO_QUORUM,
         }
