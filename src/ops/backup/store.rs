@@ -22,7 +22,8 @@ impl Stage {
         let failed = |e: io::Error| Failure::new(exit::FAILED, format!("{}: {e}", dir.display()));
         for entry in fs::read_dir(dir).map_err(failed)?.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let process = name.strip_prefix(Stage::PREFIX).and_then(|rest| rest.parse::<u32>().ok());
+            let process =
+                name.strip_prefix(Stage::PREFIX).and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
             let day = Duration::from_secs(86_400);
             let is_old = || {
                 entry
@@ -34,8 +35,8 @@ impl Stage {
                 let _ = fs::remove_dir_all(entry.path());
             }
         }
-        let path = dir.join(format!("{}{}", Stage::PREFIX, std::process::id()));
-        let _ = fs::remove_dir_all(&path);
+        // Processes in different containers can have the same id, and share the directory.
+        let path = dir.join(format!("{}{}-{}", Stage::PREFIX, std::process::id(), crate::facts::new_id()));
         use std::os::unix::fs::DirBuilderExt as _;
         fs::DirBuilder::new().mode(0o700).create(&path).map_err(failed)?;
         Ok(Stage(path))

@@ -110,3 +110,11 @@ fn a_restore_needs_deployed_nodes_and_most_voters() {
     world.hosts.cut("10.0.0.2");
     assert!(refused(&world).contains("too few voters can be reached"), "{}", refused(&world));
 }
+
+#[test]
+fn stages_of_processes_with_one_id_do_not_remove_each_other() {
+    let dir = crate::scratch::dir("stages");
+    let [first, second] = [(); 2].map(|()| super::store::Stage::new(&dir).unwrap());
+    drop(second);
+    assert!(first.0.is_dir());
+}
