@@ -290,7 +290,7 @@ fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
     fs::write(&file, format!("{plain}{line}")).unwrap();
     let make = |authority: &str, names: &str| make_certificates(&project, authority, names);
     make("ca", "");
-    assert!(project.expect("deploy --yes", 3).contains("as openssl makes it without -extfile"));
+    assert!(project.expect("deploy --yes", 3).contains("its certificate, CN=zk1, does not name 127.0.0.1"));
     make("ca", "-extfile <(echo subjectAltName=DNS:zk1)");
     assert!(project.expect("deploy --yes", 3).contains("does not name 127.0.0.1"));
     make("other", NAMED);
