@@ -4,7 +4,7 @@ use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use zkctl_proto::config::{Store, StoreKind};
-use zkctl_proto::text::{Kind, Text, as_meant};
+use zkctl_proto::text::{Kind, Text, as_meant, has_private_key};
 
 use super::pem_text::{self, Label, pem_certificates};
 use super::{ReadFile, der, encrypted_keys, jks};
@@ -45,6 +45,11 @@ pub(super) fn open(store: &Store, role: Role, read: ReadFile<'_>) -> Result<Cont
 
 /// Applies the size limit, whether or not the caller's `read` does.
 pub(super) fn read_at_most(kind: Kind, path: &str, read: ReadFile<'_>) -> Result<Vec<u8>, String> {
+    if has_private_key(path) {
+        return Err(
+            "a private key is given in the place of a file's name; save it in a file, and name that".into()
+        );
+    }
     kind.read_bytes(&read(path)?[..]).map_err(|e| format!("{path} {e}"))
 }
 

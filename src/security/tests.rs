@@ -86,6 +86,15 @@ fn damaged_stores_are_refused() {
     }
 }
 
+#[test]
+fn a_key_in_the_place_of_a_path_is_not_quoted() {
+    let location = "-----BEGIN PRIVATE KEY-----\ntulip\n-----END PRIVATE KEY-----".into();
+    let settings =
+        TlsSettings { key_store: Store { location, ..Store::default() }, ..TlsSettings::default() };
+    let why = Secrets::load(&settings, &|path| Err(format!("cannot read {path}"))).unwrap_err();
+    assert!(why.contains("in the place of a file's name") && !why.contains("tulip"), "{why}");
+}
+
 /// A JKS store as its format is documented: one key with the first certificate, and the others trusted.
 fn jks(version: u8, key: &[u8], password: &str, certificates: &[Vec<u8>]) -> Vec<u8> {
     let long = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();

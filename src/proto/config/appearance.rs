@@ -10,7 +10,7 @@ use super::error::Problem;
 use super::keys::is_secret;
 use super::members::is_membership_key;
 use super::properties::{Entry, Line, Properties, logical_lines, split};
-use crate::text::{Suspect, as_meant, suspects, visible};
+use crate::text::{Suspect, as_meant, has_private_key, suspects, visible};
 
 /// The entries of a file, and where they differ from how the file looks.
 #[derive(Clone, Default)]
@@ -137,7 +137,8 @@ pub(super) fn trailing_comment(key: &str, value: &str) -> Option<(String, String
 /// A warning for a value that is read as Java reads it, and probably not as it was meant.
 fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
     let (key, written) = (entry.key.as_str(), split(&line.text).1.trim_end());
-    let shown = if is_secret(key) { "the value".into() } else { format!("`{}`", printable(&entry.value)) };
+    let is_hidden = is_secret(key) || has_private_key(written);
+    let shown = if is_hidden { "the value".into() } else { format!("`{}`", printable(&entry.value)) };
     let what = if names_file(key) { "a path" } else { "one value" };
     let follows_blank =
         |mark: &&str| written.match_indices(*mark).any(|(at, _)| written[..at].ends_with([' ', '\t']));
@@ -155,7 +156,7 @@ fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
             "put the comment on a line of its own, if it is one",
         )
     } else if has_lost_backslash(written) {
-        let reason = match is_secret(key) {
+        let reason = match is_hidden {
             true => "a backslash in the value starts an escape".into(),
             false => format!("is read as {shown}, since a backslash starts an escape"),
         };

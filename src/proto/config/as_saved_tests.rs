@@ -124,6 +124,18 @@ fn values_that_are_not_what_they_seem_get_one_warning() {
 }
 
 #[test]
+fn a_pasted_private_key_is_in_no_warning() {
+    let key = "-----BEGIN EC PRIVATE KEY-----\ntulip+tulip/0\n  tulip==\n-----END EC PRIVATE KEY-----";
+    for pasted in [key.to_owned(), key.replace('\n', "\\n"), key.replace("-----END", "")] {
+        for start in ["", "ssl.keyStore.location=", "# "] {
+            let (config, warnings) = good(&format!("{ALONE}{start}{pasted}\ntickTime=1234\n"));
+            assert!(config.tick_ms == 1234 && !warnings.contains("tulip"), "{warnings}");
+        }
+    }
+    assert!(good(&format!("{ALONE}{key}\nrose\n")).1.contains("rose: unknown key"));
+}
+
+#[test]
 fn a_comment_after_a_member_is_the_only_problem() {
     for comment in [" # third rack", ";2181\t# third rack", " // third rack"] {
         let refused = finish(&format!("{}{comment}\n", THREE.trim_end()), "3").unwrap_err();

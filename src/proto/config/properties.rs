@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::error::Problem;
-use crate::text::{Encoding, as_meant};
+use crate::text::{Encoding, as_meant, has_private_key};
 
 /// Largest number of entries in a file. A file with more is refused.
 const ENTRIES_MAX: usize = 10_000;
@@ -186,19 +186,26 @@ fn content(natural: &str) -> &str {
     natural.trim_end_matches(['\r', '\n']).trim_start_matches(is_blank)
 }
 
-/// Joins continued lines, and drops comments and empty lines.
+fn is_base64(line: &str) -> bool {
+    line.trim_end().trim_end_matches('=').bytes().all(|b| b.is_ascii_alphanumeric() || b"+/".contains(&b))
+}
+
+/// Joins continued lines, and drops comments and empty lines. It also drops the lines of a private key, which Java takes
+/// for unknown settings without a value: a warning would quote them.
 pub(super) fn logical_lines<'a>(file: &str, text: &'a str) -> Result<Vec<Line<'a>>, Problem> {
     let too_much =
         |line, reason: String| Problem::in_file(file, reason).at(line).fix("check that it is the right file");
     let mut out = Vec::new();
     let (mut joined, mut first, mut start, mut end) = (String::new(), 1, 0, 0);
+    let mut is_in_key = false;
     for (natural, number) in natural_lines(text).zip(1..) {
         if joined.is_empty() {
             (first, start) = (number, end);
         }
         end += natural.len();
         let line = content(natural);
-        if joined.is_empty() && line.starts_with(['#', '!']) {
+        is_in_key = (is_in_key || has_private_key(line)) && !line.contains("-----END");
+        if joined.is_empty() && (line.starts_with(['#', '!']) || (is_in_key && is_base64(line))) {
             continue;
         }
         let goes_on = continues(line);

@@ -18,6 +18,13 @@ pub use kind::Kind;
 pub(crate) use suspects::visible;
 pub use suspects::{Suspect, as_meant, suspects};
 
+/// Whether `text` holds the first line of a private key in PEM. No message may quote such a text.
+pub fn has_private_key(text: &str) -> bool {
+    text.split("-----BEGIN")
+        .skip(1)
+        .any(|rest| rest.split('-').next().is_some_and(|label| label.ends_with("PRIVATE KEY")))
+}
+
 /// A decoded file, with what is needed to write it back. It has no `Debug`, because it may hold secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Text {
