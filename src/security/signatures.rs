@@ -114,10 +114,14 @@ impl Algorithms {
         self.check_key(signer).or(Err(BadSignature::Unsupported))?;
         let key = signer.public_key();
         let is_short = extra_rsa::bits(key).is_some_and(|bits| bits < STRONG_BITS);
-        let provided = candidates.iter().find(|candidate| {
-            *candidate.signature_alg_id() == *algorithm
-                && Some(&*candidate.public_key_alg_id()) == key_kind(signer)
-        });
+        let of_key =
+            candidates.iter().filter(|candidate| Some(&*candidate.public_key_alg_id()) == key_kind(signer));
+        let provided = of_key.clone().find(|candidate| *candidate.signature_alg_id() == *algorithm);
+        // Both are known and do not fit, as when a CA was made again with the same name and another kind of key.
+        let is_known = candidates.iter().any(|candidate| *candidate.signature_alg_id() == *algorithm);
+        if provided.is_none() && is_known && of_key.count() > 0 {
+            return Err(BadSignature::Wrong);
+        }
         match provided.filter(|_| !is_short) {
             Some(provided) => provided
                 .verify_signature(&key.subject_public_key.data, message, signature)

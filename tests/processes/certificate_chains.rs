@@ -55,6 +55,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("SIGN=-sha512 issue x rsa", "rsa", Accepted),
     ("SIGN='-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest' issue x rsa", "rsa", Accepted),
     ("SIGN='-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max' issue x rsa", "rsa", Accepted),
+    ("SIGN=-sha3-256 issue x rsa", "rsa", Stricter("an algorithm or a key that is not accepted")),
     // Paths.
     ("issue y y; issue x y", "y", Accepted),
     ("issue x middle", "root", Accepted),
@@ -72,6 +73,8 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("issue x other basicConstraints=CA:FALSE", "root", UNTRUSTED),
     ("issue x x", "root", UNTRUSTED),
     ("SUBJECT=/CN=root ca y y; issue x y", "root", UNTRUSTED),
+    ("SUBJECT=/CN=rsa ca y y; issue x y", "rsa", UNTRUSTED),
+    ("KEY=rsa.key SUBJECT=/CN=root ca y y; issue x y", "root", UNTRUSTED),
     ("SUBJECT=/CN=middle ca y y; issue x y; cat x.key x.crt middle.crt >x.pem", "root", UNTRUSTED),
     ("SUBJECT=/CN=root ca z z; ca y z; issue x y", "root", UNTRUSTED),
     ("SUBJECT=/CN=one issue x x", "one", UNTRUSTED),
@@ -103,6 +106,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("issue x root nsCertType=client", "root", ClientOnly("nsCertType without server")),
     ("issue x root keyUsage=keyEncipherment", "root", Refused("without digitalSignature")),
     ("issue x root keyUsage=critical,DER:0500", "root", Refused("a malformed extension, 2.5.29.15")),
+    ("issue x root subjectAltName=DER:0c0161", "root", Stricter("a malformed extension, 2.5.29.17")),
     ("issue x root 1.2.3.4=critical,DER:0500", "root", Refused("critical extension, 1.2.3.4")),
     ("ca y root 1.2.3.4=critical,DER:0500; issue x y", "root", Refused("CN=y, has an unsupported critical")),
     // Name constraints.
