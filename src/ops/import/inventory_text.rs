@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Found, Imported, Server, client_port};
+use super::{Found, Imported, Server, client_port, deployed_login};
 use crate::inventory::tls::own_authority;
-use crate::inventory::{ApacheStart, quoted, secrets};
+use crate::inventory::{ApacheStart, Destination, quoted, secrets};
 use crate::jvm_settings;
 use crate::migration::carry::literal;
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
@@ -59,7 +59,7 @@ pub(super) fn text_with(
     );
     line(&mut out, 0, &format!("cluster: {}", quoted(cluster)), "");
     if is_apache {
-        line(&mut out, 0, "engine: apache", "Apache ZooKeeper, as it is installed there");
+        line(&mut out, 0, "engine: apache", "`apache` is the one that is installed there");
     }
     if imported.servers().any(|(_, server)| needs_reconfig_auth(server)) {
         out.push_str("# To change the members, zkctl needs a user who may do that. Name a file that holds\n");
@@ -131,8 +131,8 @@ fn needs_reconfig_auth(server: &Server) -> bool {
 /// The `ssh` section: the import's own login, else the one recorded by `deploy`.
 fn ssh(imported: &Imported, login: &Login) -> Map {
     let contact = imported.servers().find_map(|(_, server)| server.contact());
-    let user = login.user.clone().or_else(|| contact.as_ref()?.user.clone());
-    let port = contact.as_ref().and_then(|contact| contact.port).map(|port| port.to_string());
+    let (user, port) = deployed_login(&imported.members);
+    let (user, port) = (login.user.clone().or(user), port.map(|port| port.to_string()));
     let sudo = login.sudo || contact.is_some_and(|contact| contact.sudo);
     let all = [("user", user), ("port", port), ("become", sudo.then(|| "sudo".to_owned()))];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
@@ -309,7 +309,7 @@ impl<'a> Node<'a> {
         let Found { name, host, member, server } = self.found;
         let mut words = vec![("name", quoted(name)), ("id", member.sid.to_string()), ("host", quoted(host))];
         let address = &member.address().host;
-        if address != host {
+        if *address != Destination::of(host).host {
             words.push(("address", quoted(address)));
         }
         if member.role == Role::Observer {
@@ -459,7 +459,7 @@ mod tests {
 
     const THREE_NODES: &str = "\
 cluster: prod
-engine: apache                          # Apache ZooKeeper, as it is installed there
+engine: apache                          # `apache` is the one that is installed there
 
 ssh:
   become: sudo                          # commands run as `sudo -n`
@@ -514,6 +514,39 @@ nodes:
             third.service.apache,
             Some(ApacheStart::Script("/data/server/zk3/bin/zkServer.sh".into()))
         );
+    }
+
+    #[test]
+    fn each_node_keeps_its_ssh_user_and_port() {
+        let node = |id: u8, login: &str| {
+            format!("  - {{ name: zk{id}, id: {id}, address: 10.0.0.{id}, host: '{login}' }}\n")
+        };
+        let read = |text: &str| parse("f", text, Path::new("/")).unwrap().0;
+        for (deployed, typed, expected) in [
+            ("a@h1:2201 b@h2 a@h3:2203", "10.0.0.1", "a@h1:2201 b@h2 a@h3:2203"),
+            ("a@h1:2222 a@h2:2222 a@h3:2222", "me@10.0.0.1", "me@h1:2222 a@h2:2222 a@h3:2222"),
+            ("h1 h2 h3", "me@10.0.0.1:2222", "me@10.0.0.1:2222 h2 h3"),
+        ] {
+            let nodes: String = (1..).zip(deployed.split(' ')).map(|(id, login)| node(id, login)).collect();
+            let before = read(&format!("cluster: prod\nnodes:\n{nodes}"));
+            let file = crate::facts::ClusterFile::of("1", &before, std::iter::empty()).to_text();
+            let mut asked = [1_u8, 2, 3].map(|id| {
+                let mut server = apache(id.into(), THREE);
+                server.files.cluster_file = Some(file.clone());
+                host(id, "x", vec![server])
+            });
+            asked[0].host = typed.into();
+            let (imported, _) = assemble(&asked, None).unwrap();
+            let text = written(&asked, &Login::default());
+            let shared = ssh(&imported, &Login::default());
+            let login = |found: &Found| {
+                let to = Destination::of(&found.host);
+                let user = to.user.or(shared.get("user").cloned());
+                let port = to.port.or(shared.get("port").map(|port| port.parse().unwrap()));
+                Destination { user, host: to.host, port }.to_string()
+            };
+            assert_eq!(imported.members.iter().map(login).collect::<Vec<_>>().join(" "), expected, "{text}");
+        }
     }
 
     /// zkctl cannot know the password.

@@ -18,6 +18,7 @@ pub use run::{Import, ImportOptions, import};
 use super::agent::protocol::Answer;
 use super::agent::srvr_answer;
 use super::facts::{ClusterFile, Contact};
+use super::inventory::Destination;
 use super::jvm_settings;
 use zkctl_proto::config::{
     ClientAddress, Draft, DynamicFile, Entry, Member, MemberList, MyId, PeerAddress, Problem, Properties,
@@ -109,7 +110,8 @@ impl Server {
     fn members(&self, host: &str) -> MemberList {
         let mut list = self.config.members.clone();
         if list.members.is_empty() {
-            let address = PeerAddress { host: host.to_owned(), quorum_port: 2182, election_port: 2183 };
+            let address =
+                PeerAddress { host: Destination::of(host).host, quorum_port: 2182, election_port: 2183 };
             let sid = self.config.my_sid.unwrap_or(Sid(1));
             let (client, secure_client) = (None, None);
             list.members = vec![Member {
@@ -187,7 +189,7 @@ impl Asked {
                 |address| seen.report.addresses.contains(&address),
             )
         };
-        self.host == address || self.answer.as_ref().is_ok_and(known)
+        Destination::of(&self.host).host == address || self.answer.as_ref().is_ok_and(known)
     }
 }
 
@@ -253,13 +255,38 @@ pub fn assemble(asked: &[Asked], port: Option<u16>) -> Option<(Imported, BTreeSe
         files.map(|file| (host.host.clone(), file.clone()))
     });
     let cron = cron.collect();
-    // Keep the host name under which zkctl deployed a node.
-    for found in &mut members {
-        let contact = found.server.as_ref().ok().and_then(Server::contact);
-        found.host = contact.map_or_else(|| found.host.clone(), |contact| contact.host);
-    }
+    name_hosts_as_deployed(&mut members);
     let others = others.iter().map(|(host, server)| (host.host.clone(), client_port(server))).collect();
     Some((Imported { name: deployed.map(|file| file.name), members, others, cron }, unasked))
+}
+
+/// Gives each node the host under which zkctl deployed it, with the user and port that the `ssh` section cannot hold.
+fn name_hosts_as_deployed(members: &mut [Found]) {
+    let (user, port) = deployed_login(members);
+    for found in members {
+        let typed = Destination::of(&found.host);
+        // A port may be forwarded, so it counts only for the name that it was typed with.
+        let contact = found.server.as_ref().ok().and_then(Server::contact).filter(|_| typed.port.is_none());
+        let Some(contact) = contact else { continue };
+        let to = Destination {
+            user: typed.user.or(contact.user.filter(|_| user.is_none())),
+            host: contact.host,
+            port: contact.port.filter(|_| port.is_none()),
+        };
+        found.host = to.to_string();
+    }
+}
+
+/// The ssh user and port with which zkctl deployed all nodes.
+fn deployed_login(members: &[Found]) -> (Option<String>, Option<u16>) {
+    let contacts = || members.iter().filter_map(|found| found.server.as_ref().ok()?.contact());
+    (shared_by_all(contacts().map(|to| to.user)), shared_by_all(contacts().map(|to| to.port)))
+}
+
+/// The value that all have, if there is one.
+fn shared_by_all<T: PartialEq>(mut all: impl Iterator<Item = Option<T>>) -> Option<T> {
+    let first = all.next()??;
+    all.all(|other| other.as_ref() == Some(&first)).then_some(first)
 }
 
 /// Whether a server belongs to the ensemble of `first`: their lists share a member, or it runs where `first`'s list says.

@@ -11,7 +11,7 @@ use super::findings::findings_with;
 use super::inventory_text::text_with;
 use super::{
     Asked, Finding, Imported, Login, Seen, Server, assemble, files, host_checks, read_files, read_servers,
-    servers, wanted,
+    servers, shared_by_all, wanted,
 };
 use crate::event::Event;
 use crate::failure::{Failure, exit};
@@ -59,7 +59,8 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
         let known: BTreeSet<String> = asked.iter().map(|host| host.host.clone()).collect();
         next.clear();
         if let Some((imported, unasked)) = assemble(&asked, options.port) {
-            next.extend(unasked.into_iter().filter(|host| !known.contains(host)));
+            let unasked = unasked.into_iter().map(|address| like_named(address, &options.hosts));
+            next.extend(unasked.filter(|host| !known.contains(host)));
             found = Some(imported);
         }
     }
@@ -83,6 +84,14 @@ pub async fn import(context: &Context, options: &ImportOptions) -> Result<Import
     Ok(Import { cluster, imported, findings, file, text, plan: plan? })
 }
 
+/// A member's address, with the user and the port that were typed for every named host.
+fn like_named(address: String, named: &[String]) -> String {
+    let named = || named.iter().map(|host| Destination::of(host));
+    let user = shared_by_all(named().map(|to| to.user));
+    let port = shared_by_all(named().map(|to| to.port));
+    Destination { user, host: address, port }.to_string()
+}
+
 /// What `deploy` would do with this inventory.
 async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) -> Result<Plan, Failure> {
     let invalid = |why: String| {
@@ -102,8 +111,7 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
 
 fn target(host: &str, login: &Login) -> Target {
     let become_root = if login.sudo { Become::Sudo } else { Become::No };
-    let to =
-        Destination::parse(host).unwrap_or(Destination { user: None, host: host.to_owned(), port: None });
+    let to = Destination::of(host);
     let ssh = Ssh { user: to.user.or(login.user.clone()), port: to.port, become_root, ..Ssh::default() };
     Target::Ssh(to.host, ssh)
 }
@@ -184,4 +192,22 @@ fn nothing_found(asked: &[Asked], options: &ImportOptions) -> Failure {
     let mut failure = Failure::new(exit, lines.join("\n")).state("nothing was changed or written");
     failure.next = next.map(str::to_owned);
     failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_asked_like_the_named_hosts() {
+        for (named, address, expected) in [
+            ("a", "10.0.0.2", "10.0.0.2"),
+            ("me@a:2222", "10.0.0.2", "me@10.0.0.2:2222"),
+            ("me@a:2222 me@b:2223", "10.0.0.2", "me@10.0.0.2"),
+            ("me@a:2222 b:2222", "2001:db8::2", "[2001:db8::2]:2222"),
+        ] {
+            let named: Vec<String> = named.split(' ').map(str::to_owned).collect();
+            assert_eq!(like_named(address.into(), &named), expected);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Hosts as people give them to ssh, and the addresses that servers listen on.
 
+use std::fmt;
 use std::net::Ipv6Addr;
 
 /// Describes what `Destination::parse` accepts, for messages.
@@ -32,6 +33,24 @@ impl Destination {
         let port = port.map(|port| port.parse().ok().filter(|port| *port > 0).ok_or(())).transpose().ok()?;
         let destination = Destination { user: user.map(str::to_owned), host: host.to_owned(), port };
         (is_host(host) && user.is_none_or(|user| is_user(user) && !user.contains(':'))).then_some(destination)
+    }
+
+    /// Like `parse`, but any other text is a host's name.
+    pub(crate) fn of(text: &str) -> Destination {
+        Destination::parse(text).unwrap_or(Destination { user: None, host: text.to_owned(), port: None })
+    }
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(user) = &self.user {
+            write!(f, "{user}@")?;
+        }
+        match self.port {
+            Some(port) if self.host.contains(':') => write!(f, "[{}]:{port}", self.host),
+            Some(port) => write!(f, "{}:{port}", self.host),
+            None => f.write_str(&self.host),
+        }
     }
 }
 

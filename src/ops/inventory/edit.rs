@@ -200,7 +200,7 @@ pub fn set_host(
 
 /// A host without its user, port and brackets.
 fn bare(host: &str) -> String {
-    Destination::parse(host).map_or_else(|| host.to_owned(), |destination| destination.host)
+    Destination::of(host).host
 }
 
 /// Sets the time at which a node's server took over its id.
