@@ -149,9 +149,21 @@ fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Ensemble>) {
 }
 
 /// Warns of anchors that are defined again: serde_yaml then lets their aliases stand for the next new anchor's value.
+/// Also of a text's first word that YAML takes for an anchor.
 fn report_anchors(document: &Document<'_>) {
     let (mut anchors, mut seen) = (Vec::new(), BTreeSet::new());
     document.tree.iter().for_each(|tree| tree.anchors(document.text, &mut anchors));
+    let is_end = |c: char| c.is_whitespace() || ",]}".contains(c);
+    let aliases: BTreeSet<&str> =
+        document.text.split('*').skip(1).filter_map(|rest| rest.split(is_end).next()).collect();
+    for span in anchors.iter().filter(|span| !aliases.contains(&document.text[span.start + 1..span.end])) {
+        let rest = document.text[span.end..].trim_start_matches(' ');
+        if rest.starts_with(|c: char| !c.is_whitespace() && !"[{#\"'".contains(c)) {
+            let message = "this word is a YAML anchor that nothing uses, and no part of the value";
+            let help = "if it belongs to the value, put the whole value in single quotes";
+            document.warnings.add(Some(span.clone()), message.into(), Some(help.into()));
+        }
+    }
     for span in anchors.into_iter().filter(|span| !seen.insert(&document.text[span.clone()])) {
         let message = "this anchor is defined twice, so its aliases may get another value";
         document.warnings.add(Some(span), message.into(), Some("give each anchor its own name".into()));

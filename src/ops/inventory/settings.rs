@@ -10,7 +10,7 @@ use super::ensemble::Connection;
 use super::paths::in_home;
 use super::secrets::is_secret;
 use super::walk::{At, boolean};
-use super::yaml::MERGE_KEY;
+use super::yaml::{MERGE_KEY, Value};
 use zkctl_proto::config::{Draft, MyId, Problem};
 
 /// zoo.cfg keys that are refused in `config`, each with the inventory key to use instead.
@@ -44,6 +44,10 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
             value.key_problem("this key does not fit on a line of zoo.cfg", Some(help.into()));
             continue;
         }
+        if let Some(help) = flattened(&key, value.value) {
+            value.problem("a setting has one plain value, as in zoo.cfg", Some(help));
+            continue;
+        }
         let Some(text) = value.text() else { continue };
         // `|` and `>` end a value with a line break.
         let text = text.trim_end_matches('\n');
@@ -53,6 +57,19 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
         }
         let meant = meant(&value, &key, text, connection);
         into.insert(key, meant.unwrap_or_else(|| text.to_owned()));
+    }
+}
+
+/// How to write a list or a mapping as a setting. A secret in brackets or braces only lacks its quotes.
+fn flattened(key: &str, value: &Value) -> Option<String> {
+    match value {
+        _ if is_secret(key) => None,
+        Value::List(_) => Some(format!("write `{key}: A, B`, or quote a text that starts with `[`")),
+        Value::Map(entries) => match entries.first()? {
+            (_, Value::Null(_)) => None,
+            (inner, _) => Some(format!("join the keys with dots, as in `{key}.{inner}: VALUE`")),
+        },
+        _ => None,
     }
 }
 

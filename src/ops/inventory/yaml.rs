@@ -92,7 +92,23 @@ pub(super) struct YamlError {
     pub(super) message: String,
 }
 
+/// The text with spaces for the tabs of blank lines and before comments. YAML allows these, but serde_yaml does not.
+fn without_idle_tabs(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for line in text.split_inclusive('\n') {
+        let rest = line.trim_start_matches([' ', '\t']);
+        if rest.starts_with('#') || rest.trim_end().is_empty() {
+            out.extend(std::iter::repeat_n(' ', line.len() - rest.len()));
+            out.push_str(rest);
+        } else {
+            out.push_str(line);
+        }
+    }
+    out
+}
+
 pub(super) fn read(text: &str) -> Result<Value, YamlError> {
+    let text = &without_idle_tabs(text);
     let budget = Budget { values: Cell::new(0), bytes: Cell::new(0), fault: Cell::new(Fault::Syntax) };
     let failed = |error: serde_yaml::Error| YamlError {
         fault: budget.fault.get(),

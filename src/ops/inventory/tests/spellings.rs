@@ -45,7 +45,9 @@ fn every_encoding_gives_the_same_ensemble() {
     ] {
         assert_eq!(loaded(&[comment, THREE.as_bytes()].concat()), expected);
     }
-    for (head, tail) in [("---\n", "...\n"), ("%YAML 1.1\n---\n", "---\n"), ("\n\n", "\n  \n")] {
+    for (head, tail) in
+        [("---\n", "...\n"), ("%YAML 1.1\n---\n", "---\n"), ("\n\n", "\n  \n"), ("\t# a\n", "\t\n \t# b\n\t")]
+    {
         assert_eq!(loaded(format!("{head}{THREE}{tail}").as_bytes()), expected);
     }
     let error = loaded(&[THREE.as_bytes(), b"paths: { base: /donn\xe9es }\n"].concat()).unwrap_err();
@@ -180,6 +182,24 @@ fn mappings_are_merged() {
     assert!(warnings(&format!("{text}x-c: &first\n  a: 1\n")).contains("12:6: this anchor is defined twice"));
     refused(&text.replace("<<: *c", "<<: 5"), "11:", "only mappings can be merged");
     refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is no port");
+}
+
+#[test]
+fn a_word_that_is_lost_as_an_anchor_is_named() {
+    let found = warnings(&format!("{THREE}config:\n  ssl.keyStore.password: &tulip rose\n"));
+    assert!(found.contains("13:26: this word is a YAML anchor") && !found.contains("tulip"), "{found}");
+    assert_eq!(warnings(&format!("{THREE}config:\n  initLimit: &ticks 10\n  syncLimit: *ticks\n")), "");
+}
+
+#[test]
+fn a_setting_is_no_list_and_no_mapping() {
+    for (line, help) in [
+        ("4lw.commands.whitelist: [ruok, stat]", "`4lw.commands.whitelist: A, B`"),
+        ("autopurge:\n    purgeInterval: 4", "`autopurge.purgeInterval: VALUE`"),
+        ("ssl.keyStore.password: [tulip]", "needs quotes"),
+    ] {
+        refused(&format!("{THREE}config:\n  {line}\n"), "", help);
+    }
 }
 
 #[test]
