@@ -196,3 +196,21 @@ fn the_shell_runs_scripts_in_any_encoding() {
     assert_eq!(run(&utf16("set /two 测试\nget /two\n")), "测试\n");
     assert_eq!(run("\u{feff}set /two é\r\nget /two\r\n".as_bytes()), "é\n");
 }
+
+#[test]
+fn lint_refuses_a_port_that_the_server_needs_twice() {
+    let project = Project::empty("lint-ports");
+    project.write("data/myid", "1\n");
+    for (lines, part) in [
+        ("clientPort=2181\nsecureClientPort=2181\n", "clientPort and secureClientPort are both 2181"),
+        ("clientPort=3888\n", "clientPort and the election port are both 3888"),
+    ] {
+        let stores = "ssl.keyStore.location=node.pem\nssl.trustStore.location=ca.pem\n";
+        project.write("zoo.cfg", &format!("dataDir=data\n{MEMBERS}{stores}{lines}"));
+        let said = project.expect("lint zoo.cfg", 3);
+        assert!(said.contains(part), "{said}");
+    }
+    project
+        .write("zoo.cfg", &format!("dataDir=data\n{MEMBERS}clientPort=3888\nclientPortAddress=127.0.0.9\n"));
+    project.expect("lint zoo.cfg", 0);
+}

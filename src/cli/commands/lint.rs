@@ -6,7 +6,7 @@ use super::prelude::*;
 use super::serve::define;
 use zkctl_ops::agent::{read_config, read_draft};
 use zkctl_proto::config::lint::{LintInput, lint_with};
-use zkctl_proto::config::{Draft, DynamicFile, MyId};
+use zkctl_proto::config::{Draft, DynamicFile, MyId, ServerConfig};
 use zkctl_runtime::{ServeOptions, preflight};
 
 /// Check inventories and zoo.cfg files, several as one ensemble
@@ -78,6 +78,7 @@ fn check_named_files(
     let Ok((config, _)) = draft.finish(my_id, dynamic) else {
         return;
     };
+    errors.extend(port_used_twice(&config));
     let found = preflight(&config, &ServeOptions { defines: defines.to_vec(), ..ServeOptions::default() });
     if found.is_elsewhere {
         err(&format!(
@@ -89,6 +90,24 @@ fn check_named_files(
         let mut known: BTreeSet<String> = all.iter().cloned().collect();
         all.extend(more.into_iter().filter(|text| known.insert(text.clone())));
     }
+}
+
+/// The error if two of the server's own listeners need the same port.
+fn port_used_twice(config: &ServerConfig) -> Option<String> {
+    let clients = [("clientPort", &config.client), ("secureClientPort", &config.secure_client)];
+    let mut all: Vec<(&str, Option<&str>, u16)> = Vec::new();
+    for (name, at) in clients {
+        all.extend(at.iter().map(|at| (name, at.address.as_deref(), at.port)));
+    }
+    if let Some(me) = config.me().filter(|_| !config.is_standalone()) {
+        let at = me.address();
+        all.push(("the election port", Some(at.host.as_str()), at.election_port));
+    }
+    all.iter().enumerate().find_map(|(i, &(name, host, port))| {
+        let overlaps = |other: Option<&str>| host.is_none() || other.is_none() || host == other;
+        let (first, ..) = all[..i].iter().find(|other| port != 0 && other.2 == port && overlaps(other.1))?;
+        Some(format!("{}: {first} and {name} are both {port}; give each its own port", config.file))
+    })
 }
 
 fn show(files: &[PathBuf], errors: &[String], warnings: &[String], screen: Screen) {
