@@ -11,7 +11,7 @@ while [ -L "$ZOOBIN" ]; do
     *) ZOOBIN="$(dirname "$ZOOBIN")/$link" ;;
   esac
 done
-ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
+ZOOBINDIR="$(CDPATH='' cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
 . "$(dirname "$ZOOBIN")/zkEnv.sh"
 
 ZKCTL_JVM_FLAGS="$(zk_jvm_flags "$CLIENT_JVMFLAGS")" exec "$ZKCTL" host cli --config="$ZOOCFG" -- "$@"

@@ -3,9 +3,11 @@
 # arguments, reads zookeeper-env.sh and java.env, and sets ZOOCFGDIR and ZOOCFG. Installed by zkctl.
 # shellcheck disable=SC1090,SC1091,SC2034 # The sourced files are the user's, and the callers use the variables.
 
-ZKCTL="$(cd -P "$(dirname "${BASH_SOURCE[0]}")" && pwd)/zkctl"
+# Where `sh` is an older bash, `sh zkServer.sh` would not know `<(...)`.
+set +o posix
+ZKCTL="$(CDPATH='' cd -P "$(dirname "${BASH_SOURCE[0]}")" && pwd)/zkctl"
 # Where the calling script was found. A deployed node's `bin` is a link, so `bin/..` is not always its directory.
-ZOOBINDIR="${ZOOBINDIR:-$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)}"
+ZOOBINDIR="${ZOOBINDIR:-$(CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)}"
 ZOOKEEPER_PREFIX="$ZOOBINDIR/.."
 if [ -L "$ZOOBINDIR" ]; then
   ZOOKEEPER_PREFIX="${ZOOBINDIR%/*}"

@@ -11,7 +11,7 @@ while [ -L "$ZOOBIN" ]; do
     *) ZOOBIN="$(dirname "$ZOOBIN")/$link" ;;
   esac
 done
-ZOOBINDIR="$(cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
+ZOOBINDIR="$(CDPATH='' cd "$(dirname "${BASH_SOURCE-$0}")" && pwd)"
 . "$(dirname "$ZOOBIN")/zkEnv.sh"
 
 if [ -n "$2" ]; then
@@ -66,7 +66,7 @@ case "$1" in
     host start "$server_flags" || exit 1
     ;;
   start-foreground)
-    [ -n "$ZOO_NOEXEC" ] || run=exec
+    [ -n "$ZOO_NOEXEC" ] || run='exec'
     host start-foreground "$server_flags"
     ;;
   *)

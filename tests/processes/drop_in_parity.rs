@@ -260,6 +260,16 @@ fn tls_settings_among_the_flags_reach_the_server_and_the_client() {
 }
 
 #[test]
+fn the_scripts_work_with_cdpath_and_as_posix_scripts() {
+    let snippet = r"printf 'ZOOCFG=zoo2.cfg\r\n' >conf/zookeeper-env.sh
+        printf 'shopt -qo posix || echo whole bash\r\n' >conf/java.env
+        CDPATH=.:/ bash --posix bin/zkServer.sh start; up; CDPATH=. bin/zkServer.sh stop; up";
+    let installation = Installation::new("posix");
+    installation.install_zkctl();
+    assert_in_order(&installation.run(snippet).stdout, &["whole bash", "up: 2.", "up:."]);
+}
+
+#[test]
 fn every_variable_of_apaches_scripts_has_a_row() {
     // The scripts set these themselves, or they are the shell's or Java's.
     let internal = "BASH_SOURCE CLASSPATH GREP HOSTNAME JAVA OSTYPE STAT USER ZOOBIN ZOOBINDIR ZOODATADIR ZOODATALOGDIR ZOOMAIN \
