@@ -137,7 +137,7 @@ pub(super) fn trailing_comment(key: &str, value: &str) -> Option<(String, String
 /// A warning for a value that is read as Java reads it, and probably not as it was meant.
 fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
     let (key, written) = (entry.key.as_str(), split(&line.text).1.trim_end());
-    let is_hidden = is_secret(key) || has_private_key(written);
+    let is_hidden = is_secret(key) || has_private_key(&line.text);
     let shown = if is_hidden { "the value".into() } else { format!("`{}`", printable(&entry.value)) };
     let what = if names_file(key) { "a path" } else { "one value" };
     let follows_blank =
