@@ -175,15 +175,18 @@ fn machine(head: &[u8]) -> Option<&'static str> {
 }
 
 /// `$1` the base directory, `$2` the release, `$3` its SHA-256, `$4` the file's name; the content on standard input. Keeps the
-/// three newest binaries and the three newest archives.
+/// three newest binaries and the three newest archives. A host that an inventory names in two ways gets two uploads at once.
 const SCRIPT: &str = r#"
 umask 022
 programs="$1/.zkctl/programs"
-part="$programs/.$2.part"
+part="$programs/.$2-$$.part"
 fail() { echo "$1" >&2; rm -rf "$part"; exit 65; }
 trap 'rm -rf "$part"' HUP INT TERM
 mkdir -p "$programs" || exit 73
-rm -rf "$programs"/.*.part
+for old in "$programs"/.*.part; do
+  pid=${old##*-}
+  [ "$old" != "$part" ] && [ -d "/proc/${pid%.part}" ] || rm -rf "$old"
+done
 mkdir "$part" || exit 73
 cat >"$part/$4" || fail "writing $part/$4 failed"
 sum=$(sha256sum <"$part/$4") || fail "sha256sum failed"
@@ -195,7 +198,8 @@ if [ "$4" = zkctl ]; then
   "$part/zkctl" host scripts "$part" || fail "the binary could not write its scripts"
 fi
 rm -rf "$programs/$2"
-mv "$part" "$programs/$2" || fail "renaming $part failed"
+mv -T "$part" "$programs/$2" || [ -f "$programs/$2/$4" ] || fail "renaming $part failed"
+rm -rf "$part"
 ls -t "$programs" | while read -r old; do [ ! -f "$programs/$old/$4" ] || echo "$old"; done | tail -n +4 |
   while read -r old; do rm -rf "${programs:?}/$old"; done
 "#;
@@ -203,6 +207,31 @@ ls -t "$programs" | while read -r old; do [ ! -f "$programs/$old/$4" ] || echo "
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn two_uploads_to_one_host_do_not_disturb_each_other() {
+        use std::process::Stdio;
+        const EMPTY: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+        let base = crate::scratch::dir("two-uploads");
+        let programs = base.join(".zkctl/programs");
+        fs::create_dir_all(programs.join(".left-over.part")).unwrap();
+        let start = || {
+            let mut command = std::process::Command::new("sh");
+            command.args(["-c", SCRIPT, "sh"]).arg(base.join(".")).args(["r", EMPTY, "archive"]);
+            command.stdin(Stdio::piped()).spawn().unwrap()
+        };
+        let mut slow = start();
+        let begun = programs.join(format!(".r-{}.part/archive", slow.id()));
+        while !begun.exists() {
+            assert_eq!(slow.try_wait().unwrap(), None);
+            std::thread::yield_now();
+        }
+        // `wait` closes the input.
+        assert!(start().wait().unwrap().success());
+        assert!(slow.wait().unwrap().success());
+        let left: Vec<_> = fs::read_dir(programs).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(left, ["r"]);
+    }
 
     #[test]
     fn the_file_says_which_machine_it_is_for() {
