@@ -10,17 +10,19 @@ use tokio::task::JoinSet;
 use crate::agent::Srvr;
 use crate::agent::protocol::Answer;
 use crate::event::Event;
-use crate::facts;
+use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{self, Connection, Ensemble, InventoryError};
 use crate::job::{Context, chosen, renderer};
 use crate::monitoring;
 use crate::render::Renderer;
-use crate::status::{Status, status};
+use crate::status::{Health, Status, status};
 use crate::transport::{Fleet, Patience};
 
 /// Time limit for the facts, so that `status` ends within two seconds even with a dead host or a hung server.
 const SURVEY: Duration = Duration::from_millis(1800);
+/// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
+const BUSY: Duration = Duration::from_secs(10);
 
 /// `status`: everything is asked in parallel.
 ///
@@ -45,6 +47,10 @@ pub async fn show_through(
         facts::gather(fleet, ensemble, true, Patience::InAll(SURVEY)),
         ask_from_here(context, ensemble),
     );
+    let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);
+    if views.iter().any(is_slow) && status(ensemble, &views).health == Health::Unknown {
+        views = facts::gather(fleet, ensemble, true, Patience::ForAnswers(BUSY)).await;
+    }
     for view in &mut views {
         if let Err(gone) = &mut view.facts {
             gone.srvr = seen.remove(&view.node.name);

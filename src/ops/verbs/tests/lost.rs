@@ -152,3 +152,12 @@ fn the_files_of_a_server_are_not_removed_that_was_started_since() {
     assert!(failure.what.contains("something changed on the hosts"), "{failure}");
     assert!(world.hosts.node("zk3").unwrap().zoo_cfg.is_some());
 }
+
+/// The hosts can be reached, and none says what runs there.
+#[test]
+fn servers_that_cannot_be_asked_are_not_called_down() {
+    let world = World::running("unknown", "zk1 zk2 zk3");
+    ["10.0.0.1", "10.0.0.2", "10.0.0.3"].into_iter().for_each(|host| world.hosts.mute(host));
+    let status = world.block_on(show(&world.context(), &[])).unwrap();
+    assert_eq!(status.exit(), exit::PARTIAL, "{}", status.summary);
+}
