@@ -15,12 +15,13 @@ use tokio::time::Instant;
 use super::agent::protocol::{
     Answer, ApplyRequest, AwaitRequest, Awaited, FileSpec, NodeSpec, Request, Response,
 };
+use super::clock::utc_now;
 use super::event::{Event, Reporter};
 use super::facts::member_history::MemberHistory;
 use super::facts::{self, ANSWER, NodeView};
 use super::failure::{Failure, exit};
 use super::inventory::{Ensemble, Node};
-use super::job::{operator_here, utc_now};
+use super::operator::operator_here;
 use super::plan::control::leads;
 use super::plan::converge::Goal;
 use super::plan::model::Effect;

@@ -33,6 +33,7 @@ mod job;
 mod jvm_settings;
 mod migration;
 mod monitoring;
+mod operator;
 pub mod pem;
 pub mod plan;
 pub mod render;

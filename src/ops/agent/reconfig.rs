@@ -22,7 +22,7 @@ pub(super) async fn as_client(
 ) -> Result<String, String> {
     let server = ClientPort::now(node);
     // This finds the way to a server whose local clients hold all of `maxClientCnxns`.
-    server.ask(crate::facts::ANSWER).await;
+    server.ask(Duration::from_secs(1)).await;
     let (client, _events) =
         Client::open(server.servers(), Options { open: RECONFIG_TIMEOUT, ..server.options()? });
     if let Some(auth) = auth {

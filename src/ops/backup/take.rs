@@ -6,11 +6,12 @@ use std::time::Duration;
 use super::fetch::{Fetched, fetch};
 use super::manifest::{Manifest, VERSION};
 use super::source::{choose, last_txn};
+use crate::clock::utc_now;
 use crate::event::Event;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
-use crate::job::{Context, Job, utc_now};
+use crate::job::{Context, Job};
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 

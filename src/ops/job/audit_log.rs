@@ -2,11 +2,13 @@
 
 use tokio::task::JoinSet;
 
-use super::{Job, operator_here, utc_now};
+use super::Job;
 use crate::audit::Entry;
+use crate::clock::utc_now;
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::inventory::Node;
+use crate::operator::operator_here;
 use crate::plan::Plan;
 use crate::transport::by_host;
 

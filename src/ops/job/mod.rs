@@ -12,18 +12,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use goal::{archive, goal, program, renderer};
 
+use super::clock::utc_now;
 use super::event::{Approval, Approver, Event, Question, Reporter};
 use super::execute::{Executor, Planner};
 use super::facts::{self, NodeView};
 use super::failure::{Failure, exit};
 use super::git_ignore;
 use super::inventory::{self, Connection, Ensemble, Inventory, InventoryProblem, Node, locate};
+use super::operator::operator_here;
 use super::plan::Plan;
 use super::plan::converge::Goal;
 use super::status::{Status, status};
 use super::transport::{Fleet, HostLock, LockError, Patience, Program, Transport};
 use zkctl_proto::config::nearest;
-use zkctl_proto::time::rfc3339;
 
 /// The environment of a command.
 #[derive(Clone)]
@@ -289,31 +290,4 @@ pub(crate) fn changed_since() -> Failure {
 /// Describes this lock holder to an operator who finds the lock taken.
 fn holder(verb: &str) -> String {
     format!("{}, process {}, `zkctl {verb}` since {}", operator_here(), std::process::id(), utc_now())
-}
-
-/// The operator and this machine, as `USER@HOST`.
-pub(crate) fn operator_here() -> String {
-    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    format!("{}@{machine}", operator(|name| std::env::var(name).ok()))
-}
-
-/// The person or CI job that runs this command. `SUDO_USER` names the person where `USER` is root; cron sets only `LOGNAME`.
-fn operator(variable: impl Fn(&str) -> Option<String>) -> String {
-    let first = |names: &[&str]| names.iter().find_map(|name| variable(name).filter(|text| !text.is_empty()));
-    let account = || {
-        let uid = uzers::get_current_uid();
-        uzers::get_user_by_uid(uid)
-            .map_or_else(|| format!("user {uid}"), |user| user.name().to_string_lossy().into_owned())
-    };
-    let user = first(&["SUDO_USER", "USER", "LOGNAME"]).unwrap_or_else(account);
-    // Jenkins, GitLab, GitHub.
-    match first(&["BUILD_URL", "CI_JOB_URL", "GITHUB_WORKFLOW"]) {
-        Some(job) => format!("job {job}, {user}"),
-        None => user,
-    }
-}
-
-/// The current time (RFC 3339).
-pub(crate) fn utc_now() -> String {
-    rfc3339(crate::clock::unix_seconds())
 }

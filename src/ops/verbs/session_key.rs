@@ -10,11 +10,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::deploy::{ConvergeOptions, Deployment, converge};
+use crate::clock::utc_now;
 use crate::event::{Approval, Approver, Question};
 use crate::failure::{Failure, exit};
 use crate::git_ignore;
 use crate::inventory::{EditError, Inventory, Node, base_of, of_text, set_config};
-use crate::job::{Context, Outcome, utc_now};
+use crate::job::{Context, Outcome};
 
 /// The secret from which passwords are made.
 const KEY: &str = "zkctl.session.key";

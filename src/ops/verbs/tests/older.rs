@@ -90,7 +90,7 @@ fn an_older_inventory_is_refused_with_what_has_changed_since() {
             world.write(&old);
             for later in [Invocation::Deploy, add("zk5", 5, Role::Observer)] {
                 let what = world.run(&later).unwrap_err().what.clone();
-                let said = format!("{}: {change}\n", crate::job::operator_here());
+                let said = format!("{}: {change}\n", crate::operator::operator_here());
                 assert!(what.starts_with(OLDER) && what.contains(&said), "{what}");
                 assert!(!what.contains("--allow-move"), "{what}");
                 assert_eq!((world.shown(), world.text()), (shown.clone(), old.clone()));
