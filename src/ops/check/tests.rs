@@ -183,6 +183,16 @@ fn a_host_that_does_not_answer_is_one_finding() {
 }
 
 #[test]
+fn myid_is_read_as_the_server_reads_it() {
+    for text in ["\u{feff}1\r\n", "01", "1\n# zk1\n"] {
+        let mut world = World::new(NAMES, &[]);
+        world.views[0].facts.as_mut().unwrap().my_id = Some(text.into());
+        let found = world.shown();
+        assert!(!found.iter().any(|finding| finding.starts_with("Error")), "{text:?}: {found:#?}");
+    }
+}
+
+#[test]
 fn what_deploy_would_refuse_is_found_and_what_hosts_share_is_said_once() {
     let mut world = World::new(NAMES, &[]);
     for (i, host) in world.hosts.iter_mut().enumerate() {

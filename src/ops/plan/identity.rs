@@ -10,7 +10,7 @@ use crate::agent::configuration;
 use crate::facts::NodeView;
 use crate::failure::exit;
 use crate::inventory::Node;
-use zkctl_proto::config::{Member, ServerConfig};
+use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
@@ -25,7 +25,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
             continue;
         }
         if let Some(found) = facts.my_id.as_deref().map(str::trim)
-            && found != node.sid.to_string()
+            && my_id_from_text(found) != Ok(node.sid)
         {
             let what = format!(
                 "{} holds id {found}, the inventory says {}, and an id never changes",
