@@ -203,7 +203,7 @@ fn lint_refuses_a_port_that_the_server_needs_twice() {
     project.write("data/myid", "1\n");
     for (lines, part) in [
         ("clientPort=2181\nsecureClientPort=2181\n", "clientPort and secureClientPort are both 2181"),
-        ("clientPort=3888\n", "clientPort and the election port are both 3888"),
+        ("clientPort=3888\n", "is both the election port of server.1 and the client port"),
     ] {
         let stores = "ssl.keyStore.location=node.pem\nssl.trustStore.location=ca.pem\n";
         project.write("zoo.cfg", &format!("dataDir=data\n{MEMBERS}{stores}{lines}"));

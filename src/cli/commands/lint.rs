@@ -92,21 +92,13 @@ fn check_named_files(
     }
 }
 
-/// The error if two of the server's own listeners need the same port.
+/// The error if the listeners for clients with and without TLS need the same port.
 fn port_used_twice(config: &ServerConfig) -> Option<String> {
-    let clients = [("clientPort", &config.client), ("secureClientPort", &config.secure_client)];
-    let mut all: Vec<(&str, Option<&str>, u16)> = Vec::new();
-    for (name, at) in clients {
-        all.extend(at.iter().map(|at| (name, at.address.as_deref(), at.port)));
-    }
-    if let Some(me) = config.me().filter(|_| !config.is_standalone()) {
-        let at = me.address();
-        all.push(("the election port", Some(at.host.as_str()), at.election_port));
-    }
-    all.iter().enumerate().find_map(|(i, &(name, host, port))| {
-        let overlaps = |other: Option<&str>| host.is_none() || other.is_none() || host == other;
-        let (first, ..) = all[..i].iter().find(|other| port != 0 && other.2 == port && overlaps(other.1))?;
-        Some(format!("{}: {first} and {name} are both {port}; give each its own port", config.file))
+    let (plain, secure) = (config.client.as_ref()?, config.secure_client.as_ref()?);
+    let overlap = plain.address.is_none() || secure.address.is_none() || plain.address == secure.address;
+    (overlap && plain.port == secure.port && plain.port != 0).then(|| {
+        let fix = "give each its own port, or use only clientPort with client.portUnification=true";
+        format!("{}: clientPort and secureClientPort are both {}; {fix}", config.file, plain.port)
     })
 }
 
