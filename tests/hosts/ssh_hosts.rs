@@ -316,10 +316,10 @@ impl SshHosts {
 
     /// Whether something listens on a port of a host.
     pub(crate) fn listens(&self, name: &str, port: u16) -> bool {
-        let output = run("ip", &["netns", "exec", &self.host(name).namespace, "cat", "/proc/net/tcp"]);
-        String::from_utf8_lossy(&output.stdout)
-            .lines()
-            .any(|l| l.contains(&format!(":{port:04X} 00000000:0000 0A")))
+        let port = format!(":{port}");
+        !run("ip", &["netns", "exec", &self.host(name).namespace, "ss", "-Hltn", "sport", "=", &port])
+            .stdout
+            .is_empty()
     }
 
     /// Cuts a host off, or connects it again and waits until its sshd is reached: others look for its hardware
