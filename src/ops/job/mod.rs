@@ -221,8 +221,8 @@ impl Job<'_> {
     ) -> Result<Vec<Arc<HostLock>>, Failure> {
         self.context.changes.store(true, Ordering::Relaxed);
         let nodes: Vec<Node> = views.iter().filter(|v| v.facts.is_ok()).map(|v| v.node.clone()).collect();
-        self.ignore_local_nodes();
         let locks = self.fleet.lock(&self.ensemble, &nodes, &holder(verb)).await;
+        self.ignore_local_nodes();
         let locks = locks.map_err(|(node, error)| match error {
             LockError::Taken(who) => {
                 Failure::new(exit::LOCKED, format!("another command is operating {node}: {who}"))
@@ -239,12 +239,13 @@ impl Job<'_> {
     }
 
     /// Keeps the `.zkctl` directories of local nodes out of git. They need not be the project's own.
+    /// Call it after the lock, which creates them so that the service's user can enter, whatever the operator's umask.
     fn ignore_local_nodes(&self) {
         if self.ensemble.connection != Connection::Local {
             return;
         }
         let dirs = self.ensemble.nodes.iter().flat_map(|node| Path::new(&node.paths.dir).ancestors());
-        for dir in dirs.filter(|dir| dir.ends_with(".zkctl")) {
+        for dir in dirs.filter(|dir| dir.ends_with(".zkctl") && dir.is_dir()) {
             // If the directory cannot be written, taking the lock reports it.
             let _ = git_ignore::create_dir(dir);
         }
