@@ -123,6 +123,9 @@ done
 exit 0
 "#;
 
+/// Time for the script itself, beside its queries. It starts dozens of processes, which takes seconds on a busy host.
+const SCRIPT_TIME: Duration = Duration::from_secs(12);
+
 /// Asks one host about its nodes.
 pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) -> Result<HostFacts, String> {
     let json = serde_json::to_string(request).map_err(|e| e.to_string())?;
@@ -146,7 +149,7 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
         ]);
     }
     let within = Duration::from_millis(request.timeout_ms);
-    let limit = within * 3 + Duration::from_secs(2);
+    let limit = within * 3 + SCRIPT_TIME;
     let command = Command::script(&format!("{FIND_JAVA}{JVM_WORDS}{SCRIPT}"), values).timeout(limit);
     let output = remote.run(command).await.map_err(|e| e.to_string())?;
     if output.code == Some(TIMED_OUT) {
