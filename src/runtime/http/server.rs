@@ -50,29 +50,27 @@ pub(super) fn start(
     site: impl Site,
 ) -> io::Result<()> {
     let (place, served) = (ListenAddress::new(place), Arc::new((site, https)));
+    let named = format!("the {what} port {place} ({setting})");
+    let open = move || {
+        let listener = place.listen(BACKLOG, false)?;
+        listener.set_nonblocking(false)?;
+        tracing::info!("the {what} port {place} is open");
+        io::Result::Ok(listener)
+    };
+    // The first attempt is not left to the thread, so that a server that answers clients has this port open, too.
+    let first = open().inspect_err(|e| {
+        logging::warn(&format!("cannot bind {named}: {e}; trying again every {} s", LISTEN_RETRY.as_secs()));
+    });
+    let retry = move |_| loop {
+        thread::sleep(LISTEN_RETRY);
+        if let Ok(listener) = open() {
+            return listener;
+        }
+    };
     thread::Builder::new()
         .name(what.into())
-        .spawn(move || accept(&listen(what, setting, &place), &served))
+        .spawn(move || accept(&first.unwrap_or_else(retry), &served))
         .map(drop)
-}
-
-fn listen(what: &str, setting: &str, place: &ListenAddress) -> TcpListener {
-    let mut is_first = true;
-    loop {
-        match place.listen(BACKLOG, false).and_then(|l| l.set_nonblocking(false).map(|()| l)) {
-            Ok(listener) => {
-                tracing::info!("the {what} port {place} is open");
-                return listener;
-            }
-            Err(e) if is_first => logging::warn(&format!(
-                "cannot bind the {what} port {place} ({setting}): {e}; trying again every {} s",
-                LISTEN_RETRY.as_secs()
-            )),
-            Err(_) => {}
-        }
-        is_first = false;
-        thread::sleep(LISTEN_RETRY);
-    }
 }
 
 fn accept(listener: &TcpListener, served: &Arc<(impl Site, Option<Https>)>) {
