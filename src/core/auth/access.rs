@@ -43,10 +43,12 @@ impl<'a> Access<'a> {
     }
 
     /// As `AuthRules::allows`. `None` stands for the open ACL.
+    #[inline]
     pub(crate) fn allows(&self, acl: Option<&SharedAcl>, wanted: i32) -> bool {
         acl.is_none_or(|acl| acl.is_open() || self.rules.skip_acl || self.granted(acl) & wanted != 0)
     }
 
+    #[inline(never)]
     fn granted(&self, acl: &SharedAcl) -> i32 {
         let identities = self.identities;
         if identities.len() <= FEW_IDENTITIES && identities.iter().all(|i| i.id.len() <= SHORT_ID) {

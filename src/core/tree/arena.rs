@@ -178,6 +178,7 @@ pub(super) struct Arena {
     live: usize,
 }
 
+#[inline(always)]
 fn hash(hasher: &FixedState, parent: u32, name: &[u8]) -> u32 {
     let mut state = hasher.build_hasher();
     state.write_u32(parent);
@@ -252,6 +253,7 @@ impl Arena {
         }
     }
 
+    #[inline(always)]
     pub(super) fn child(&self, parent: u32, name: &[u8]) -> Option<u32> {
         let hash = hash(&self.hasher, parent, name);
         self.shards[shard_of(hash)]
@@ -268,7 +270,12 @@ impl Arena {
             return Some(ROOT);
         }
         let (b'/', names) = path.split_first()? else { return None };
-        names.split(|&b| b == b'/').try_fold(ROOT, |parent, name| self.child(parent, name))
+        let (mut parent, mut start) = (ROOT, 0);
+        for slash in memchr::memchr_iter(b'/', names) {
+            parent = self.child(parent, &names[start..slash])?;
+            start = slash + 1;
+        }
+        self.child(parent, &names[start..])
     }
 
     /// Creates a child and returns its slot: the lowest free one above the parent's, or a new one. The caller has

@@ -32,21 +32,27 @@ impl ClientTable {
         }
     }
 
+    #[inline]
     fn place(&self, conn: &ConnId) -> Option<usize> {
         match self.last.get() {
             Some((last, place)) if last == *conn => Some(place),
-            _ => {
-                let place = *self.places.get(conn)?;
-                self.last.set(Some((*conn, place)));
-                Some(place)
-            }
+            _ => self.look_up(conn),
         }
     }
 
+    #[inline(never)]
+    fn look_up(&self, conn: &ConnId) -> Option<usize> {
+        let place = *self.places.get(conn)?;
+        self.last.set(Some((*conn, place)));
+        Some(place)
+    }
+
+    #[inline]
     pub(super) fn get(&self, conn: &ConnId) -> Option<&Client> {
         self.clients[self.place(conn)?].as_ref()
     }
 
+    #[inline]
     pub(super) fn get_mut(&mut self, conn: &ConnId) -> Option<&mut Client> {
         let place = self.place(conn)?;
         self.clients[place].as_mut()
