@@ -37,7 +37,7 @@ const CLOSE_WAIT: Duration = Duration::from_secs(2);
 const FLUSH_WAIT: Duration = Duration::from_secs(10);
 /// Bytes of long output that are written to one client, and to all clients in one turn, before other work is done.
 const WRITE_SLICE: usize = 1 << 20;
-const WRITTEN_PER_TURN: usize = 8 << 20;
+const WRITTEN_PER_TURN: usize = 4 << 20;
 /// How often full sockets are tried. The poller reports one only when a third of its buffer is free, which takes a slow
 /// reader seconds. With many of them the interval grows by `PROBE_SHARE` each, so that trying takes little of the time.
 const PROBE_EVERY: Duration = Duration::from_millis(50);

@@ -122,14 +122,22 @@ impl OutstandingChanges {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// The paths of the session's ephemerals once all proposals are applied.
-    pub(super) fn ephemerals(&self, tree: &Tree, session: SessionId) -> Vec<String> {
-        let mut paths: Vec<String> =
-            tree.ephemerals(session).filter(|path| self.slot(path).is_none()).collect();
-        if let Some(slots) = self.by_owner.get(&session) {
-            paths.extend(slots.iter().map(|&slot| self.records[slot as usize].path.to_string()));
-        }
-        paths
+    /// The paths and digests of the session's ephemerals once all proposals are applied.
+    pub(super) fn ephemerals(&self, tree: &Tree, session: SessionId) -> Vec<(String, u32)> {
+        let unchanged = tree.ephemeral_znodes(session).filter(|(path, _)| self.slot(path).is_none());
+        let changed = self.by_owner.get(&session).into_iter().flatten().filter_map(|&slot| {
+            let record = &self.records[slot as usize];
+            Some((record.path.to_string(), record.state.as_ref()?.digest))
+        });
+        unchanged.map(|(path, znode)| (path, znode.digest())).chain(changed).collect()
+    }
+
+    /// Makes room for `more` changes at once. A growing index hashes every path again.
+    pub(super) fn reserve(&mut self, more: usize) {
+        let (hasher, records) = (&self.hasher, &self.records);
+        self.by_path.reserve(more, |&i| hasher.hash_one(&*records[i as usize].path));
+        self.records.reserve(more.saturating_sub(self.free.len()));
+        self.undo.reserve(more);
     }
 
     /// Begins a proposal: `roll_back` undoes the changes made from here on.

@@ -574,21 +574,20 @@ impl Job<'_> {
         let session = self.request.session;
         let paths = self.outstanding.ephemerals(self.tree, session);
         let mut bytes = 0;
-        let fits = |path: &&String| -> bool {
+        let fits = |(path, _): &&(String, u32)| -> bool {
             bytes += path.len() + 4;
             bytes + CLOSE_BYTES_BESIDE <= self.txn_max
         };
         let listed = paths.iter().take_while(fits).count();
-        jute::put_strings(out, paths[..listed].iter().map(String::as_str));
+        jute::put_strings(out, paths[..listed].iter().map(|(path, _)| path.as_str()));
+        self.outstanding.reserve(paths.len());
         // Most have the same parent as the one before. Its state and digest are computed once for all of them.
-        for siblings in paths.chunk_by(|a, b| path::watched_parent(a) == path::watched_parent(b)) {
-            let parent_path = path::watched_parent(&siblings[0]);
+        for siblings in paths.chunk_by(|a, b| path::watched_parent(&a.0) == path::watched_parent(&b.0)) {
+            let parent_path = path::watched_parent(&siblings[0].0);
             let Ok(parent) = self.node(parent_path) else { continue };
             self.lose_children(parent_path, parent, siblings.len());
-            for path in siblings {
-                if let Ok(node) = self.node(path) {
-                    self.outstanding.put(self.tree, path, self.zxid, None, node.digest);
-                }
+            for (path, digest) in siblings {
+                self.outstanding.put(self.tree, path, self.zxid, None, *digest);
             }
         }
         self.sessions.set_closing(session);

@@ -166,8 +166,12 @@ impl Tree {
     }
 
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = String> {
-        let owned = self.owners.get(&session);
-        owned.into_iter().flatten().map(|&index| self.path_of(index))
+        self.ephemeral_znodes(session).map(|(path, _)| path)
+    }
+
+    pub(crate) fn ephemeral_znodes(&self, session: SessionId) -> impl Iterator<Item = (String, Znode<'_>)> {
+        let owned = self.owners.get(&session).into_iter().flatten();
+        owned.map(|&index| (self.path_of(index), self.znode(index)))
     }
 
     /// Number of znodes whose ACL is unknown, because a fuzzy snapshot held only the ACL's id. They permit nothing to

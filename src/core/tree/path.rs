@@ -37,7 +37,7 @@ pub fn is_valid(path: &str) -> bool {
 
 /// The parent's path (empty for the root) and the name; `None` if there is no slash.
 pub fn split(path: &str) -> Option<(&str, &str)> {
-    let slash = path.rfind('/')?;
+    let slash = memchr::memrchr(b'/', path.as_bytes())?;
     Some((&path[..slash], &path[slash + 1..]))
 }
 
