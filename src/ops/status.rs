@@ -289,6 +289,9 @@ fn row(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Row {
         }
         Err(gone) => {
             add_remark(&mut row, &gone.reason);
+            if gone.is_connected {
+                row.state = NodeState::Unknown;
+            }
             if let Some(srvr) = &gone.srvr {
                 row.state = NodeState::Serving;
                 fill_srvr(&mut row, srvr);
@@ -450,6 +453,17 @@ mod tests {
             let status = status(&ensemble, &views);
             assert!(status.summary.starts_with(summary), "{letters}: {}", status.summary);
             assert_eq!(status.exit(), exit, "{letters}");
+        }
+    }
+
+    #[test]
+    fn a_slow_host_is_not_called_unreachable() {
+        let ensemble = ensemble(THREE);
+        for (is_connected, state) in [(true, NodeState::Unknown), (false, NodeState::Unreachable)] {
+            let gone = crate::facts::Unreachable { is_connected, reason: "x".into(), srvr: None };
+            let view =
+                NodeView { facts: Err(gone), ..NodeView::example(&ensemble.nodes[0], NodeFacts::default()) };
+            assert_eq!(row(&ensemble, &view, None).state, state);
         }
     }
 

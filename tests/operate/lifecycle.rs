@@ -314,6 +314,30 @@ fn servers_restart_while_local_clients_hold_all_connections() {
     project.expect("stop --yes", 0);
 }
 
+/// No other source address helps against `maxCnxns`, or on `::1`.
+#[test]
+fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
+    for (host, setting) in [("127.0.0.1", "maxCnxns"), ("::1", "maxClientCnxns")] {
+        let project = Project::empty("full");
+        let port = project.ports[0];
+        let ports = format!("client_port: {port}, quorum_port: {}, election_port: {}", port + 1, port + 2);
+        let inventory = format!(
+            "cluster: local\nconnection: local\nservice: {{ manager: process }}\npaths: {{ base: ../.zkctl/local }}\n\
+             config: {{ {setting}: 2, nio.sessionlessCnxnTimeout: 600000 }}\n\
+             nodes: [{{ name: zk1, id: 1, host: '{host}', bind: '{host}', {ports} }}]\n"
+        );
+        project.write("inventories/local.yaml", &inventory);
+        project.expect("deploy inventories/local.yaml --yes", 0);
+        let mut held = Vec::new();
+        harness::wait::until("the server refuses clients", || {
+            held.push(std::net::TcpStream::connect((host, port)).unwrap());
+            let log = fs::read_to_string(project.node("zk1").join("logs/zkctl.log")).unwrap();
+            held.len() > 2 && log.contains(&format!("({setting})"))
+        });
+        project.wait_until_healthy();
+    }
+}
+
 #[test]
 fn init_inside_the_inventories_nests_no_other_directory() {
     let project = Project::new("nested");

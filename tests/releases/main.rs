@@ -10,6 +10,8 @@
 //! | `session.txt` | exit codes, JSON keys, metrics and HTTP routes of a local ensemble | `session` |
 //! | `library.rs` | the library's public items | `library` |
 //! | `project.tar.gz` `znodes.txt` `backup.tar.gz` | data directories, host state, inventory, a backup | `stored` |
+//!
+//! `operated` runs this build's commands on the releases' own binaries.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
@@ -17,6 +19,7 @@
 mod breaks;
 mod commands;
 mod library;
+mod operated;
 mod record;
 mod session;
 mod settings;

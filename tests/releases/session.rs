@@ -65,14 +65,14 @@ fn exchange(port: u16, request: &str) -> String {
 }
 
 /// An HTTP answer.
-struct Answer {
+pub(crate) struct Answer {
     head: String,
-    body: String,
+    pub(crate) body: String,
 }
 
 impl Answer {
     /// GET, or POST if there is a body.
-    fn to(port: u16, path: &str, body: &str, cookie: &str) -> Answer {
+    pub(crate) fn to(port: u16, path: &str, body: &str, cookie: &str) -> Answer {
         let method = if body.is_empty() { "GET" } else { "POST" };
         let fields = format!("Host: 127.0.0.1:{port}\r\nCookie: {cookie}\r\nContent-Type: application/json");
         let length = body.len();
@@ -106,13 +106,13 @@ fn metric_facts(line: &str) -> Vec<String> {
 }
 
 /// A running `zkctl ui`.
-struct WebUi {
+pub(crate) struct WebUi {
     process: Child,
-    cookie: String,
+    pub(crate) cookie: String,
 }
 
 impl WebUi {
-    fn start(project: &Project, port: u16) -> WebUi {
+    pub(crate) fn start(project: &Project, port: u16) -> WebUi {
         let mut command = project.command(&format!("ui --allow-changes --port {port}"));
         let process = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut ui = WebUi { process, cookie: String::new() };

@@ -35,13 +35,13 @@ impl Run for Status {
         cli.on(inventory).operate(async |context, screen| {
             let context = if self.watch { context.settled()? } else { context.clone() };
             loop {
-                let status = verbs::show(&context, &nodes).await?;
+                let (status, builds) = verbs::show_builds(&context, &nodes).await?;
                 if screen.json {
-                    print_json(&status);
+                    print_json(&status::json(&status, &builds));
                 } else {
                     // Watching clears the screen and prints from its top.
                     out(if self.watch { "\x1b[H\x1b[2J" } else { "" });
-                    status::print(&status, self.wide, screen.colour_out);
+                    status::print(&status::with_builds(&status, &builds), self.wide, screen.colour_out);
                 }
                 if !self.watch {
                     return Ok(status.exit());

@@ -1,13 +1,51 @@
 //! The status table.
 
 use comfy_table::{Cell, CellAlignment, Color, ContentArrangement, Table, presets};
+use serde::Serialize;
 
 use super::streams::out;
-use zkctl_ops::status::{NodeState, Row, Status, duration};
+use zkctl_ops::status::{Health, NodeState, Row, Status, TlsStates, duration};
+use zkctl_ops::verbs::Builds;
 
 /// Prints the table, as wide as the terminal allows.
 pub(crate) fn print(status: &Status, wide: bool, colour: bool) {
     out(&text(status, wide, colour, Table::new().width()));
+}
+
+/// The status with the checksum of each zkctl server's binary behind its version, as in `3.9.5-zkctl.0.2.0+27bcd093b120`.
+pub(crate) fn with_builds(status: &Status, builds: &Builds) -> Status {
+    let mut status = status.clone();
+    for row in &mut status.nodes {
+        if let Some(version) = row.version.as_mut().filter(|version| version.contains("zkctl"))
+            && let Some((_, checksum)) = builds.get(&row.node).and_then(|release| release.rsplit_once('-'))
+        {
+            *version = format!("{version}+{checksum}");
+        }
+    }
+    status
+}
+
+/// The status as JSON, in which each node has a `build`.
+pub(crate) fn json<'a>(status: &'a Status, builds: &'a Builds) -> impl Serialize + 'a {
+    #[derive(Serialize)]
+    struct Node<'a> {
+        #[serde(flatten)]
+        row: &'a Row,
+        build: Option<&'a String>,
+    }
+    #[derive(Serialize)]
+    struct Json<'a> {
+        schema: &'a u32,
+        cluster: &'a str,
+        health: &'a Health,
+        summary: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        tls: Option<TlsStates>,
+        nodes: Vec<Node<'a>>,
+    }
+    let Status { schema, cluster, health, summary, tls, nodes } = status;
+    let nodes = nodes.iter().map(|row| Node { row, build: builds.get(&row.node) }).collect();
+    Json { schema, cluster, health, summary, tls: *tls, nodes }
 }
 
 /// The columns, each with whether only `--wide` shows it.
@@ -103,7 +141,7 @@ fn table(status: &Status, shown: &[usize], colour: bool) -> Table {
 fn tint(state: NodeState) -> Color {
     match state {
         NodeState::Serving => Color::Green,
-        NodeState::Stopped | NodeState::NotDeployed => Color::Yellow,
+        NodeState::Stopped | NodeState::NotDeployed | NodeState::Unknown => Color::Yellow,
         _ => Color::Red,
     }
 }
@@ -150,7 +188,6 @@ fn trimmed(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zkctl_ops::status::Health;
 
     #[test]
     fn a_narrow_terminal_gets_fewer_columns_and_no_broken_lines() {

@@ -39,10 +39,10 @@ pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String>
         Err(_) => Err(format!("{} gave no answer within {} s", socket.display(), within.as_secs())),
         Ok(Err(e)) => Err(match e.kind() {
             ErrorKind::ConnectionRefused => "the server does not run".into(),
-            ErrorKind::NotFound => format!(
-                "{}: {e}; a server of an earlier release takes no admin commands until it is restarted",
-                socket.display()
-            ),
+            ErrorKind::NotFound if state::running(node).is_none() => "the server does not run".into(),
+            ErrorKind::NotFound => {
+                format!("the server has no control socket {}; its log says why", socket.display())
+            }
             _ => format!("{}: {e}", socket.display()),
         }),
         Ok(Ok(None)) => Err("the server ended before it had answered".into()),

@@ -2,6 +2,7 @@
 //! client certificate.
 
 use std::fs::File;
+use std::io::ErrorKind;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,7 @@ use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Address and TLS settings of a server's client port.
 pub(super) struct ClientPort {
+    node: NodeSpec,
     pub(super) host: String,
     pub(super) port: u16,
     /// `None` if the port accepts plaintext; an error if the server's certificate cannot be read.
@@ -43,7 +45,7 @@ impl ClientPort {
             let text = zoo_cfg.map(str::to_owned).or_else(|| read_config(node.zoo_cfg()).ok());
             as_server(apache::configuration(text.as_deref()).map(|config| config.tls.clients))
         });
-        ClientPort { host: local(bind), port, tls, relay: OnceLock::new() }
+        ClientPort { node: node.clone(), host: local(bind), port, tls, relay: OnceLock::new() }
     }
 
     /// Like `of`, reading the server's state and zoo.cfg from disk.
@@ -65,10 +67,9 @@ impl ClientPort {
         let tls = self.tls().map_err(|why| WordError::Other(std::io::Error::other(why)))?;
         let (host, port) = self.address();
         let direct = four_letter_word(&host, port, tls, word, within).await;
-        let was_closed = matches!(direct.as_deref(), Ok("") | Err(WordError::Other(_)));
-        if was_closed
+        if was_closed(&direct)
             && self.relay.get().is_none()
-            && let Ok(relay) = Relay::to(&host, port).await
+            && let Ok(relay) = Relay::to(&self.node, &host, port).await
         {
             let (host, port) = (relay.address.ip().to_string(), relay.address.port());
             let relayed = four_letter_word(&host, port, tls, word, within).await;
@@ -124,6 +125,21 @@ impl ClientPort {
         let took = begun.elapsed().as_millis() as u64;
         let _ = tokio::time::timeout(within, client.close()).await;
         Ok(took)
+    }
+}
+
+/// Whether the server closed the connection without a byte, as it does beyond its limits.
+fn was_closed(said: &Result<String, WordError>) -> bool {
+    use ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, NotConnected, UnexpectedEof};
+    match said {
+        Ok(text) => text.is_empty(),
+        Err(WordError::Other(error)) => {
+            matches!(
+                error.kind(),
+                BrokenPipe | ConnectionAborted | ConnectionReset | NotConnected | UnexpectedEof
+            )
+        }
+        Err(WordError::Refused | WordError::TimedOut(_)) => false,
     }
 }
 

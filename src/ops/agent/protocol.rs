@@ -9,8 +9,9 @@ use super::java::Java;
 use crate::engine::{Installation, Layout};
 use crate::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_clash, one_address};
 
-/// The version of these types. An agent does not answer requests of another version.
-pub const SCHEMA: u32 = 3;
+/// The version of these types. An agent of an earlier one is still asked, but it ignores fields that it does not know, so plans
+/// replace it before their first change. Raise it with each release that adds a field to a request.
+pub const SCHEMA: u32 = 4;
 
 /// What a host needs to know about one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -174,7 +175,7 @@ pub struct ProbeRequest {
     /// The directory in which to look for Java: anywhere if empty, not at all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub java: Option<String>,
-    /// Whether to report `peer_identity`. Agents of earlier releases do not.
+    /// Whether to report `peer_identity`.
     #[serde(default)]
     pub certificates: bool,
 }
@@ -183,7 +184,7 @@ pub struct ProbeRequest {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HostFacts {
     pub schema: u32,
-    /// The path of the agent; absent if the shell script gathered these facts.
+    /// The path of the agent; absent if the shell script, or an agent of an earlier `SCHEMA`, gathered these facts.
     #[serde(default)]
     pub agent: Option<String>,
     /// The releases that were uploaded to this host.

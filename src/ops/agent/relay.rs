@@ -1,16 +1,20 @@
-//! Reaches a server on this host from another loopback address.
+//! Reaches the client port of a server on this host whose clients hold all connections.
 //!
-//! `maxClientCnxns` counts connections by source address. Local clients can hold all those of the host's usual address, and the
-//! server then closes the agent's too. The control socket cannot prove a write, and Apache ZooKeeper has none.
+//! Each connection is announced on the control socket, which exempts it from `maxClientCnxns` and `maxCnxns`. It still goes through
+//! the client port, so a write proves what clients see. Apache ZooKeeper and earlier releases know no exemption. For them the
+//! connection comes from a loopback address that clients do not use, since `maxClientCnxns` counts by source address.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpSocket, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// A loopback address that clients do not use.
+use super::admin_commands;
+use super::protocol::NodeSpec;
+
+/// IPv6 has only one loopback address.
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 21, 81);
 
 /// Forwards connections from a port of 127.0.0.1 to the server, until it is dropped.
@@ -20,27 +24,38 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Fails if the server has no IPv4 address: IPv6 has only one loopback address.
-    pub(super) async fn to(host: &str, port: u16) -> io::Result<Relay> {
-        let server = lookup_host((host, port)).await?.find(SocketAddr::is_ipv4);
-        let server = server.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    pub(super) async fn to(node: &NodeSpec, host: &str, port: u16) -> io::Result<Relay> {
+        let server: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let address = listener.local_addr()?;
+        let (address, node) = (listener.local_addr()?, node.clone());
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::<io::Result<(u64, u64)>>::new();
             while let Ok((mut near, _)) = listener.accept().await {
+                let (node, server) = (node.clone(), server.clone());
                 connections.spawn(async move {
-                    let socket = TcpSocket::new_v4()?;
-                    socket.bind(SocketAddr::from((SOURCE, 0)))?;
-                    let mut far = socket.connect(server).await?;
-                    near.set_nodelay(true)?;
-                    far.set_nodelay(true)?;
-                    copy_bidirectional(&mut near, &mut far).await
+                    for address in server {
+                        let Ok(mut far) = connect(&node, address).await else { continue };
+                        near.set_nodelay(true)?;
+                        far.set_nodelay(true)?;
+                        return copy_bidirectional(&mut near, &mut far).await;
+                    }
+                    Err(io::ErrorKind::ConnectionRefused.into())
                 });
             }
         });
         Ok(Relay { address, task })
     }
+}
+
+async fn connect(node: &NodeSpec, server: SocketAddr) -> io::Result<TcpStream> {
+    let (socket, source) = match server {
+        SocketAddr::V4(_) => (TcpSocket::new_v4()?, SOURCE.into()),
+        SocketAddr::V6(_) => (TcpSocket::new_v6()?, Ipv6Addr::LOCALHOST.into()),
+    };
+    socket.bind(SocketAddr::new(source, 0))?;
+    // Without the exemption, the source address may still be enough.
+    let _ = admin_commands::give(node, &format!("exempt {}", socket.local_addr()?)).await;
+    socket.connect(server).await
 }
 
 impl Drop for Relay {

@@ -9,11 +9,13 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::agents::Agents;
 use super::lock::{HostLock, LockError};
 use super::ssh::Target;
+use super::ssh_errors::ACCEPTED;
 use super::upload::Program;
 use super::{Command, Host, Output, Transport};
-use crate::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, Request, Response, SCHEMA};
+use crate::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, SCHEMA};
 use crate::inventory::{Ensemble, Node};
 
 /// Concurrent ssh logins per local core. A login costs CPU here too: of fifty at once, many would time out.
@@ -58,17 +60,16 @@ pub type Found = BTreeMap<Target, Result<HostFacts, NoFacts>>;
 pub enum NoFacts {
     /// There is no connection.
     Unreachable(String),
-    /// The host is connected, but the query failed or timed out.
+    /// The host has accepted the connection, but the login timed out, or the query did or failed.
     Unanswered(String),
 }
 
 /// The hosts of an ensemble. Each is connected when it is first needed.
 pub struct Fleet {
-    transport: Arc<dyn Transport>,
+    pub(super) transport: Arc<dyn Transport>,
     connecting: Semaphore,
     hosts: Mutex<BTreeMap<Target, Connected>>,
-    /// The path of each host's agent, from its last facts.
-    agents: Mutex<BTreeMap<Target, String>>,
+    pub(super) agents: Agents,
     /// The locks that were taken, as long as the caller keeps them.
     locks: Mutex<BTreeMap<Target, Weak<HostLock>>>,
 }
@@ -81,7 +82,7 @@ impl Fleet {
     }
 
     /// Returns the connection to a host, connecting if needed. An unreachable host is not tried again.
-    async fn host(&self, target: &Target, within: Option<Duration>) -> Connected {
+    pub(super) async fn host(&self, target: &Target, within: Option<Duration>) -> Connected {
         let known = self.hosts.lock().unwrap_or_else(PoisonError::into_inner).get(target).cloned();
         match known {
             Some(Ok(host)) if !host.is_connected().await => self.forget(target, &host),
@@ -134,16 +135,18 @@ impl Fleet {
                 };
                 let facts = match fleet.host(&target, within).await {
                     Ok(host) => host.survey(&base, &request).await.map_err(NoFacts::Unanswered),
+                    Err(reason) if reason.contains(ACCEPTED) => Err(NoFacts::Unanswered(reason)),
                     Err(reason) => Err(NoFacts::Unreachable(reason)),
                 };
                 (target, facts)
             });
         }
-        let found: Found = tasks.join_all().await.into_iter().collect();
-        let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
-        for (target, facts) in &found {
-            if let Some(agent) = facts.as_ref().ok().and_then(|f| f.agent.clone()) {
-                agents.insert(target.clone(), agent);
+        let mut found: Found = tasks.join_all().await.into_iter().collect();
+        for (target, facts) in &mut found {
+            self.agents.note(target, facts);
+            // Plans then begin with an upload.
+            if let Some(host) = facts.as_mut().ok().filter(|host| host.schema < SCHEMA) {
+                host.agent = None;
             }
         }
         found
@@ -161,33 +164,13 @@ impl Fleet {
         hosts.filter(|target| !known.contains_key(target)).map(|target| target.name().to_owned()).collect()
     }
 
-    /// Sends a request to the agent on a node's host.
-    pub async fn ask(
-        &self,
-        ensemble: &Ensemble,
-        node: &Node,
-        request: &Request,
-        within: Duration,
-    ) -> Result<Response, String> {
-        let target = Target::of(ensemble, node);
-        let host = self.host(&target, None).await?;
-        let agent = self.agents.lock().unwrap_or_else(PoisonError::into_inner).get(&target).cloned();
-        let agent =
-            agent.ok_or("there is no zkctl of this version on the host yet; `zkctl deploy` puts it there")?;
-        match host.ask(&agent, request, within).await? {
-            Response::Failed { message } => Err(message),
-            response => Ok(response),
-        }
-    }
-
     /// Uploads a binary or archive to a node's host. The operator's own binary becomes the host's agent.
     pub async fn upload(&self, ensemble: &Ensemble, node: &Node, program: &Program) -> Result<(), String> {
         let target = Target::of(ensemble, node);
         let base = node.paths.base();
         self.host(&target, None).await?.upload(&base, program).await?;
         if program.is_own {
-            let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
-            agents.insert(target, program.path_below(&base));
+            self.agents.set(target, program.path_below(&base));
         }
         Ok(())
     }

@@ -17,27 +17,34 @@ use crate::agent::protocol::{
 use crate::agent::{
     FIND_JAVA, Java, State, apache_process_facts, members_in, process_facts, socket_address, srvr_answer,
 };
-use crate::engine::Installation;
 use crate::jvm_settings::{self, JVM_WORDS};
 use zkctl_proto::config::text_of;
 
 /// `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
 /// sessions, `$6` where to look for Java, or `no`; then nine values per node: name, directory, data, txlog, user, unit,
-/// external zoo.cfg, client address and port. The agent is the operator's release if present, else one that servers run, else
-/// the newest, which may be a broken one.
+/// external zoo.cfg, client address and port. The agent is the operator's release if present, else one of its version, else any.
+/// Among those, one that servers run comes before the newest, which may be a broken one.
 const SCRIPT: &str = r#"
 base=$1 programs="$1/.zkctl/programs" request=$2 own=$3 names=$4 sessions=$5 given_java=$6
 shift 6
 in_use=$(while [ $# -gt 0 ]; do readlink "$2/bin" | sed 's|/bin$||; s|.*/||'; shift 9; done)
-for agent in "$own" $in_use $(ls -t "$programs" 2>/dev/null); do
+agents="$in_use $(ls -t "$programs" 2>/dev/null)"
+for agent in "$own" $(printf '%s\n' $agents | grep "^${own%-*}-") $agents; do
   [ -x "$programs/$agent/zkctl" ] || continue
   facts=$("$programs/$agent/zkctl" probe "$request" 2>/dev/null) || continue
+  # The first release reports less than this script does.
+  case $facts in '{"schema":1,'*) continue ;; esac
   # echo would expand the backslashes of the JSON.
   printf 'agent %s\nfacts %s\n' "$programs/$agent/zkctl" "$facts"
   exit 0
 done
 encode() { base64 <"$1" | tr -d '\n'; }
 ask() { timeout 1 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1" && printf srvr >&3 && cat <&3' "$1" "$2" 2>/dev/null | base64 | tr -d '\n'; }
+# The seconds since process $1 started.
+running_for() {
+  start=$(sed 's/.*) //' "/proc/$1/stat" | cut -d ' ' -f 20)
+  echo $(($(cut -d . -f 1 /proc/uptime) - ${start:-0} / $(getconf CLK_TCK 2>/dev/null || echo 100)))
+}
 # Apache's server that reads zoo.cfg $1, in unit $2: its process, how long it runs and how old the file is, in seconds.
 apache() {
   file=$(readlink -f "$1")
@@ -47,8 +54,7 @@ apache() {
     named=$(tr '\0' '\n' <"$line" | grep -A1 "$main" | tail -n 1)
     case $named in /*) ;; *) named=$(readlink "$at/cwd")/$named ;; esac
     [ "$(readlink -f "$named")" = "$file" ] || continue
-    start=$(sed 's/.*) //' "$at/stat" | cut -d ' ' -f 20)
-    up=$(($(cut -d . -f 1 /proc/uptime) - start / $(getconf CLK_TCK)))
+    up=$(running_for "${at#/proc/}")
     age=$(($(date +%s) - $(stat -c %Y "$file")))
     # When a file was written that is dated in the future is not known.
     [ "$age" -ge 0 ] || age=$((up + 9))
@@ -104,7 +110,8 @@ while [ $# -gt 0 ]; do
     pid=$(sed -n 's/.*"pid": *\([0-9]*\).*/\1/p' "$2/run/server.json")
     port=$(sed -n 's/.*"client_port": *\([0-9]*\).*/\1/p' "$2/run/server.json")
     bind=$(sed -n 's/.*"bind": *"\([^"]*\)".*/\1/p' "$2/run/server.json")
-    tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | grep -q '/run/server\.json$' && echo "stat $(encode "/proc/$pid/stat")"
+    tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | grep -q '/run/server\.json$' && echo "stat $(encode "/proc/$pid/stat")" &&
+      echo "up $(running_for "$pid")"
     [ -z "$port" ] || examine "${bind:-127.0.0.1}" "$port"
   elif [ -f "$7" ]; then
     dynamic=$(sed -n 's/^ *dynamicConfigFile *[=:] *//p' "$7" | tail -n 1)
@@ -163,15 +170,8 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let text = String::from_utf8(output.stdout).map_err(|_| "the facts are not text")?;
     let mut host = read(&text, &request.nodes)?;
-    if host.agent.as_ref().is_some_and(|agent| *agent != own.path_below(base)) {
+    if host.schema < SCHEMA {
         read_jvm_settings(remote, &mut host).await?;
-    }
-    // An upgrade of zkctl's servers brings a new agent, one of Apache ZooKeeper does not; and an older agent does not report
-    // certificates. In both cases only the operator's own release counts as an agent.
-    if request.certificates
-        || request.nodes.iter().any(|node| node.engine.profile().installation != Installation::Binary)
-    {
-        host.agent = host.agent.filter(|_| host.programs.contains(&own.release));
     }
     Ok(host)
 }
@@ -270,6 +270,7 @@ impl NodeReader {
                 let stat = decode(value).unwrap_or_default();
                 node.process = self.state.as_ref().and_then(|state| process_facts(state, &stat));
             }
+            "up" => node.process.iter_mut().for_each(|p| p.up_ms = value.parse().unwrap_or(0) * 1000),
             "dynamic" => {
                 let (text, file) = value.split_once(' ').unwrap_or_default();
                 self.dynamic = decode(text).map(|text| (file.to_owned(), text));

@@ -7,13 +7,13 @@ use tokio::task::JoinSet;
 
 use crate::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::agent::{time_for, time_of};
-use crate::facts::{self, ANSWER, NodeView};
+use crate::facts::{self, ANSWER};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
 use crate::job::{Context, Job, Said, in_order};
 use crate::plan::Plan;
 use crate::render::settings;
-use crate::transport::{Command, Fleet, Output, Patience, Program, by_host};
+use crate::transport::{Command, Fleet, Output, Patience, by_host};
 use zkctl_proto::config::nearest;
 use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{self, Word};
@@ -65,7 +65,7 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
             .next(format!("{near}words that servers know: {}", all.join(", "))));
     };
     let (job, nodes) = Job::open(context, names)?;
-    bring_agents(context, &job.fleet, &job.ensemble).await;
+    job.facts().await;
     let request = |node| Request::Word { node, word: word.to_owned() };
     let out = in_order(ask_all(&job.fleet, &job.ensemble, &nodes, &request, text_of, ASK)).await;
     job.fleet.close().await;
@@ -81,7 +81,7 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
 /// The client connections that each server has.
 pub async fn connections(context: &Context) -> Result<Vec<Said<Vec<Connection>>>, Failure> {
     let (job, _) = Job::open(context, &[])?;
-    bring_agents(context, &job.fleet, &job.ensemble).await;
+    job.facts().await;
     let order = Order::List(Word::Cons).to_string();
     let request = |node| Request::Order { node, order: order.clone() };
     let asked = ask_all(&job.fleet, &job.ensemble, &job.ensemble.nodes, &request, text_of, ASK);
@@ -115,7 +115,7 @@ pub async fn order(
     mut told: impl FnMut(Said<String>),
 ) -> Result<(), Failure> {
     let (job, nodes) = Job::open(context, names)?;
-    bring_agents(context, &job.fleet, &job.ensemble).await;
+    job.facts().await;
     job.note_begin(nodes.clone(), &Plan::default()).await;
     let request = |node| Request::Order { node, order: order.to_string() };
     // Let the agent's own timeout, which has the better message, expire first.
@@ -143,25 +143,9 @@ pub async fn order(
     job.end(Ok(())).await
 }
 
-/// Gathers facts so that `fleet` learns where the agents are, and uploads one to foreign installations that lack it: `deploy`
-/// has nothing to do there.
-pub async fn bring_agents(context: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>) {
-    let views = facts::gather(fleet, ensemble, false, Patience::ForAnswers(ANSWER)).await;
-    let lacks = |view: &&NodeView| view.facts.is_ok() && view.host.agent.is_none() && view.node.is_foreign();
-    let nodes: Vec<Node> = views.iter().filter(lacks).map(|view| view.node.clone()).collect();
-    let Ok(program) = Program::own() else { return };
-    let mut uploads = JoinSet::new();
-    for (_, here) in by_host(ensemble, &nodes) {
-        let (fleet, ensemble, program) = (Arc::clone(fleet), Arc::clone(ensemble), Arc::clone(&program));
-        let node = here[0].clone();
-        context.note(format!("copying zkctl to {}, where it is asked", node.host));
-        uploads.spawn(async move { (node.host.clone(), fleet.upload(&ensemble, &node, &program).await) });
-    }
-    for (host, result) in uploads.join_all().await {
-        if let Err(why) = result {
-            context.warning(format!("{host}: zkctl could not be copied there: {why}"));
-        }
-    }
+/// Gathers facts so that `fleet` learns where the agents are. It copies one to a host that lacks it when that is first asked.
+pub async fn bring_agents(_: &Context, fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>) {
+    facts::gather(fleet, ensemble, false, Patience::ForAnswers(ANSWER)).await;
 }
 
 fn text_of(response: Response) -> Option<String> {
@@ -212,7 +196,7 @@ pub async fn logs(
     mut show: impl FnMut(&LogLine),
 ) -> Result<Vec<Said<()>>, Failure> {
     let (job, nodes) = Job::open(context, names)?;
-    bring_agents(context, &job.fleet, &job.ensemble).await;
+    job.facts().await;
     let mut places: Vec<Option<LogPlace>> = vec![None; nodes.len()];
     let failed = loop {
         let parts = {

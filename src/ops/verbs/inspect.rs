@@ -28,8 +28,16 @@ const BUSY: Duration = Duration::from_secs(10);
 ///
 /// With names, only these nodes are listed; the summary is about all.
 pub async fn show(context: &Context, names: &[String]) -> Result<Status, Failure> {
+    Ok(show_builds(context, names).await?.0)
+}
+
+/// The release that each running server was installed as, such as `0.2.0-27bcd093b120`, by node.
+pub type Builds = BTreeMap<String, String>;
+
+/// As `show`, with the build of each server: the version alone does not tell them apart.
+pub async fn show_builds(context: &Context, names: &[String]) -> Result<(Status, Builds), Failure> {
     let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
-    let status = show_through(context, &fleet, names).await;
+    let status = survey(context, &fleet, names).await;
     fleet.close().await;
     status
 }
@@ -40,6 +48,14 @@ pub async fn show_through(
     fleet: &Arc<Fleet>,
     names: &[String],
 ) -> Result<Status, Failure> {
+    Ok(survey(context, fleet, names).await?.0)
+}
+
+async fn survey(
+    context: &Context,
+    fleet: &Arc<Fleet>,
+    names: &[String],
+) -> Result<(Status, Builds), Failure> {
     let (_, inventory) = context.load()?;
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
@@ -58,7 +74,8 @@ pub async fn show_through(
     }
     let mut status = status(ensemble, &views);
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
-    Ok(status)
+    let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
+    Ok((status, views.iter().filter_map(build).collect()))
 }
 
 /// Queries the client ports directly: a server may serve on a host that ssh does not reach.

@@ -1,0 +1,247 @@
+//! This build operates ensembles whose servers and agents are an earlier release.
+//!
+//! `make soak-releases` runs the ignored tests for each release, whose binary `ZKCTL_BEFORE` names. The other test has
+//! stand-ins.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use harness::command::{Finished, must};
+use harness::paths;
+use harness::project::{INVENTORY, Project};
+use harness::wait::until;
+use serde_json::Value;
+
+use crate::session::{Answer, WebUi};
+
+const NEEDS: &str = "needs release 0.2.0 or later";
+
+/// Commands that deal with no server or agent.
+const OFFLINE: [&str; 10] =
+    ["init", "serve", "lint", "purge", "txnlog", "schema", "completions", "man", "import", "health"];
+
+/// The last release that cannot serve a command, and the exit code with which the command says so.
+#[derive(Clone, Copy, PartialEq)]
+enum Fails {
+    Never,
+    /// 29a6d4f.
+    First(i32),
+}
+use Fails::{First, Never};
+
+/// Each command, and a part of its output where it works. Those that begin with `tls` are tried only with `tls: auto`.
+const COMMANDS: &[(&str, &str, Fails)] = &[
+    ("status", "3.9.5-zkctl.0.1.0+", Never),
+    ("check", "ready", Never),
+    ("render", "server.3=", Never),
+    ("logs -n 5", " zk3 ", Never),
+    ("words mntr", "zk_server_state", Never),
+    ("words cons", "zk3: ", First(4)),
+    ("log-level info", "zk3: ", First(4)),
+    ("snapshot take", "/snapshot.", First(4)),
+    ("tls check", "TLS", Never),
+    ("tls client anna", "x509:", Never),
+    ("exec -- uname", "Linux", Never),
+    ("shell create /kept value", "Created /kept", Never),
+    ("bench --mix set -n 50 -c 1 --warm-up 0", "set", Never),
+    ("backup --to backups", "znodes", Never),
+    ("lead zk1", "leads", First(8)),
+    ("stop zk2 --yes", "stopped", Never),
+    ("start", "healthy", Never),
+    ("restart --yes", "healthy", Never),
+    ("deploy --yes", "healthy", Never),
+    ("deploy --dry-run --exit-code", "nothing to change", Never),
+    ("shell set /kept changed", "", Never),
+    ("restore {backup} --yes --confirm local", "healthy", Never),
+    ("shell get /kept", "value", Never),
+    ("add-observer zk3 --yes", "2 of 2 voters", Never),
+    ("promote zk3 --yes", "3 of 3 voters", Never),
+    ("add zk4 --host 127.0.0.1 {ports} --yes", "4 of 4 voters", Never),
+    ("remove zk4 --yes", "3 of 3 voters", Never),
+    ("replace zk3 --host 127.0.0.2 --dry-run", "dry run", Never),
+    ("migrate --to zkctl --dry-run", "", Never),
+    ("audit", "restart", Never),
+    ("upgrade --yes", "3.9.5-zkctl.0.2.0", Never),
+    ("rollback --yes", "3.9.5-zkctl.0.1.0", Never),
+    ("move inventories/new.yaml --from inventories/local.yaml --yes", "healthy", Never),
+    ("shell get /kept", "value", Never),
+    ("destroy --data --yes --confirm local", "removed", Never),
+];
+
+fn programs(project: &Project) -> PathBuf {
+    project.node(".zkctl/programs")
+}
+
+/// The agents of this version on the project's host.
+fn own_agents(project: &Project) -> Vec<PathBuf> {
+    let all = fs::read_dir(programs(project)).into_iter().flatten().flatten();
+    let is_own = |name: &str| name.starts_with(env!("CARGO_PKG_VERSION"));
+    all.filter(|entry| is_own(entry.file_name().to_str().unwrap())).map(|entry| entry.path()).collect()
+}
+
+fn remove_own_agents(project: &Project) {
+    own_agents(project).into_iter().for_each(|agent| fs::remove_dir_all(agent).unwrap());
+}
+
+fn run(project: &Project, line: &str) -> Finished {
+    Finished::of(&mut project.command(line), line)
+}
+
+fn earlier_release() -> String {
+    std::env::var("ZKCTL_BEFORE").expect("ZKCTL_BEFORE names an earlier release")
+}
+
+/// Whether the earlier release is 29a6d4f, which has no TLS and no control socket.
+fn is_first() -> bool {
+    !must(&earlier_release(), &["--help"]).contains("log-level")
+}
+
+fn deployed_by_earlier_release(name: &str, settings: &str) -> Project {
+    let project = Project::new(name);
+    project.edit(
+        "nodes:",
+        &format!("config: {{ 4lw.commands.whitelist: '*', preAllocSize: 64 }}\n{settings}nodes:"),
+    );
+    let mut deploy = Command::new(earlier_release());
+    deploy.args(["deploy", INVENTORY, "--yes"]).current_dir(&project.path);
+    Finished::of(&mut deploy, "deploy, of the earlier release").expect(0);
+    project
+}
+
+/// Replaces the placeholders of `COMMANDS`, and writes the inventory that `move` needs.
+fn prepare(project: &Project, line: &str) -> String {
+    let port = project.ports[0] + 30;
+    let ports = format!("--client-port {port} --quorum-port {} --election-port {}", port + 1, port + 2);
+    if line.starts_with("move") {
+        let old = fs::read_to_string(project.path.join(INVENTORY)).unwrap();
+        let ports =
+            format!("client_port: {}, quorum_port: {}, election_port: {}", port + 10, port + 11, port + 12);
+        let head = old.split_once("nodes:").unwrap().0;
+        let new = format!("{head}nodes:\n  - {{ name: zk5, id: 5, host: 127.0.0.1, {ports} }}\n");
+        project.write("inventories/new.yaml", &new);
+    }
+    let backup = fs::read_dir(project.path.join("backups")).into_iter().flatten().flatten().next();
+    let backup = backup.map(|file| file.path().display().to_string()).unwrap_or_default();
+    line.replace("{ports}", &ports).replace("{backup}", &backup)
+}
+
+fn try_web_ui(project: &Project) {
+    let port = project.ports[0] + 100;
+    let ui = WebUi::start(project, port);
+    let sessions = if is_first() { NEEDS } else { "zk3" };
+    for (path, part) in [
+        ("/api/ensemble", "healthy"),
+        ("/api/children?path=/", "zookeeper"),
+        ("/api/sessions?count=10", sessions),
+        ("/api/changes", "\"changes\""),
+    ] {
+        let body = Answer::to(port, path, "", &ui.cookie).body;
+        assert!(body.contains(part), "{path}: {body}");
+    }
+}
+
+fn try_every_command(project: &Project, has_tls: bool) {
+    try_web_ui(project);
+    let is_first = is_first();
+    for (line, part, fails) in COMMANDS.iter().filter(|(line, ..)| has_tls || !line.starts_with("tls")) {
+        // Each command meets the hosts as the earlier release left them.
+        remove_own_agents(project);
+        let done = run(project, &prepare(project, line));
+        let (code, part) = match fails {
+            First(code) if is_first => (*code, NEEDS),
+            _ => (0, *part),
+        };
+        done.expect(code).says(part);
+    }
+}
+
+#[test]
+#[ignore = "needs an earlier release: ZKCTL_BEFORE"]
+fn every_command_works_or_names_the_release_that_it_needs() {
+    let project = deployed_by_earlier_release("earlier", "");
+    let help = project.expect("--help", 0);
+    let listed = help.split_once("\nOptions").unwrap().0.lines().filter_map(|line| line.strip_prefix("  "));
+    for name in listed.filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty()) {
+        let is_tried = name == "ui" || COMMANDS.iter().any(|(line, ..)| line.split(' ').next() == Some(name));
+        assert!(is_tried || OFFLINE.contains(&name), "`zkctl {name}` needs a line in COMMANDS");
+    }
+    try_every_command(&project, false);
+}
+
+#[test]
+#[ignore = "needs an earlier release: ZKCTL_BEFORE"]
+fn with_tls_every_command_works_or_names_the_release_that_it_needs() {
+    if !is_first() {
+        return try_every_command(&deployed_by_earlier_release("earlier-tls", "tls: auto\n"), true);
+    }
+    let project = deployed_by_earlier_release("earlier-tls", "");
+    project.edit("nodes:", "tls: auto\nnodes:");
+    run(&project, "deploy --yes").expect(8).says(&format!("TLS {NEEDS}"));
+    run(&project, "tls check").expect(4).says(NEEDS);
+    run(&project, "logs").expect(0);
+    run(&project, "upgrade --yes").expect(0);
+    run(&project, "deploy --yes").expect(0).says("TLS between servers: required");
+}
+
+/// An agent of the previous schema, which does not know one request. `$0` is its path.
+const EARLIER_AGENT: &str = r#"#!/bin/sh
+if [ "$1" = probe ]; then
+  "$0.real" "$@" | sed 's/^{"schema":[0-9]*,/{"schema":3,/'
+  exit
+fi
+request=$(cat)
+case $request in '{"ReadLog"'*) echo 'zkctl: the request is not understood: unknown variant' >&2; exit 2 ;; esac
+printf %s "$request" | "$0.real" "$@"
+"#;
+
+#[test]
+fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
+    let project = Project::new("stand-in");
+    let text = fs::read_to_string(project.path.join(INVENTORY)).unwrap();
+    let one_node = text.split_once("  - { name: zk2").unwrap().0;
+    project.write(INVENTORY, &one_node.replace("nodes:", "tls: auto\nnodes:"));
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    // A query may time out on a busy machine.
+    let says = |line: &str, code: i32, part: &str| {
+        until(&format!("zkctl {line} says `{part}`"), || {
+            let done = run(&project, line);
+            done.code == code && done.both().contains(part)
+        });
+    };
+    let own = own_agents(&project).remove(0);
+    let release = own.file_name().unwrap().to_str().unwrap();
+    says("status -o json", 0, &format!("\"build\": \"{release}\""));
+
+    remove_own_agents(&project);
+    let agent = programs(&project).join("0.1.0-0123456789ab/zkctl");
+    project.write("agent", EARLIER_AGENT);
+    // A process that another thread starts would inherit a file that this one has open for writing.
+    must("install", &["-D", project.path.join("agent").to_str().unwrap(), agent.to_str().unwrap()]);
+    std::os::unix::fs::symlink(paths::zkctl(), agent.with_extension("real")).unwrap();
+    for (line, part) in [
+        ("words srvr", "Zxid"),
+        ("log-level info", "zk1: "),
+        ("snapshot take", "/snapshot."),
+        ("tls check", "TLS"),
+        ("restart --dry-run", "copy zkctl to zk1"),
+    ] {
+        says(line, 0, part);
+    }
+    assert!(!own.exists());
+    says("logs", 0, " zk1 ");
+    assert!(own.exists());
+
+    // As the first release leaves a host: without an agent, and with fewer facts in the state file.
+    fs::remove_dir_all(programs(&project)).unwrap();
+    let file = project.node("zk1").join("run/server.json");
+    let written = fs::read_to_string(&file).unwrap();
+    let mut state: Value = serde_json::from_str(&written.replace(release, "0.1.0-0123456789ab")).unwrap();
+    state["settings_sha256"] = Value::Null;
+    fs::write(&file, format!("{state:#}")).unwrap();
+    says("status", 0, "+0123456789ab");
+    says("log-level info", 4, &format!("zk1: its server is release 0.1.0-0123456789ab, and this {NEEDS}"));
+    assert!(!own.exists());
+    says("words srvr", 0, "Zxid");
+    assert!(own.exists());
+}
