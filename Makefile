@@ -73,11 +73,13 @@ soak-openssh:
 	./tests/install-deps soak
 	./tests/soak/openssh
 
-# Each earlier release, built from git, and this one serve in one ensemble and replace each other.
+# Each earlier release, built from git, and this one serve in one ensemble and replace each other. Then every command is
+# tried on its servers and agents.
 soak-releases: deps
 	set -e; for record in tests/releases/*/commands.txt; do \
 		binary=$$(tests/releases/build "$$(basename "$$(dirname "$$record")")"); \
 		ZKCTL_BEFORE=$$binary cargo test --locked --test system mixed::releases -- --ignored --nocapture; \
+		ZKCTL_BEFORE=$$binary cargo test --locked --test releases operated -- --ignored; \
 	done
 
 # Every fault at every call of the operator's commands, and a hundred thousand membership changes.

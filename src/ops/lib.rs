@@ -36,6 +36,7 @@ mod monitoring;
 mod operator;
 pub mod pem;
 pub mod plan;
+mod releases;
 pub mod render;
 #[cfg(test)]
 mod scratch;

@@ -2,6 +2,7 @@
 //!
 //! Every connection has a thread of its own, since some commands take long. Channels connect it to the hot loop.
 
+use super::exemptions::Exemptions;
 use super::file_system;
 use super::history::History;
 use super::inspector::Inspector;
@@ -34,6 +35,7 @@ pub(super) struct ControlSocket {
     orders: Receiver<Ordered>,
     unanswered: HashMap<u64, Sender<Outcome>>,
     next: u64,
+    pub(super) exemptions: Exemptions,
 }
 
 impl ControlSocket {
@@ -45,8 +47,8 @@ impl ControlSocket {
         history: History,
     ) -> ControlSocket {
         let (send, orders) = channel();
-        let handler =
-            Handler { orders: send, waker: Arc::clone(waker), inspector: inspector.clone(), history };
+        let (waker, inspector, exemptions) = (Arc::clone(waker), inspector.clone(), Exemptions::default());
+        let handler = Handler { orders: send, waker, inspector, history, exemptions: exemptions.clone() };
         if let Some(dir) = dir
             && let Err(e) = bind(dir).and_then(|listener| listen(listener, handler))
         {
@@ -55,7 +57,7 @@ impl ControlSocket {
                 dir.join(SOCKET).display()
             ));
         }
-        ControlSocket { orders, unanswered: HashMap::new(), next: 0 }
+        ControlSocket { orders, unanswered: HashMap::new(), next: 0, exemptions }
     }
 
     pub(super) fn take(&mut self) -> Option<(OrderId, Order)> {
@@ -93,6 +95,7 @@ struct Handler {
     waker: Arc<Waker>,
     inspector: Inspector,
     history: History,
+    exemptions: Exemptions,
 }
 
 impl Handler {
@@ -131,6 +134,9 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     stream.set_read_timeout(Some(LINE_WAIT))?;
     let mut line = String::new();
     BufReader::new((&stream).take(LINE_MAX)).read_line(&mut line)?;
+    if let Some(outcome) = handler.exemptions.answer(&line) {
+        return stream.write_all(answer(&outcome).as_bytes());
+    }
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {
         tracing::info!("admin command: {}", line.trim_end());

@@ -9,6 +9,7 @@ mod control_socket;
 mod database;
 mod direct_log;
 mod directories;
+mod exemptions;
 mod facts;
 mod failure;
 mod file_system;

@@ -239,6 +239,11 @@ impl Server {
         self.metrics.flush_debug(out);
     }
 
+    /// Exempts the connection that opens next from `maxClientCnxns` and `maxCnxns`.
+    pub fn exempt(&mut self, conn: ConnId) {
+        self.connections.exempt(conn);
+    }
+
     /// When the caller must next send `Event::Tick`.
     pub fn next_deadline(&self) -> Option<Millis> {
         let has_work_left = self.admin.has_listings_due() || self.connections.has_postponed();

@@ -13,6 +13,7 @@ use crate::engine::Installation;
 use crate::facts::{NodeView, Service};
 use crate::failure::exit;
 use crate::inventory::{Ensemble, Node};
+use crate::releases::without_control_socket;
 
 /// The operation on the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -263,6 +264,13 @@ pub fn leads(view: &NodeView) -> bool {
 
 fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
+    let concerned = views.iter().filter(|view| leads(view) || names.contains(&view.node.name));
+    let mut concerned = concerned.filter(|view| view.runs(|engine| engine.takes_admin_commands));
+    let lacks =
+        |view: &NodeView| Some((view.node.name.clone(), without_control_socket(view.facts.as_ref().ok()?)?));
+    if let Some((name, why)) = concerned.find_map(lacks) {
+        return plan.refusals.push(Refusal { exit: exit::PREFLIGHT, message: format!("{name}: {why}") });
+    }
     let mode = |view: &&NodeView| (names.contains(&view.node.name)).then(|| view.service());
     let problem = match views.iter().find_map(|view| mode(&view)) {
         Some(Service::As(Mode::Follower)) if views.iter().any(leads) => {

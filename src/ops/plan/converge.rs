@@ -306,8 +306,7 @@ fn refuse_two_leaders(views: &[NodeView]) -> Option<Refusal> {
 
 /// Refuses `--keep-old` for servers that cannot reconfig.
 fn refuse_move(goal: &Goal, live: bool) -> Option<Refusal> {
-    let message =
-        "servers of this release cannot serve on without a vote; upgrade them first, or leave out --keep-old";
+    let message = "to serve on without a vote, servers need release 0.2.0 or later; upgrade them first, or leave out --keep-old";
     let refusal = Refusal { exit: exit::PREFLIGHT, message: message.into() };
     (goal.allowed.keep_old && !live).then_some(refusal)
 }
@@ -386,6 +385,7 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
     let (name, host) = (&view.node.name, &view.node.host);
     let of_file = |(what, fix): &(String, String)| Obstacle::new(name, what.clone(), fix.as_str());
     let mut out: Vec<Obstacle> = facts.named_files.iter().map(of_file).collect();
+    out.extend(crate::releases::unknown_settings(view));
     let mut refuse = |what: String, fix: &str| out.push(Obstacle::new(name, what, fix));
     if let Some((what, fix)) = needs_root(view) {
         refuse(what, &fix);

@@ -2,6 +2,7 @@
 //!
 //! The transport quotes every argument. Scripts are constants, and take values as positional parameters.
 
+mod agents;
 mod askpass;
 mod audit_log;
 mod client;

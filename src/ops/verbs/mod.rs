@@ -22,7 +22,9 @@ pub use control::{ControlOptions, control, left_over};
 pub use deploy::{ConvergeOptions, deploy};
 pub use destroy::destroy;
 pub use fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
-pub use inspect::{Linted, Rendering, lint, render, render_monitoring, show, show_through};
+pub use inspect::{
+    Builds, Linted, Rendering, lint, render, render_monitoring, show, show_builds, show_through,
+};
 pub use members::{MemberChange, NewMember, Ports, change_members};
 pub use migrate::{finish_migration, migrate};
 pub use relocate::move_ensemble;

@@ -240,6 +240,9 @@ impl HotLoop {
         let (who, event) = match listener {
             CLIENTS | SECURE => {
                 let conn = ConnId(self.next_id);
+                if self.orders.exemptions.take(from) {
+                    self.server.exempt(conn);
+                }
                 let (ip, port, is_secure) = (from.ip(), from.port(), secured.session.is_some());
                 (Who::Client(conn), Event::ClientOpened { conn, ip, port, is_secure })
             }

@@ -24,7 +24,7 @@ pub enum NodeState {
     Foreign,
     /// Its host cannot be reached.
     Unreachable,
-    /// Another server was asked, which cannot tell.
+    /// Its host has accepted the connection and did not answer, or another server was asked, which cannot tell.
     #[default]
     Unknown,
 }

@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Refusal, Reply, Shared, Site};
+use super::{Refusal, Reply, Shared};
 use zkctl_ops::agent::protocol::{NodeSpec, Request, Response};
 use zkctl_ops::inventory::{Ensemble, Node};
 use zkctl_ops::status::{NodeState, Row, Status};
@@ -63,7 +63,7 @@ impl Observer {
         }
         // A fleet does not try a host again that it could not reach.
         let is_lost = |row: &Row| match row.state {
-            NodeState::Unreachable => true,
+            NodeState::Unreachable | NodeState::Unknown => true,
             NodeState::Serving => row.uptime_ms.is_none(),
             _ => false,
         };
@@ -129,17 +129,6 @@ pub(super) async fn history(State(site): Shared, Query(wanted): Query<HistoryWan
 
 /// The last changes of znodes. Any server has them; the leader has them first.
 pub(super) async fn changes(State(site): Shared) -> Reply {
-    let told = last_changes(&site).await;
-    // Beside Apache's servers that zkctl did not install there may be no agent yet.
-    if told.is_ok() || !site.ensemble.nodes.iter().any(Node::is_foreign) {
-        return told;
-    }
-    let (_, fleet) = site.observer.look(RECENT).await?;
-    verbs::bring_agents(&site.observer.context, &fleet, &Arc::new(site.ensemble.clone())).await;
-    last_changes(&site).await
-}
-
-async fn last_changes(site: &Site) -> Reply {
     let (status, _) = site.observer.look(RECENT).await?;
     let leads = |node: &&Node| {
         status.nodes.iter().any(|row| row.node == node.name && row.mode.as_deref() == Some("leader"))

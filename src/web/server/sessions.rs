@@ -30,11 +30,15 @@ pub(super) struct Told(Mutex<Option<(Instant, Arc<Sessions>)>>);
 async fn ask(site: Arc<Site>, node: &Node, (host, port): (String, u16)) -> Sessions {
     let word = async |word: Word| match site.observer.tell(&site.ensemble, node, &Order::List(word)).await {
         Ok(text) => Ok(text),
-        Err(_) => four_letter_word(&host, port, site.tree.tls(), word.text(), ANSWER).await,
+        Err(why) => match four_letter_word(&host, port, site.tree.tls(), word.text(), ANSWER).await {
+            // The first release has neither. `why` names the release that is needed.
+            Ok(text) if text.ends_with(" is not answered by this server yet.\n") => Err(why),
+            answer => answer.map_err(|error| error.to_string()),
+        },
     };
     let (cons, watches, dump) = tokio::join!(word(Word::Cons), word(Word::Wchc), word(Word::Dump));
     let mut told = Sessions::default();
-    let mut allowed = |word: Word, answer: Result<String, _>| match answer {
+    let mut allowed = |word: Word, answer: Result<String, String>| match answer {
         Err(why) => {
             told.problems = vec![format!("{}: {why}", node.name)];
             String::new()

@@ -46,6 +46,8 @@ pub(crate) struct Connections {
     front_clients: usize,
     by_session: KeyedMap<SessionId, ConnId>,
     per_ip: BTreeMap<IpAddr, usize>,
+    /// The connection that opens next, if the limits do not apply to it.
+    exempt: Option<ConnId>,
     /// Connections with output that leaves at the end of the turn.
     dirty: Vec<ConnId>,
     /// Connections that are closed at the end of the turn, after everything for peers has left. When thousands of clients
@@ -81,6 +83,7 @@ impl Connections {
             front_clients: 0,
             by_session: KeyedMap::new(seed),
             per_ip: BTreeMap::new(),
+            exempt: None,
             dirty: Vec::new(),
             closed: Vec::new(),
             outstanding: 0,
@@ -134,6 +137,10 @@ impl Connections {
         }
     }
 
+    pub(crate) fn exempt(&mut self, conn: ConnId) {
+        self.exempt = Some(conn);
+    }
+
     pub(crate) fn on_opened(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, client: Client) {
         let stats = ctx.metrics.tally();
         stats.connections += 1;
@@ -145,6 +152,8 @@ impl Connections {
         let (per_ip, all) = (ctx.settings.connections_per_ip, ctx.settings.connections);
         let refusal = if ctx.replica.is_stopping() {
             Some("this server is stopping".to_owned())
+        } else if self.exempt.take() == Some(conn) {
+            None
         } else if per_ip > 0 && *count > per_ip {
             Some(format!("Too many connections from /{} - max is {per_ip} (maxClientCnxns)", client.ip))
         } else if all > 0 && self.clients.len() >= all {
