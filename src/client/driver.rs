@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, WriteHalf, split};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::batch;
 use super::connection::{Handshake, Identity, Refusal, framed, handshake};
 use super::error::ClientError;
 use super::port::mismatch;
@@ -30,6 +31,8 @@ pub(super) const QUEUE: usize = 1024;
 
 /// The least free space in the buffer for received bytes.
 const READ_BYTES: usize = 4 << 10;
+/// The same while the answers to a batch arrive.
+const BATCH_READ_BYTES: usize = 256 << 10;
 
 /// What a client reports without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +95,8 @@ pub(super) struct Operation {
     pub(super) body: Vec<u8>,
     /// How the answer changes the watches on a path.
     pub(super) effect: Option<(Effect, String)>,
+    /// For a batch, whose body is a sequence of frames: their number.
+    pub(super) batch: Option<i32>,
 }
 
 /// An operation in the queue, with the channel for its answer.
@@ -124,6 +129,8 @@ struct InFlight {
     xid: i32,
     op: OpCode,
     effect: Option<(Effect, String)>,
+    /// For a batch: the xid of its last request, and the answers so far. `xid` is that of the next answer.
+    batch: Option<(i32, Vec<u8>)>,
     answer: oneshot::Sender<Answer>,
 }
 
@@ -338,7 +345,8 @@ impl Driver {
         let mut lost_at = Instant::now() + silence_max;
         let mut is_flushed = true;
         loop {
-            received.reserve(READ_BYTES);
+            let is_batch = waiting.requests.front().is_some_and(|first| first.batch.is_some());
+            received.reserve(if is_batch { BATCH_READ_BYTES } else { READ_BYTES });
             // Requests are sent before answers are read: after a loss, those that were not sent wait for another server.
             tokio::select! {
                 biased;
@@ -386,15 +394,22 @@ impl Driver {
 
     /// Gives a request its xid and adds it to the requests in flight. Returns the frame to send.
     fn encode(&mut self, request: Request, waiting: &mut Waiting) -> Vec<u8> {
-        let Request { operation: Operation { op, body, effect }, answer } = request;
+        let Request { operation: Operation { op, mut body, effect, batch }, answer } = request;
         if op == OpCode::Auth {
             let bytes = packet(xid::AUTH, op, &body);
             waiting.identities.push_back((body, Some(answer)));
             return bytes;
         }
-        self.xid = if self.xid == i32::MAX { 1 } else { self.xid + 1 };
-        waiting.requests.push_back(InFlight { xid: self.xid, op, effect, answer });
-        packet(self.xid, op, &body)
+        let count = batch.unwrap_or(1);
+        self.xid = self.xid.checked_add(count).unwrap_or(count);
+        let xid = self.xid - count + 1;
+        let answers = batch.map(|_| (self.xid, Vec::new()));
+        waiting.requests.push_back(InFlight { xid, op, effect, batch: answers, answer });
+        if batch.is_none() {
+            return packet(xid, op, &body);
+        }
+        batch::number(&mut body, xid);
+        body
     }
 
     /// Handles all whole frames in `received`, and removes them. A frame may be far longer than `jute.maxbuffer`: the names
@@ -430,6 +445,13 @@ impl Driver {
         if waiting.requests.front().is_none_or(|first| first.xid != header.xid) {
             return Some(End::Lost);
         }
+        if let Some(InFlight { xid, batch: Some((last, answers)), .. }) = waiting.requests.front_mut() {
+            batch::collect(answers, header.err, reader.rest());
+            if xid < last {
+                *xid += 1;
+                return None;
+            }
+        }
         let first = waiting.requests.pop_front()?;
         if let Some((effect, path)) = first.effect {
             let removed = self.watches.lock().answered(effect, &path, header.err);
@@ -437,9 +459,10 @@ impl Driver {
                 self.report(Event::Removed { kind, path: path.clone() });
             }
         }
-        let answer = match header.err {
-            ErrorCode::OK => Ok(reader.rest().to_vec()),
-            code => Err(ClientError::Server(code)),
+        let answer = match (first.batch, header.err) {
+            (Some((_, answers)), _) => Ok(answers),
+            (None, ErrorCode::OK) => Ok(reader.rest().to_vec()),
+            (None, code) => Err(ClientError::Server(code)),
         };
         let _ = first.answer.send(answer);
         (first.op == OpCode::CloseSession).then_some(End::Closed)

@@ -4,8 +4,11 @@
 //! restores session, identities and watches there. Requests that were in flight fail with `ConnectionLoss`: the client
 //! cannot know whether they were executed.
 //!
-//! Start with [`Client`]. `bench` is the load generator, and `shell` holds the commands of `zkctl shell`.
+//! Start with [`Client`]. `bench` is the load generator, `shell` holds the commands of `zkctl shell`, and `subtree` reads
+//! whole subtrees.
 
+mod acl;
+mod batch;
 pub mod bench;
 mod connection;
 mod driver;
@@ -20,6 +23,8 @@ mod session;
 #[doc(hidden)]
 pub mod shell;
 mod stream;
+#[doc(hidden)]
+pub mod subtree;
 #[cfg(test)]
 mod tests;
 mod watches;

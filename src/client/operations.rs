@@ -333,6 +333,12 @@ impl Client {
         (0..count).map(|_| Ok((reader.string()?.to_owned(), reader.string()?.to_owned()))).collect()
     }
 
+    /// Whether ACLs do not apply to this client. False if the server cannot tell, as those before 3.7.
+    #[doc(hidden)]
+    pub async fn is_super(&self) -> bool {
+        self.who_am_i().await.is_ok_and(|all| all.iter().any(|(scheme, _)| scheme == "super"))
+    }
+
     /// Sets a persistent watch.
     pub async fn add_watch(&self, path: &str, mode: WatchMode) -> Result<(), ClientError> {
         let path = self.with_chroot(path)?;

@@ -86,7 +86,8 @@ impl Client {
     }
 
     /// Like `open`. With `sasl`, each connection is authenticated before its first request.
-    pub(super) fn open_as(list: ServerList, options: Options, sasl: Option<Sasl>) -> (Client, Events) {
+    #[doc(hidden)]
+    pub fn open_as(list: ServerList, options: Options, sasl: Option<Sasl>) -> (Client, Events) {
         let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
         let (report, events) = mpsc::unbounded_channel();
         let watches = SharedWatches::default();
@@ -123,7 +124,7 @@ impl Client {
 
     /// Ends the session. The servers delete its ephemerals.
     pub async fn close(self) -> Result<(), ClientError> {
-        self.send_once(Operation { op: OpCode::CloseSession, body: Vec::new(), effect: None })
+        self.send_once(Operation { op: OpCode::CloseSession, body: Vec::new(), effect: None, batch: None })
             .await
             .map(|_| ())
     }
@@ -139,7 +140,10 @@ impl Client {
         body: Vec<u8>,
         effect: Option<(Effect, String)>,
     ) -> Answer {
-        let mut operation = Operation { op, body, effect };
+        self.send_operation(Operation { op, body, effect, batch: None }).await
+    }
+
+    pub(super) async fn send_operation(&self, mut operation: Operation) -> Answer {
         let Some(wait) = self.connection_wait else { return self.send_once(operation).await };
         let deadline = Instant::now() + wait;
         loop {

@@ -3,11 +3,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use super::acl;
 use super::options::Parsed;
 use super::quota::letter;
 use super::reconfig::{self, NewMembers};
-use crate::{AclItem, CreateMode, ServerList, WatchKind, WatchMode};
+use crate::{AclItem, CreateMode, ServerList, WatchKind, WatchMode, acl};
 use zkctl_proto::config::nearest;
 use zkctl_proto::wire::quota::Limit;
 
@@ -36,6 +35,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     spec("delete", "[-v version] path", "delete a znode without children", "", "v", (1, 2)),
     spec("deleteall", "path [-b batch size]", "delete a znode and all below it", "", "b", (1, 1)),
     spec("delquota", "[-n|-b|-N|-B] path", "remove limits", "nbNB", "", (1, 1)),
+    spec("du", "[-n depth] [-s] [path]", "count the znodes and bytes of each subtree", "s", "n", (0, 1)),
     spec("get", "[-s] [-w] [-b] [-x] path", "show a znode's data", "swbx", "", (1, 2)),
     spec("getAcl", "[-s] path", "show who may do what with a znode", "s", "", (1, 1)),
     spec("getAllChildrenNumber", "path", "count the znodes below one", "", "", (1, 1)),
@@ -107,6 +107,7 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
         "delquota" => {
             &[("-n, -N", "soft and hard limit of znodes"), ("-b, -B", "soft and hard limit of bytes")]
         }
+        "du" => &[("-n depth", "so many levels below the path (1)"), ("-s", "skip unreadable znodes")],
         "get" => &[
             ("-s", "show metadata too"),
             ("-w", "watch it"),
@@ -181,6 +182,7 @@ pub(super) enum Request {
     Delete { path: String, version: i32 },
     DeleteAll { path: String, batch: usize },
     DelQuota { path: String, limit: Option<Limit> },
+    Du { path: String, depth: usize, skips_unreadable: bool },
     Get { path: String, stat: bool, watch: bool, form: Form },
     GetAcl { path: String, stat: bool },
     AllChildren { path: String },
@@ -307,6 +309,10 @@ impl Parsed {
             "delete" => Request::Delete { path, version: self.version(1)? },
             "deleteall" => Request::DeleteAll { path, batch: self.number('b')?.unwrap_or(1000).max(1) },
             "delquota" => Request::DelQuota { path, limit: self.limit(|letter| self.has(letter))? },
+            "du" => {
+                let path = if path.is_empty() { "/".into() } else { path };
+                Request::Du { path, depth: self.number('n')?.unwrap_or(1), skips_unreadable: self.has('s') }
+            }
             "get" => Request::Get { path, stat, watch: self.watch(), form: self.form() },
             "getAcl" => Request::GetAcl { path, stat },
             "getAllChildrenNumber" => Request::AllChildren { path },

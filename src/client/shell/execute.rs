@@ -3,6 +3,7 @@
 use super::command::Request;
 use super::quota;
 use super::reply::Reply;
+use crate::subtree::{DEFAULT_RATE, measure};
 use crate::{AclItem, Client, ClientError, ErrorCode, NewZnode};
 
 /// The znode with the member list; an absolute path, also for a client with a chroot.
@@ -20,6 +21,7 @@ pub(super) async fn execute(
         Request::LsAll { path, watch } => return list_all(client, path, *watch, emit).await,
         Request::DeleteAll { path, batch } => return delete_all(client, path, *batch).await,
         Request::SetAclAll { path, acl, version } => return set_acl_all(client, path, acl, *version).await,
+        Request::Du { path, depth, skips_unreadable } => du(client, path, *depth, *skips_unreadable).await?,
         Request::ListQuota { path } => quota::list(client, path).await?,
         Request::Reconfig { list, version, stat: show } => {
             let (text, stat) = client.reconfig(&list.request(*version)).await?;
@@ -89,6 +91,7 @@ async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
         Request::WhoAmI => Reply::Identities(client.who_am_i().await?),
         // Handled by `execute`.
         Request::LsAll { .. }
+        | Request::Du { .. }
         | Request::DeleteAll { .. }
         | Request::Reconfig { .. }
         | Request::SetAclAll { .. }
@@ -96,6 +99,17 @@ async fn ask(client: &Client, request: &Request) -> Result<Reply, ClientError> {
         | Request::DelQuota { .. }
         | Request::SetQuota { .. } => Reply::Done,
     })
+}
+
+async fn du(client: &Client, path: &str, depth: usize, skips: bool) -> Result<Vec<Reply>, ClientError> {
+    let usage = measure(client, path, depth, DEFAULT_RATE).await?;
+    if let Some(first) = usage.unreadable.first().filter(|_| !skips) {
+        let why = format!("{first} is unreadable; `addauth` adds an identity, and `du -s` skips such znodes");
+        return Err(ClientError::Path(why));
+    }
+    let notes =
+        usage.unreadable.iter().map(|path| Reply::Note(format!("skipped {path}, which is unreadable")));
+    Ok(notes.chain([Reply::Usage(usage.clone())]).collect())
 }
 
 fn child(parent: &str, name: &str) -> String {

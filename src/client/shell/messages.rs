@@ -16,6 +16,7 @@ fn subject(request: &Request) -> &str {
         | Request::Delete { path, .. }
         | Request::DeleteAll { path, .. }
         | Request::DelQuota { path, .. }
+        | Request::Du { path, .. }
         | Request::Get { path, .. }
         | Request::GetAcl { path, .. }
         | Request::AllChildren { path }

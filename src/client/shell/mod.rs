@@ -2,13 +2,12 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `words`, `options`, `command`, `acl`, `reconfig` | a line to a typed command |
+//! | `words`, `options`, `command`, `reconfig` | a line to a typed command |
 //! | `execute`, `quota` | a command to requests |
 //! | `reply`, `messages`, `failure` | answers, errors and events in Apache ZooKeeper's words, and as JSON |
 //! | `runner` | one shell: its session, its history, what a line does |
 //! | `complete` | completion of a line |
 
-mod acl;
 mod command;
 pub mod complete;
 mod execute;

@@ -7,8 +7,9 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::command::Form;
-use super::{acl, quota};
-use crate::{AclItem, Stat};
+use super::quota;
+use crate::subtree::Usage;
+use crate::{AclItem, Stat, acl};
 use zkctl_proto::wire::quota::Quota;
 
 /// One answer; a command may give several.
@@ -40,6 +41,8 @@ pub(super) enum Reply {
     Identities(Vec<(String, String)>),
     /// Limits, and what is used of them.
     Quota { path: String, limits: Quota, used: Quota },
+    /// Result of `du`.
+    Usage(Usage),
     /// A message for stdout.
     Line(String),
     /// A message for stderr.
@@ -75,6 +78,7 @@ impl Reply {
                 let line = |a: &AclItem| format!("'{},'{}\n: {}\n", a.scheme, a.id, acl::letters(a.perms));
                 with(acl.iter().map(line).collect(), stat, *show)
             }
+            Reply::Usage(usage) => usage.table().into_bytes(),
             Reply::Number(number) => format!("{number}\n").into_bytes(),
             Reply::Ephemerals(paths) => format!("[{}]\n", paths.join(", ")).into_bytes(),
             Reply::Identities(known) => {
@@ -110,6 +114,7 @@ impl Reply {
                     |a: &AclItem| json!({ "scheme": a.scheme, "id": a.id, "perms": acl::letters(a.perms) });
                 json!({ "acl": acl.iter().map(item).collect::<Vec<_>>(), "stat": stat_json(stat) })
             }
+            Reply::Usage(usage) => usage.json(),
             Reply::Number(number) => json!({ "number": number }),
             Reply::Ephemerals(paths) => json!({ "paths": paths }),
             Reply::Identities(known) => {

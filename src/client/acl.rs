@@ -18,7 +18,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<AclItem>, String> {
     text.split(',').map(item).collect()
 }
 
-fn item(text: &str) -> Result<AclItem, String> {
+/// Reads one entry.
+pub fn item(text: &str) -> Result<AclItem, String> {
     let parts = text.split_once(':').and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once(':')?)));
     let Some((scheme, (id, letters))) = parts else {
         return Err(format!("{text} does not have the form scheme:id:perm"));
@@ -31,7 +32,8 @@ fn item(text: &str) -> Result<AclItem, String> {
     Ok(AclItem { perms, scheme: scheme.into(), id: id.into() })
 }
 
-pub(super) fn letters(perms: i32) -> String {
+/// Permissions as letters.
+pub fn letters(perms: i32) -> String {
     LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| *letter).collect()
 }
 
