@@ -6,7 +6,7 @@
 use super::file_system;
 use super::fs_disk::{Directories, FsDisk};
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use zkctl_core::session::SessionTable;
@@ -43,6 +43,7 @@ pub struct Database {
     tree: Tree,
     sessions: SessionTable,
     contents: Contents,
+    next: Option<Zxid>,
 }
 
 /// What the log says of the txns that count.
@@ -52,8 +53,8 @@ struct Logged {
     last: Option<(Zxid, i64)>,
     /// The tree's digest after it.
     digest: Option<u64>,
-    /// Whether later txns were cut off.
-    is_cut: bool,
+    /// The first of the later txns, if any were cut off.
+    next: Option<Zxid>,
     /// Whether the server with id 255 has opened a session.
     is_of_last_id: bool,
 }
@@ -92,6 +93,7 @@ impl Database {
         let names = disk.list(Dir::Data).map_err(|e| e.to_string())?;
         let first = SnapshotName::all(&names).pop().ok_or("there is no snapshot")?.zxid;
         let logged = cut_logs(&mut disk, &names, until)?;
+        let is_cut = logged.next.is_some();
         let reaches = logged.last.is_some_and(|(last, _)| last >= first);
         let begins_later = match until {
             Until::End => false,
@@ -118,7 +120,7 @@ impl Database {
         let last = tree.last_zxid();
         if let Until::Zxid(zxid) = until
             && zxid > last
-            && !logged.is_cut
+            && !is_cut
         {
             return Err(format!("the backup ends earlier, with zxid {last}; take a later one"));
         }
@@ -128,8 +130,8 @@ impl Database {
             Some(_) => Digest::Differs,
         };
         // Servers before 3.6 write no digests.
-        let has_later = || logged.is_cut && digest == Digest::Absent && latest_change(&tree) > last;
-        if logged.is_cut && digest == Digest::Differs || has_later() {
+        let has_later = || is_cut && digest == Digest::Absent && latest_change(&tree) > last;
+        if is_cut && digest == Digest::Differs || has_later() {
             return Err(format!(
                 "clients changed znodes while the server wrote the backup's snapshot, so the tree cannot be read back as it was \
                  at zxid {last}; choose a later point, or take an earlier backup"
@@ -146,11 +148,24 @@ impl Database {
             sessions: sessions.len() as u64,
             digest,
         };
-        Ok(Database { tree, sessions, contents })
+        Ok(Database { tree, sessions, contents, next: logged.next })
     }
 
     pub fn contents(&self) -> &Contents {
         &self.contents
+    }
+
+    /// The first txn of the logs that was left out.
+    #[doc(hidden)]
+    pub fn next_zxid(&self) -> Option<Zxid> {
+        self.next
+    }
+
+    /// The bytes of a snapshot file with this database.
+    #[doc(hidden)]
+    pub fn into_snapshot(mut self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        write_snapshot(&mut self.tree, self.sessions.iter(), &mut bytes).map(|()| bytes)
     }
 
     /// Writes the snapshot from which an ensemble begins anew in this epoch. Returns its path.
@@ -173,22 +188,30 @@ impl Database {
         self.tree.set_config(b"", 0, now);
         let path = dir.join(SnapshotName::plain(zxid).to_string());
         let mut file = file_system::options().write(true).create(true).truncate(true).open(&path)?;
-        let mut bytes = Vec::new();
-        let mut writer = snapshot::Writer::begin(&mut bytes);
-        let cursor = self.tree.open_cursor(std::iter::empty());
-        let mut is_complete = false;
-        while !is_complete {
-            let from = bytes.len();
-            is_complete = self.tree.read_cursor(cursor, SLICE, &mut bytes);
-            writer.cover(&bytes[from..]);
-            file.write_all(&bytes)?;
-            bytes.clear();
-        }
-        writer.finish(&mut bytes, zxid, self.tree.digest());
-        file.write_all(&bytes)?;
+        write_snapshot(&mut self.tree, std::iter::empty(), &mut file)?;
         file.sync_all()?;
         Ok(path)
     }
+}
+
+fn write_snapshot(
+    tree: &mut Tree,
+    sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    let mut writer = snapshot::Writer::begin(&mut bytes);
+    let cursor = tree.open_cursor(sessions);
+    let mut is_complete = false;
+    while !is_complete {
+        let from = bytes.len();
+        is_complete = tree.read_cursor(cursor, SLICE, &mut bytes);
+        writer.cover(&bytes[from..]);
+        out.write_all(&bytes)?;
+        bytes.clear();
+    }
+    writer.finish(&mut bytes, tree.last_zxid(), tree.digest());
+    out.write_all(&bytes)
 }
 
 /// Cuts the log after the last included txn. The newest segment may have been copied during a write, so it is cut before
@@ -207,13 +230,13 @@ fn cut_logs(disk: &mut FsDisk, names: &[String], until: Until) -> Result<Logged,
         let failed = |e: storage::DiskError| e.to_string();
         let mut reader = LogReader::open(disk, file.clone()).map_err(failed)?;
         let mut end = reader.offset();
-        while !logged.is_cut
+        while logged.next.is_none()
             && let Some(record) = reader.next(disk).map_err(failed)?
         {
             let txn = TxnRecord::decode(&record.bytes)
                 .map_err(|e| format!("{name}: txn {} cannot be read: {e}", record.zxid))?;
             if !until.includes(&txn.header) {
-                logged.is_cut = true;
+                logged.next = Some(txn.header.zxid);
                 break;
             }
             logged.last = Some((txn.header.zxid, txn.header.time));

@@ -1,17 +1,20 @@
 //! `zkctl snapshot`: takes snapshots on running servers, and reads snapshot files.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::BufReader;
 
 use serde_json::Value;
 
 use super::log_level::send;
 use super::prelude::*;
 use zkctl_client::shell::data_json;
-use zkctl_ops::files::snapshot_file::{self, Difference, Size, differences, read};
-use zkctl_proto::format::compressed::Expander;
-use zkctl_proto::format::files::SnapshotName;
+use zkctl_client::subtree::Usage;
+use zkctl_ops::backup::history::{History, Moment, Rebuilt};
+use zkctl_ops::files::kind::{expand, is_backup};
+use zkctl_ops::files::snapshot_file::{self, Difference, differences, read};
 use zkctl_proto::format::snapshot::NodeRecord;
 use zkctl_proto::wire::order::Order;
+use zkctl_runtime::{Database, Until};
 
 /// Take a snapshot now; show or compare snapshot files
 #[derive(Parser)]
@@ -24,15 +27,15 @@ Examples
   zkctl snapshot diff zk1/snapshot.100000035 zk2/snapshot.100000035
 
 `take` asks running servers; any one of them has the whole tree. The others read
-files into memory, also those of Apache ZooKeeper and compressed ones. `diff`
-exits with 1 if the znodes differ.")]
+files into memory, also those of Apache ZooKeeper and compressed ones. Of a backup
+they show the tree after its last txn. `diff` exits with 1 if the znodes differ.")]
 pub(super) enum Snapshot {
     /// Let running servers write a snapshot now, and show its path
     Take(Nodes),
     /// Show every znode with its stat
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
     Dump {
-        /// The snapshot file
+        /// The snapshot file, or a backup
         file: PathBuf,
         /// Only this znode and those below it
         #[arg(default_value = "/")]
@@ -44,7 +47,7 @@ pub(super) enum Snapshot {
     /// Show how many znodes and bytes are below each path
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
     Summary {
-        /// The snapshot file
+        /// The snapshot file, or a backup
         file: PathBuf,
         /// Begin here
         #[arg(default_value = "/")]
@@ -56,7 +59,7 @@ pub(super) enum Snapshot {
     /// Show the znodes in which two snapshots differ
     #[command(args = ignores(&["inventory", "quiet", "color"]))]
     Diff {
-        /// One snapshot file
+        /// One snapshot file, or a backup
         first: PathBuf,
         /// Another one
         second: PathBuf,
@@ -76,17 +79,31 @@ impl Run for Snapshot {
     }
 }
 
-/// Reads a file, and decompresses a compressed snapshot. The error is the exit code.
-pub(super) fn load(file: &Path) -> Result<Vec<u8>, u8> {
+/// Reads a snapshot, which may be compressed, or makes one of a backup. The error is the exit code.
+fn load(file: &Path) -> Result<Vec<u8>, u8> {
     let failed = |why: String| refuse(exit::FAILED, &format!("{}: {why}", file.display()));
-    let bytes = fs::read(file).map_err(|e| failed(e.to_string()))?;
-    let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let compression = SnapshotName::parse(&name).and_then(|name| name.compression);
-    let Some(compression) = compression else { return Ok(bytes) };
-    let mut expander = Expander::new(compression);
-    let mut out = expander.push(&bytes).map_err(failed)?;
-    out.extend(expander.end().map_err(failed)?);
-    Ok(out)
+    if !is_backup(file) {
+        return fs::read(file)
+            .map_err(|e| e.to_string())
+            .and_then(|bytes| expand(file, bytes))
+            .map_err(failed);
+    }
+    let archive = File::open(file).map_err(|e| failed(e.to_string()))?;
+    let history = History::of_backup(BufReader::new(archive)).map_err(failed)?;
+    let rebuilt = block_on(history.rebuild(None, rebuild)).map_err(|e| failed(e.to_string()))?;
+    rebuilt.map(|rebuilt| rebuilt.snapshot).map_err(failed)
+}
+
+/// Lets the operator's half read a database.
+pub(super) fn rebuild(dir: &Path, moment: Option<Moment>) -> Result<Rebuilt, String> {
+    let until = match moment {
+        None => Until::End,
+        Some(Moment::Zxid(zxid)) => Until::Zxid(zxid),
+        Some(Moment::Time(ms)) => Until::Time(ms),
+    };
+    let database = Database::read(dir, until)?;
+    let (contents, next) = (database.contents().clone(), database.next_zxid());
+    Ok(Rebuilt { snapshot: database.into_snapshot().map_err(|e| e.to_string())?, contents, next })
 }
 
 fn parsed<'a>(file: &Path, bytes: &'a [u8]) -> Result<snapshot_file::Snapshot<'a>, u8> {
@@ -167,25 +184,34 @@ fn summary(file: &Path, path: &str, depth: usize, json: bool) -> Result<u8, u8> 
     if sizes.is_empty() {
         return Err(no_znode(file, path));
     }
+    let subtrees = sizes.into_iter().map(|(path, size)| (shown(path).to_owned(), size)).collect();
+    let usage = Usage { subtrees, ..Usage::default() };
+    let (znodes, sessions) = (snapshot.znodes.len(), snapshot.sessions.len());
+    let zxid = snapshot.tail.last_zxid.map(|zxid| format!("{zxid:#x}"));
     if json {
-        let size = |(path, size): (&str, Size)| json!({ "path": shown(path), "znodes": size.znodes, "bytes": size.bytes });
-        let paths: Vec<Value> = sizes.into_iter().map(size).collect();
-        let (znodes, sessions) = (snapshot.znodes.len(), snapshot.sessions.len());
-        let zxid = snapshot.tail.last_zxid.map(|zxid| format!("{zxid:#x}"));
-        let all =
-            json!({ "schema": 1, "znodes": znodes, "sessions": sessions, "zxid": zxid, "paths": paths });
-        print_json(&all);
+        let paths = usage.json()["paths"].take();
+        print_json(
+            &json!({ "schema": 1, "znodes": znodes, "sessions": sessions, "zxid": zxid, "paths": paths }),
+        );
         return Ok(0);
     }
-    let zxid = snapshot.tail.last_zxid.map(|zxid| format!(" at zxid {zxid:#x}")).unwrap_or_default();
-    let mut text =
-        format!("{} znodes and {} sessions{zxid}\n", snapshot.znodes.len(), snapshot.sessions.len());
-    text += &format!("{:>10} {:>12}  PATH\n", "ZNODES", "BYTES");
-    for (path, size) in sizes {
-        text += &format!("{:>10} {:>12}  {}\n", size.znodes, size.bytes, shown(path));
-    }
-    out(&text);
+    let zxid = zxid.map(|zxid| format!(" at zxid {zxid}")).unwrap_or_default();
+    out(&format!("{znodes} znodes and {sessions} sessions{zxid}\n{}", usage.table()));
     Ok(0)
+}
+
+/// A difference as a line of text, and as JSON. `rest` is the word for what differs if data and ACL do not.
+pub(super) fn describe(path: &str, difference: Difference, rest: &str) -> (String, Value) {
+    let (what, sign, note) = match difference {
+        Difference::OnlyInFirst => ("only-in-first", '-', None),
+        Difference::OnlyInSecond => ("only-in-second", '+', None),
+        Difference::Changed { data: true, acl: true } => ("data-and-acl", '~', Some("data and ACL")),
+        Difference::Changed { data: true, .. } => ("data", '~', Some("data")),
+        Difference::Changed { acl: true, .. } => ("acl", '~', Some("ACL")),
+        Difference::Changed { .. } => (rest, '~', Some(rest)),
+    };
+    let note = note.map(|note| format!(" ({note})")).unwrap_or_default();
+    (format!("{sign} {path}{note}\n"), json!({ "path": path, "differs": what }))
 }
 
 /// As with diff(1), the exit code is 1 if there are differences.
@@ -194,17 +220,10 @@ fn diff(first: &Path, second: &Path, json: bool) -> Result<u8, u8> {
     let found = differences(&parsed(first, &a)?, &parsed(second, &b)?);
     let (mut paths, mut text) = (Vec::new(), String::new());
     for (path, difference) in &found {
-        let (what, sign, note) = match difference {
-            Difference::OnlyInFirst => ("only-in-first", '-', ""),
-            Difference::OnlyInSecond => ("only-in-second", '+', ""),
-            Difference::Changed { data: true, acl: true } => ("data-and-acl", '~', " (data and ACL)"),
-            Difference::Changed { data: true, .. } => ("data", '~', " (data)"),
-            Difference::Changed { acl: true, .. } => ("acl", '~', " (ACL)"),
-            Difference::Changed { .. } => ("stat", '~', " (stat)"),
-        };
+        let (line, value) = describe(shown(path), *difference, "stat");
         match json {
-            true => paths.push(json!({ "path": shown(path), "differs": what })),
-            false => text += &format!("{sign} {}{note}\n", shown(path)),
+            true => paths.push(value),
+            false => text += &line,
         }
     }
     if json {

@@ -1,16 +1,29 @@
 //! `zkctl txnlog`: reads and repairs txn log files.
 
+use std::fs::{self, File};
+use std::io::BufReader;
+
+use jiff::Timestamp;
+
 use super::prelude::*;
-use super::snapshot::load;
+use super::restore::local_time;
+use zkctl_ops::backup::history::{History, logs_of_ensemble};
+use zkctl_ops::data::znode_path;
+use zkctl_ops::files::kind::is_backup;
+use zkctl_ops::files::subtree_changes::SubtreeChanges;
 use zkctl_ops::files::txn_log_file::{self, Repaired, damage, describe_header, repair};
-use zkctl_proto::wire::txn::{CreateKind, Txn};
+use zkctl_proto::format::txn_log::Follows;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader};
 
 /// Show, check or repair txn log files
 #[derive(Parser)]
-#[command(name = "txnlog", args = ignores_all())]
+#[command(name = "txnlog", args = ignores(&["yes", "output", "color"]))]
 #[command(after_help = "\
 Examples
   zkctl txnlog dump txlog/version-2/log.100000001
+  zkctl txnlog dump prod-20261222T040000Z.tar.gz
+  zkctl txnlog dump --path /app/config --since 2h
   zkctl txnlog verify txlog/version-2/log.*
   zkctl txnlog repair txlog/version-2/log.100000001 --data-dir data
 
@@ -18,19 +31,27 @@ A zkctl server with other voters repairs its log by itself. `repair` is for all
 others. It cuts the log after the last intact txn and keeps a copy of the file.
 What was acknowledged after that txn is missing.")]
 pub(super) enum TxnLog {
-    /// Show every txn
+    /// Show every txn, or those that change a subtree
     Dump {
-        /// The log files
-        #[arg(required = true)]
+        /// Log files, backups or data directories. With --path, by default the logs on the inventory's hosts
+        #[arg(required_unless_present = "path")]
         files: Vec<PathBuf>,
+        /// Only changes of this znode and those below it, and the zxid before them
+        #[arg(long, value_name = "PATH", value_parser = znode_path)]
+        path: Option<String>,
+        /// Only txns since this time, or within a duration such as 2h
+        #[arg(long, value_name = "TIME", value_parser = local_time)]
+        since: Option<Timestamp>,
     },
     /// Find corruption
+    #[command(args = ignores_all())]
     Verify {
-        /// The log files
+        /// Log files, backups or data directories
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
     /// Cut a corrupt log after its last intact txn
+    #[command(args = ignores_all())]
     Repair {
         /// The log file
         file: PathBuf,
@@ -46,8 +67,21 @@ impl Run for TxnLog {
             return refuse(exit::USAGE, "`txnlog` prints text only; leave out `-o json`");
         }
         match &self {
-            TxnLog::Dump { files } => each_log(files, true),
-            TxnLog::Verify { files } => each_log(files, false),
+            TxnLog::Dump { files, path, since } => {
+                let (since, changes) =
+                    (since.map(|time| time.as_millisecond()), path.as_deref().map(SubtreeChanges::new));
+                let mut scan = Scan { shows_txns: true, since, changes, code: 0 };
+                if !files.is_empty() {
+                    return scan.files(files);
+                }
+                cli.operate(async |context, _| {
+                    scan.history(&logs_of_ensemble(context, since).await?, "", true);
+                    Ok(scan.end())
+                })
+            }
+            TxnLog::Verify { files } => {
+                Scan { shows_txns: false, since: None, changes: None, code: 0 }.files(files)
+            }
             TxnLog::Repair { file, data_dir } => match repair(file, data_dir.as_deref()) {
                 Err(why) => refuse(exit::FAILED, &format!("{why}; nothing was changed")),
                 Ok(Repaired { last, original, mark }) => {
@@ -68,33 +102,101 @@ impl Run for TxnLog {
     }
 }
 
-/// Reads log files, shows their txns if wanted, and says of each whether it is whole.
-fn each_log(files: &[PathBuf], shows_txns: bool) -> u8 {
-    let mut code = 0;
-    for file in files {
-        let Ok(bytes) = load(file) else { return exit::FAILED };
+/// One pass over txn logs.
+struct Scan {
+    shows_txns: bool,
+    /// Milliseconds since 1970.
+    since: Option<i64>,
+    changes: Option<SubtreeChanges>,
+    code: u8,
+}
+
+impl Scan {
+    /// Reads log files, backups and data directories.
+    fn files(mut self, files: &[PathBuf]) -> u8 {
+        for file in files {
+            let name = file.display().to_string();
+            let history = match File::open(file) {
+                _ if file.is_dir() => History::of_directory(file, None),
+                Ok(archive) if is_backup(file) => History::of_backup(BufReader::new(archive)),
+                _ => {
+                    self.log(file, &name, false);
+                    continue;
+                }
+            };
+            match history {
+                Ok(history) if history.logs().is_empty() && file.is_dir() => {
+                    self.code = refuse(
+                        exit::FAILED,
+                        &format!("{name} has no txn logs; name the server's dataLogDir"),
+                    );
+                }
+                Ok(history) => self.history(&history, &format!("{name}: "), false),
+                Err(why) => self.code = refuse(exit::FAILED, &format!("{name}: {why}")),
+            }
+        }
+        self.end()
+    }
+
+    /// The last log of a running server may end within a record.
+    fn history(&mut self, history: &History<'_>, prefix: &str, is_running: bool) {
+        let logs = history.logs();
+        for (at, log) in logs.iter().enumerate() {
+            self.log(
+                log.path.as_ref(),
+                &format!("{prefix}{}", log.name()),
+                is_running && at + 1 == logs.len(),
+            );
+        }
+    }
+
+    /// Shows the txns of a log if that is wanted, and says whether it is whole.
+    fn log(&mut self, file: &Path, name: &str, may_be_torn: bool) {
+        let bytes = match fs::read(file) {
+            Ok(bytes) => bytes,
+            Err(why) => return self.code = refuse(exit::FAILED, &format!("{name}: {why}")),
+        };
         let (mut count, mut first, mut last) = (0_u64, None, None);
         let end = txn_log_file::read(&bytes, |record| {
             count += 1;
             first.get_or_insert(record.header.zxid);
             last = Some(record.header.zxid);
-            if shows_txns {
-                let op = record.header.op.name();
-                out(&format!("{} {op}{}\n", describe_header(&record.header), txn_text(&record.txn)));
+            if self.shows_txns && self.since.is_none_or(|since| record.header.time >= since) {
+                self.show(&record.header, record.txn);
             }
         });
-        let name = file.display();
         let range = first.zip(last).map(|(a, b)| format!(", {a} to {b}")).unwrap_or_default();
-        match end.map(|end| damage(&end)) {
-            Ok(None) if shows_txns => {}
+        match end.map(|end| damage(&end).filter(|_| !may_be_torn || end.follows != Follows::Nothing)) {
+            Ok(None) if self.shows_txns => {}
             Ok(None) => out(&format!("{name}: whole; {count} txns{range}\n")),
             Ok(Some(damage)) => {
-                code = refuse(exit::FAILED, &format!("{name}: {damage}; {count} txns before{range}"))
+                self.code = refuse(exit::FAILED, &format!("{name}: {damage}; {count} txns before{range}"))
             }
-            Err(why) => code = refuse(exit::FAILED, &format!("{name} is no log file: {why}")),
+            Err(why) => self.code = refuse(exit::FAILED, &format!("{name} is no log file: {why}")),
         }
     }
-    code
+
+    fn show(&mut self, header: &TxnHeader, txn: Txn<'_>) {
+        let text = match self.changes.as_mut().map(|changes| changes.add(header, txn)) {
+            Some(parts) if parts.is_empty() => return,
+            Some(parts) if matches!(txn, Txn::Multi(_) | Txn::CloseSession { .. }) => parts_text(parts),
+            _ => txn_text(&txn),
+        };
+        out(&format!("{} {}{text}\n", describe_header(header), header.op.name()));
+    }
+
+    fn end(self) -> u8 {
+        if let Some(changes) = self.changes {
+            out(&changes.summary());
+        }
+        self.code
+    }
+}
+
+fn parts_text<'a>(parts: impl IntoIterator<Item = (OpCode, Txn<'a>)>) -> String {
+    let parts: Vec<String> =
+        parts.into_iter().map(|(op, txn)| format!("{}{}", op.name(), txn_text(&txn))).collect();
+    format!(" [{}]", parts.join("; "))
 }
 
 fn txn_text(txn: &Txn<'_>) -> String {
@@ -111,11 +213,7 @@ fn txn_text(txn: &Txn<'_>) -> String {
         Txn::SetData { path, data, version } => format!(" {path} version {version} {} bytes", bytes(data)),
         Txn::SetAcl { path, version, .. } => format!(" {path} aversion {version}"),
         Txn::Delete { path } | Txn::Check { path, .. } => format!(" {path}"),
-        Txn::Multi(multi) => {
-            let parts: Vec<String> =
-                multi.iter().map(|(op, txn)| format!("{}{}", op.name(), txn_text(&txn))).collect();
-            format!(" [{}]", parts.join("; "))
-        }
+        Txn::Multi(multi) => parts_text(multi.iter()),
         Txn::CreateSession { timeout_ms } => format!(" timeout {timeout_ms} ms"),
         Txn::CloseSession { paths } => {
             paths.iter().flat_map(|paths| paths.iter()).map(|path| format!(" {path}")).collect()

@@ -1,11 +1,16 @@
 //! `zkctl snapshot`: inspects and compares snapshot files, including those of Apache ZooKeeper.
 //!
 //! The whole file is held in memory, without building the server's tree. The caller decompresses it
-//! (`format::compressed`).
+//! (`kind::expand`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use zkctl_client::Stat;
+pub use zkctl_client::subtree::Size;
+use zkctl_client::subtree::path::{is_below, order, relative};
+use zkctl_client::subtree::{Detail, Mode, Sizes, Znode, acl_items};
 use zkctl_proto::format::snapshot::{
-    HEADER_LEN, NodeRecord, SnapshotError, Tail, Verifier, read_acl, read_count, read_session,
+    HEADER_LEN, NodeRecord, OPEN_ACL_ID, SnapshotError, StoredStat, Tail, Verifier, read_acl, read_count,
+    read_session,
 };
 use zkctl_proto::jute::Reader;
 use zkctl_proto::limits;
@@ -37,50 +42,80 @@ pub fn read(bytes: &[u8]) -> Result<Snapshot<'_>, SnapshotError> {
     Ok(Snapshot { sessions, acls, znodes, tail: verifier.tail(&bytes[end..])? })
 }
 
-/// Number of znodes in a subtree, and the total size of their data and paths.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size {
-    pub znodes: u64,
-    pub bytes: u64,
-}
-
-/// A path as snapshots store it: the root is the empty string.
-fn stored(path: &str) -> &str {
-    path.trim_end_matches('/')
-}
-
-/// How many levels `path` is below `top`; `None` if it is outside that subtree.
-fn depth_below(top: &str, path: &str) -> Option<usize> {
-    let rest = path.strip_prefix(top)?;
-    (rest.is_empty() || rest.starts_with('/')).then(|| rest.matches('/').count())
-}
-
 impl<'a> Snapshot<'a> {
     /// The znodes at and below a path.
     pub fn below(&self, top: &str) -> impl Iterator<Item = &NodeRecord<'a>> {
-        let top = stored(top).to_owned();
-        self.znodes.values().filter(move |znode| depth_below(&top, znode.path).is_some())
+        let top = top.to_owned();
+        self.znodes.values().filter(move |znode| relative(&top, znode.path).is_some())
+    }
+
+    /// The same in tree order, with their paths relative to `top`.
+    fn in_tree_order(&self, top: &str) -> Vec<(&'a str, &NodeRecord<'a>)> {
+        let mut znodes: Vec<_> =
+            self.znodes.values().filter_map(|znode| Some((relative(top, znode.path)?, znode))).collect();
+        znodes.sort_by(|(a, _), (b, _)| order(a, b));
+        znodes
     }
 
     /// The subtree size of each znode down to `depth` levels below `top`. Empty if `top` does not exist.
     pub fn sizes(&self, top: &str, depth: usize) -> BTreeMap<&'a str, Size> {
-        let top = stored(top);
-        let mut sizes: BTreeMap<&str, Size> = BTreeMap::new();
-        for znode in self.below(top) {
-            let mut path = znode.path;
-            while let Some(level) = depth_below(top, path) {
-                if level <= depth {
-                    let size = sizes.entry(path).or_default();
-                    size.znodes += 1;
-                    size.bytes += (znode.path.len() + znode.data.map_or(0, <[u8]>::len)) as u64;
-                }
-                match path.rfind('/') {
-                    Some(at) if level > 0 => path = &path[..at],
-                    _ => break,
-                }
-            }
+        let mut sizes = Sizes::new(top.trim_end_matches('/'), depth, limits::JUTE_MAX_BUFFER);
+        for (path, znode) in self.in_tree_order(top) {
+            sizes.add(path, znode.data.map_or(0, <[u8]>::len) as u64);
         }
-        sizes
+        let stored = |(path, size): (String, Size)| Some((self.znodes.get(path.as_str())?.path, size));
+        sizes.finish().subtrees.into_iter().filter_map(stored).collect()
+    }
+
+    /// A subtree in tree order, with the stats that clients would see.
+    pub(crate) fn subtree(&self, top: &str, detail: Detail) -> Result<Vec<Znode>, String> {
+        let acls = self.acls.iter().map(|(id, list)| (*id, acl_items(*list)));
+        let acls: BTreeMap<_, _> = acls.chain([(OPEN_ACL_ID, acl_items(AclList::OPEN))]).collect();
+        let sessions: BTreeSet<i64> = self.sessions.iter().map(|(id, _)| *id).collect();
+        let (mut znodes, mut ancestors) = (Vec::<Znode>::new(), Vec::<usize>::new());
+        for (path, record) in self.in_tree_order(top) {
+            while ancestors.pop_if(|at| !is_below(&znodes[*at].path, path)).is_some() {}
+            if let Some(parent) = ancestors.last().map(|at| &mut znodes[*at].stat) {
+                (parent.num_children, parent.cversion) =
+                    (parent.num_children + 1, parent.cversion.wrapping_sub(1));
+            }
+            ancestors.push(znodes.len());
+            let acl = match acls.get(&record.acl_id) {
+                None if detail.acl => {
+                    return Err(format!("the ACL of {} is only in the txn log", record.path));
+                }
+                acl => acl.cloned().unwrap_or_default(),
+            };
+            let StoredStat { czxid, mzxid, ctime, mtime, version, cversion, aversion, owner, pzxid } =
+                record.stat;
+            let mode = mode(owner, &sessions);
+            let stat = Stat {
+                czxid,
+                mzxid,
+                ctime,
+                mtime,
+                version,
+                cversion: cversion.wrapping_mul(2),
+                aversion,
+                ephemeral_owner: if mode == Mode::Ephemeral { owner } else { 0 },
+                data_length: record.data.map_or(0, <[u8]>::len) as i32,
+                num_children: 0,
+                pzxid,
+            };
+            let data = record.data.filter(|_| detail.data).map(<[u8]>::to_vec);
+            znodes.push(Znode { path: path.into(), data, acl, mode, stat, hidden: None });
+        }
+        Ok(znodes)
+    }
+}
+
+/// What a stored owner stands for. The sessions of the server with id 255 look like a time to live.
+fn mode(owner: i64, sessions: &BTreeSet<i64>) -> Mode {
+    match owner.to_be_bytes() {
+        _ if owner == 0 => Mode::Persistent,
+        _ if owner == i64::MIN => Mode::Container,
+        [0xff, 0, 0, ..] if !sessions.contains(&owner) => Mode::Ttl(owner & 0xff_ffff_ffff),
+        _ => Mode::Ephemeral,
     }
 }
 
@@ -96,20 +131,28 @@ pub enum Difference {
     },
 }
 
+impl Difference {
+    /// Compares two znodes, each given as its data, its ACL, and what else counts. `None` if they are equal.
+    pub(crate) fn between<Data: PartialEq, Acl: PartialEq, Rest: PartialEq>(
+        first: Option<(Data, Acl, Rest)>,
+        second: Option<(Data, Acl, Rest)>,
+    ) -> Option<Difference> {
+        match (first, second) {
+            (Some(a), Some(b)) => (a != b).then(|| Difference::Changed { data: a.0 != b.0, acl: a.1 != b.1 }),
+            (Some(_), None) => Some(Difference::OnlyInFirst),
+            (None, second) => second.map(|_| Difference::OnlyInSecond),
+        }
+    }
+}
+
 /// All znodes that differ between two snapshots, by path.
 pub fn differences<'a>(first: &Snapshot<'a>, second: &Snapshot<'a>) -> Vec<(&'a str, Difference)> {
-    let paths: std::collections::BTreeSet<&str> =
-        first.znodes.keys().chain(second.znodes.keys()).copied().collect();
-    let compare = |path: &&'a str| match (first.znodes.get(path), second.znodes.get(path)) {
-        (Some(_), None) => Some((*path, Difference::OnlyInFirst)),
-        (None, Some(_)) => Some((*path, Difference::OnlyInSecond)),
-        (Some(a), Some(b)) => {
-            // ACL ids differ between servers, so compare the ACLs themselves.
-            let acl = first.acls.get(&a.acl_id) != second.acls.get(&b.acl_id);
-            let data = a.data.unwrap_or_default() != b.data.unwrap_or_default();
-            (acl || data || a.stat != b.stat).then_some((*path, Difference::Changed { data, acl }))
-        }
-        (None, None) => None,
+    let paths: BTreeSet<&str> = first.znodes.keys().chain(second.znodes.keys()).copied().collect();
+    // ACL ids differ between servers, so compare the ACLs themselves.
+    let parts = |snapshot: &Snapshot<'a>, path: &str| {
+        let znode = snapshot.znodes.get(path)?;
+        Some((znode.data.unwrap_or_default(), snapshot.acls.get(&znode.acl_id).copied(), znode.stat))
     };
-    paths.iter().filter_map(compare).collect()
+    let compare = |path| Some((path, Difference::between(parts(first, path), parts(second, path))?));
+    paths.into_iter().filter_map(compare).collect()
 }

@@ -1,0 +1,117 @@
+//! The subcommands of `zkctl data` that change nothing.
+
+use std::io::{self, Write as _};
+
+use super::sources::{Common, Sides};
+use crate::cli::commands::prelude::*;
+use crate::cli::commands::snapshot::describe;
+use zkctl_client::subtree::Detail;
+use zkctl_ops::data::{self, Filter, Location};
+use zkctl_ops::event::Event;
+
+pub(super) const EVERYTHING: Detail = Detail { data: true, acl: true };
+
+/// Writes a line to stdout. Returns false when that is closed, as after `head`.
+fn print(line: &str) -> bool {
+    io::stdout().write_all(line.as_bytes()).is_ok()
+}
+
+pub(super) fn du(
+    cli: &Invocation,
+    common: &Common,
+    source: Location,
+    depth: usize,
+    max_buffer: u64,
+) -> Result<u8, Failure> {
+    Ok(Sides::new(cli, common, &[source], &[])?.run(cli, Detail::default(), async |opener| {
+        let usage = data::du(&mut opener.source(0).await?, depth, max_buffer as usize).await?;
+        if cli.screen.json {
+            let mut all = usage.json();
+            all["schema"] = 1.into();
+            print_json(&all);
+        } else {
+            out(&usage.table());
+        }
+        Ok(0)
+    }))
+}
+
+pub(super) fn find(
+    cli: &Invocation,
+    common: &Common,
+    source: Location,
+    filter: &Filter,
+) -> Result<u8, Failure> {
+    Ok(Sides::new(cli, common, &[source], &[])?.run(cli, filter.detail(), async |opener| {
+        let mut source = opener.source(0).await?;
+        let found = data::find(&mut source, filter, |path, znode| {
+            if !cli.screen.json {
+                return print(&format!("{path}\n"));
+            }
+            let stat = &znode.stat;
+            let owner = format!("{:#x}", stat.ephemeral_owner);
+            let line = json!({ "schema": 1, "path": path, "data_length": stat.data_length, "mtime": stat.mtime, "ephemeral_owner": owner });
+            print(&format!("{line}\n"))
+        });
+        found.await.map(|()| 0)
+    }))
+}
+
+pub(super) fn export(
+    cli: &Invocation,
+    common: &Common,
+    source: Location,
+    to: Option<&Path>,
+) -> Result<u8, Failure> {
+    let to = to.filter(|file| file.as_os_str() != "-");
+    if cli.screen.json && to.is_none() {
+        return Err(Failure::new(
+            exit::USAGE,
+            "an export is no JSON; leave out `-o json`, or name a file with --to",
+        ));
+    }
+    Ok(Sides::new(cli, common, &[source], &[])?.run(cli, EVERYTHING, async |opener| {
+        let (context, mut source) = (opener.reading.context, opener.source(0).await?);
+        let Some(file) = to else {
+            return data::export(context, &mut source, io::stdout(), "standard output").await.map(|_| 0);
+        };
+        let znodes = data::export_to(context, &mut source, file).await?;
+        if cli.screen.json {
+            print_json(&json!({ "schema": 1, "file": file, "znodes": znodes, "skipped": source.skipped }));
+        } else {
+            let text = format!("wrote {} to {}", data::counted(znodes, "znode"), file.display());
+            context.reporter.report(&Event::Note(text));
+        }
+        Ok(0)
+    }))
+}
+
+/// As with diff(1), the exit code 1 means only that there are differences.
+pub(super) fn as_trouble(mut failure: Failure) -> Failure {
+    failure.exit = failure.exit.max(exit::USAGE);
+    failure
+}
+
+pub(super) fn diff(
+    cli: &Invocation,
+    common: &Common,
+    locations: [Location; 2],
+    second_auth: &[String],
+    all: bool,
+) -> Result<u8, Failure> {
+    Ok(Sides::new(cli, common, &locations, second_auth)?.run(cli, EVERYTHING, async |opener| {
+        let (mut paths, mut differs) = (Vec::new(), false);
+        let [mut first, mut second] = opener.pair().await.map_err(as_trouble)?;
+        let compared = data::diff(opener.reading.context, [&mut first, &mut second], all, |path, difference| {
+            let (line, value) = describe(path, difference, "mode");
+            differs = true;
+            paths.extend(cli.screen.json.then_some(value));
+            cli.screen.json || print(&line)
+        });
+        compared.await.map_err(as_trouble)?;
+        if cli.screen.json {
+            print_json(&json!({ "schema": 1, "paths": paths, "skipped": ([first.skipped, second.skipped].concat()) }));
+        }
+        Ok(u8::from(differs))
+    }))
+}

@@ -1,0 +1,212 @@
+//! `zkctl data`: its subcommands and their flags.
+
+mod inspect;
+mod sources;
+mod transfer;
+
+use jiff::Timestamp;
+
+use super::prelude::*;
+use super::restore::local_time;
+use sources::Common;
+use zkctl_ops::data::{Filter, Location};
+use zkctl_proto::limits;
+
+/// Measure, search, export, compare and copy subtrees, also from the past
+#[derive(Parser)]
+#[command(name = "data")]
+#[command(after_help = "\
+Examples
+  zkctl data du /kafka
+  zkctl data find / --open-acl
+  zkctl data export /app --to app.zk
+  zkctl data import app.zk --to zk://test1:2181/app --prune
+  zkctl data copy /app/config /app/config --to-time 15m
+  zkctl data diff prod-20261222T040000Z.tar.gz /app
+
+A source or target is /path in the inventory's ensemble, or
+zk://HOST:PORT,HOST:PORT/path. A source may also be a backup, a snapshot, a data
+directory or an export; --path chooses a subtree of it. If this machine has a
+file at /path, write zk:///path for the znode.")]
+pub(super) enum Data {
+    /// Show the znodes and bytes of each subtree, largest first
+    #[command(args = ignores(&["yes"]))]
+    Du {
+        /// The subtree
+        #[arg(default_value = "/")]
+        source: Location,
+        /// How many levels below it to show
+        #[arg(short = 'n', long, default_value_t = 1)]
+        depth: usize,
+        /// The jute.maxbuffer of the clients; values and child lists from 75 % of it on are named
+        #[arg(long, value_name = "BYTES", value_parser = size, default_value_t = limits::JUTE_MAX_BUFFER as u64)]
+        max_buffer: u64,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List the znodes that meet all conditions
+    #[command(args = ignores(&["yes"]))]
+    Find {
+        /// The subtree
+        source: Location,
+        #[command(flatten)]
+        conditions: Conditions,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Write a subtree with its ACLs as text
+    #[command(args = ignores(&["yes"]))]
+    Export {
+        /// The subtree
+        source: Location,
+        /// Write to this file, with mode 0600, instead of standard output
+        #[arg(long, value_name = "FILE")]
+        to: Option<PathBuf>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Write an export to an ensemble
+    Import {
+        /// The export; - for standard input
+        file: PathBuf,
+        /// Where to write it; by default at its own path in the inventory's ensemble
+        #[arg(long, value_name = "TARGET", value_parser = Location::target)]
+        to: Option<Location>,
+        #[command(flatten)]
+        write: transfer::WriteFlags,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Copy a subtree between ensembles or paths, or from the past
+    Copy {
+        /// The subtree; of a backup, snapshot or data directory, by default the one at the target's path
+        source: Location,
+        /// The znode that becomes its copy
+        #[arg(value_parser = Location::target)]
+        target: Location,
+        /// As --auth, for the target alone; --auth is then for the source
+        #[arg(long, value_name = "IDENTITY")]
+        target_auth: Vec<String>,
+        #[command(flatten)]
+        write: transfer::WriteFlags,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show the znodes in which two subtrees differ; exit with 1 if any do, with 2 or more on errors
+    #[command(args = ignores(&["yes"]))]
+    Diff {
+        /// One subtree; --to-zxid and --to-time apply to it
+        first: Location,
+        /// Another one
+        second: Location,
+        /// Compare ephemerals and /zookeeper too
+        #[arg(long)]
+        all: bool,
+        /// As --auth, for the second subtree alone; --auth is then for the first
+        #[arg(long, value_name = "IDENTITY")]
+        second_auth: Vec<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Args)]
+pub(super) struct Conditions {
+    /// The name fits this pattern, with * and ?
+    #[arg(long, value_name = "PATTERN", value_parser = name_pattern)]
+    name: Option<String>,
+    /// The value contains this text
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    contains: Option<String>,
+    /// The value was last set before this time, or longer ago than a duration such as 30d
+    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    older_than: Option<Timestamp>,
+    /// The value was set since this time, or within a duration such as 1h
+    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    newer_than: Option<Timestamp>,
+    /// The value has at least this size, such as 100 or 512k
+    #[arg(long, value_name = "BYTES", value_parser = size)]
+    min_size: Option<u64>,
+    /// The value has at most this size
+    #[arg(long, value_name = "BYTES", value_parser = size)]
+    max_size: Option<u64>,
+    /// It is an ephemeral of this session, such as 0x100004a2b3c0001
+    #[arg(long, value_name = "SESSION", value_parser = session)]
+    owner: Option<i64>,
+    /// It is an ephemeral of any session
+    #[arg(long)]
+    ephemeral: bool,
+    /// Its ACL lets anyone do more than read
+    #[arg(long)]
+    open_acl: bool,
+}
+
+impl Conditions {
+    fn filter(self) -> Filter {
+        Filter {
+            name: self.name,
+            contains: self.contains,
+            changed_before: self.older_than.map(|time| time.as_millisecond()),
+            changed_since: self.newer_than.map(|time| time.as_millisecond()),
+            min_size: self.min_size,
+            max_size: self.max_size,
+            owner: self.owner,
+            is_ephemeral: self.ephemeral,
+            is_open: self.open_acl,
+        }
+    }
+}
+
+fn name_pattern(text: &str) -> Result<String, String> {
+    match text.contains('/') {
+        true => Err("a name has no /; give its parent as the source".into()),
+        false => Ok(text.into()),
+    }
+}
+
+fn size(text: &str) -> Result<u64, String> {
+    let lower = text.trim().to_ascii_lowercase();
+    let (number, unit) = lower.split_at(lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len()));
+    let unit = match unit.trim() {
+        "" | "b" => Some(1),
+        "k" | "kb" | "kib" => Some(1 << 10),
+        "m" | "mb" | "mib" => Some(1 << 20),
+        _ => None,
+    };
+    let bytes = number.parse::<u64>().ok().zip(unit).and_then(|(number, unit)| number.checked_mul(unit));
+    bytes.ok_or_else(|| "write a whole number of bytes, or one with k or M".into())
+}
+
+/// Servers print session ids in hexadecimal, and some clients in decimal.
+fn session(text: &str) -> Result<i64, String> {
+    let id = match text.strip_prefix("0x") {
+        Some(hex) => u64::from_str_radix(hex, 16).ok().map(|id| id as i64),
+        None => text.parse().ok(),
+    };
+    id.ok_or_else(|| "write it as the servers do, such as 0x100004a2b3c0001".into())
+}
+
+impl Run for Data {
+    fn run(self, cli: Invocation) -> u8 {
+        let result = match self {
+            Data::Du { source, depth, max_buffer, common } => {
+                inspect::du(&cli, &common, source, depth, max_buffer)
+            }
+            Data::Find { source, conditions, common } => {
+                inspect::find(&cli, &common, source, &conditions.filter())
+            }
+            Data::Export { source, to, common } => inspect::export(&cli, &common, source, to.as_deref()),
+            Data::Import { file, to, write, common } => {
+                let target = to.unwrap_or(Location::Ensemble { servers: None, path: None });
+                transfer::copy(&cli, &common, [Location::File(file), target], &[], &write)
+            }
+            Data::Copy { source, target, target_auth, write, common } => {
+                transfer::copy(&cli, &common, [source, target], &target_auth, &write)
+            }
+            Data::Diff { first, second, all, second_auth, common } => {
+                inspect::diff(&cli, &common, [first, second], &second_auth, all).map_err(inspect::as_trouble)
+            }
+        };
+        result.unwrap_or_else(|failure| cli.screen.fail(&failure))
+    }
+}

@@ -1,0 +1,244 @@
+//! From the arguments of `zkctl data` to open sources and sessions.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::cli::commands::prelude::*;
+use crate::cli::commands::restore::{end_of_second, local_time, zxid};
+use crate::cli::commands::snapshot::rebuild;
+use crate::cli::invocation::time;
+use zkctl_client::subtree::{DEFAULT_RATE, Detail};
+use zkctl_ops::backup::history::Moment;
+use zkctl_ops::data::{Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path};
+use zkctl_ops::event::{Event, Reporter};
+use zkctl_ops::verbs::ClientPorts;
+use zkctl_proto::zxid::Zxid;
+
+/// The flags of every subcommand.
+#[derive(Args)]
+pub(crate) struct Common {
+    #[command(flatten)]
+    select: Select,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// The flags that choose a part or a moment of a source.
+#[derive(Args)]
+struct Select {
+    /// The subtree of a backup, snapshot, data directory or export
+    #[arg(long, value_name = "PATH", value_parser = znode_path)]
+    path: Option<String>,
+    /// Read the source as it was after this zxid
+    #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
+    to_zxid: Option<Zxid>,
+    /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also 1h30m for so long ago
+    #[arg(long, value_name = "TIME", value_parser = local_time)]
+    to_time: Option<Timestamp>,
+    /// The dataLogDir of a data directory, if its txn logs are elsewhere
+    #[arg(long, value_name = "DIR")]
+    log_dir: Option<PathBuf>,
+}
+
+/// The flags for running servers.
+#[derive(Args)]
+struct Connect {
+    /// Authenticate as digest:USER:PASSWORD; @FILE reads that from a file. May be repeated
+    #[arg(long, value_name = "IDENTITY", env = "ZKCTL_AUTH", hide_env_values = true)]
+    auth: Vec<String>,
+    #[command(flatten)]
+    tls: TlsFiles,
+    /// Leave out subtrees that this client cannot read completely, instead of failing
+    #[arg(long)]
+    skip_unreadable: bool,
+    /// The most znodes a second to read or write; 0 for no limit
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_RATE)]
+    rate: u32,
+}
+
+/// A source or target.
+struct Side {
+    location: Location,
+    /// For running servers.
+    access: Option<Access>,
+    selection: Selection,
+}
+
+/// The sources and the target of one command, before any is opened.
+pub(super) struct Sides {
+    sides: Vec<Side>,
+    /// Keeps ssh tunnels to the inventory's servers open.
+    ports: Option<ClientPorts>,
+    rate: u32,
+    skips_unreadable: bool,
+}
+
+fn usage(what: impl Into<String>) -> Failure {
+    Failure::new(exit::USAGE, what)
+}
+
+fn credentials(texts: &[String]) -> Result<Vec<Credentials>, Failure> {
+    let parse = |text: &String| Credentials::parse(text).map_err(|why| usage(format!("--auth: {why}")));
+    texts.iter().filter(|text| !text.is_empty()).map(parse).collect()
+}
+
+impl Select {
+    fn moment(&self) -> Option<Moment> {
+        let time = self.to_time.map(end_of_second).inspect(|instant| time::announce("--to-time", *instant));
+        self.to_zxid.map(Moment::Zxid).or(time.map(|instant| Moment::Time(instant.as_millisecond())))
+    }
+
+    fn check(&self, locations: &[Location]) -> Result<(), Failure> {
+        if let Some(path) =
+            locations.iter().map(Location::path).collect::<Option<Vec<_>>>().filter(|_| self.path.is_some())
+        {
+            return Err(usage(format!(
+                "--path is for files, and {} is no file or database on this machine",
+                path[0]
+            )));
+        }
+        if (self.to_zxid.is_some() || self.to_time.is_some()) && locations[0].names_servers() {
+            return Err(usage("the past is read from the hosts' files, which zk:// does not reach")
+                .next("name the source as /path with an inventory, or name a backup or data directory"));
+        }
+        let is_dir = |location: &Location| matches!(location, Location::File(file) if file.is_dir());
+        if self.log_dir.is_some() && !locations.iter().any(is_dir) {
+            return Err(usage("--log-dir is for a source that is a data directory"));
+        }
+        Ok(())
+    }
+}
+
+impl Sides {
+    /// A moment applies to the first location, and `second_auth` to the second. TLS flags are for `zk://` locations, or else
+    /// for the inventory's servers.
+    pub(super) fn new(
+        cli: &Invocation,
+        Common { select, connect }: &Common,
+        locations: &[Location],
+        second_auth: &[String],
+    ) -> Result<Sides, Failure> {
+        select.check(locations)?;
+        let given = Access { tls: connect.tls.load().map_err(usage)?, ..Access::default() };
+        let mut inventory = None;
+        let mut sides = Vec::new();
+        for (at, location) in locations.iter().enumerate() {
+            let moment = (at == 0).then(|| select.moment()).flatten();
+            let auth = if at == 1 && !second_auth.is_empty() { second_auth } else { &connect.auth };
+            let given = Access { credentials: credentials(auth)?, ..given.clone() };
+            let access = match location {
+                Location::Ensemble { servers: Some(servers), .. } => {
+                    Some(Access { servers: servers.clone(), ..given })
+                }
+                Location::Ensemble { .. } if moment.is_none() => {
+                    if inventory.is_none() {
+                        let tls =
+                            given.tls.clone().filter(|_| !locations.iter().any(Location::names_servers));
+                        inventory = Some(cli.servers("zk://HOST:PORT/path", tls, |_| None)?);
+                    }
+                    inventory.as_ref().map(|(ports, tls)| Access {
+                        servers: ports.servers(),
+                        tls: tls.clone(),
+                        ..given
+                    })
+                }
+                _ => None,
+            };
+            let default_path = locations.iter().find_map(Location::path).map(str::to_owned);
+            let selection = Selection {
+                path: select.path.clone(),
+                default_path,
+                moment,
+                log_dir: select.log_dir.clone(),
+            };
+            sides.push(Side { location: location.clone(), access, selection });
+        }
+        let ports = inventory.map(|(ports, _)| ports);
+        Ok(Sides { sides, ports, rate: connect.rate, skips_unreadable: connect.skip_unreadable })
+    }
+
+    /// Runs a command's work, and ends its sessions. Returns the exit code.
+    pub(super) fn run(
+        &self,
+        cli: &Invocation,
+        detail: Detail,
+        work: impl AsyncFnOnce(&mut Opener<'_>) -> Result<u8, Failure>,
+    ) -> u8 {
+        cli.operate(async |context, _| {
+            let mut context = context.clone();
+            if self.ports.is_some() {
+                context.reporter = Arc::new(KnownInventory(context.reporter));
+            }
+            let (rate, skips_unreadable) = (self.rate, self.skips_unreadable);
+            let reading = Reading { context: &context, detail, rate, skips_unreadable, rebuild };
+            let mut opener = Opener { sides: &self.sides, reading, sessions: Vec::new() };
+            let result = work(&mut opener).await;
+            for session in opener.sessions {
+                session.close().await;
+            }
+            result
+        })
+    }
+}
+
+/// Does not name the inventory a second time.
+struct KnownInventory(Arc<dyn Reporter>);
+
+impl Reporter for KnownInventory {
+    fn report(&self, event: &Event<'_>) {
+        if !matches!(event, Event::Inventory { .. }) {
+            self.0.report(event);
+        }
+    }
+}
+
+/// Opens the sides of a command, by their positions.
+pub(super) struct Opener<'a> {
+    sides: &'a [Side],
+    pub(super) reading: Reading<'a>,
+    sessions: Vec<Servers>,
+}
+
+impl Opener<'_> {
+    pub(super) async fn connect(&mut self, at: usize) -> Result<&mut Servers, Failure> {
+        let access =
+            self.sides[at].access.as_ref().ok_or_else(|| usage("a target must be running servers"))?;
+        let count = self.sessions.len();
+        self.sessions.push(Servers::connect(access).await?);
+        Ok(&mut self.sessions[count])
+    }
+
+    /// A source, which must have its subtree.
+    pub(super) async fn source(&mut self, at: usize) -> Result<Source, Failure> {
+        let mut source = self.open(at).await?;
+        source.missing().await?.map_or(Ok(source), Err)
+    }
+
+    /// Two sources, of which one may lack its subtree.
+    pub(super) async fn pair(&mut self) -> Result<[Source; 2], Failure> {
+        let (mut first, mut second) = (self.open(0).await?, self.open(1).await?);
+        match (first.missing().await?, second.missing().await?) {
+            (Some(failure), Some(_)) => return Err(failure),
+            (Some(failure), None) | (None, Some(failure)) => {
+                self.reading.context.reporter.report(&Event::Warning(failure.what.clone()));
+            }
+            (None, None) => {}
+        }
+        Ok([first, second])
+    }
+
+    async fn open(&mut self, at: usize) -> Result<Source, Failure> {
+        let (Side { location, selection, .. }, reading) = (&self.sides[at], self.reading);
+        let top = location
+            .path()
+            .or(selection.path.as_deref())
+            .or(selection.default_path.as_deref())
+            .unwrap_or("/");
+        match (location, selection.moment) {
+            (Location::File(file), _) => reading.file(file, selection).await,
+            (_, Some(moment)) => reading.past(top, moment).await,
+            (_, None) => reading.live(self.connect(at).await?, top),
+        }
+    }
+}

@@ -1,0 +1,371 @@
+//! The snapshots and txn logs of a backup, a data directory or a host, and the database that they give at any moment.
+//!
+//! The files are only read: a database is rebuilt from copies in a staging directory.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use super::archive::unpack;
+use super::fetch;
+use super::source::{Listed, choose, last_txn, needed};
+use super::store::Stage;
+use crate::event::Event;
+use crate::facts::NodeView;
+use crate::failure::{Failure, exit};
+use crate::files::txn_log_file;
+use crate::inventory::Node;
+use crate::job::{Context, Job};
+use zkctl_proto::format::contents::Contents;
+use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::time::rfc3339;
+use zkctl_proto::wire::txn::TxnHeader;
+use zkctl_proto::zxid::Zxid;
+
+/// A moment of the past: the last txn that counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    Zxid(Zxid),
+    /// Milliseconds since 1970.
+    Time(i64),
+}
+
+/// A database at one moment.
+pub struct Rebuilt {
+    /// The bytes of a snapshot file.
+    pub snapshot: Vec<u8>,
+    pub contents: Contents,
+    /// The first txn of the logs that it does not include.
+    pub next: Option<Zxid>,
+}
+
+/// Reads one snapshot and its logs below a directory, to their end or to a moment. It may change these files.
+pub type Rebuild = fn(&Path, Option<Moment>) -> Result<Rebuilt, String>;
+
+pub struct History<'a> {
+    files: Vec<Listed>,
+    /// Where the files are, unless on this machine.
+    host: Option<(&'a Job<'a>, &'a Node)>,
+    stage: Stage,
+}
+
+/// The snapshots and logs in a directory.
+fn list(dir: &Path) -> io::Result<Vec<Listed>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        let mut listed = Listed { path: path.display().to_string(), bytes: 0, end: Vec::new() };
+        if SnapshotName::parse(listed.name()).is_some() {
+            let file = File::open(&path)?;
+            listed.bytes = file.metadata()?.len();
+            listed.end.resize(SnapshotName::COMPLETE_LEN.min(listed.bytes as usize), 0);
+            let from = listed.bytes - listed.end.len() as u64;
+            file.read_exact_at(&mut listed.end, from)?;
+        } else if first_zxid(&listed).is_none() {
+            continue;
+        }
+        files.push(listed);
+    }
+    Ok(files)
+}
+
+fn first_zxid(log: &Listed) -> Option<Zxid> {
+    parse(log.name(), "log")
+}
+
+fn snapshot_zxid(file: &Listed) -> Option<Zxid> {
+    SnapshotName::parse(file.name()).map(|name| name.zxid)
+}
+
+/// `dir/version-2`, or `dir` itself if it has snapshots or logs.
+pub(crate) fn database_dir(dir: &Path) -> Option<PathBuf> {
+    let below = dir.join("version-2");
+    let is_database = || dir.ends_with("version-2") || list(dir).is_ok_and(|files| !files.is_empty());
+    if below.is_dir() { Some(below) } else { is_database().then(|| dir.to_owned()) }
+}
+
+fn stage() -> Result<Stage, String> {
+    Stage::new(&std::env::temp_dir()).map_err(|failure| failure.what.clone())
+}
+
+fn time_text(ms: i64) -> String {
+    rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
+}
+
+impl<'a> History<'a> {
+    /// Unpacks and verifies a backup.
+    pub fn of_backup(archive: impl Read) -> Result<History<'static>, String> {
+        let stage = stage()?;
+        unpack(archive, Some(&stage.0)).map_err(|error| error.to_string())?;
+        let files = list(&stage.0.join("version-2")).map_err(|error| error.to_string())?;
+        Ok(History { files, host: None, stage })
+    }
+
+    /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then in the directory that zkctl and the
+    /// common images have beside it.
+    pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
+        let listed = |dir: &Path| {
+            let none = || format!("{} has no version-2, snapshots or txn logs", dir.display());
+            list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
+        };
+        let mut history = History { files: listed(data)?, host: None, stage: stage()? };
+        let up = if data.ends_with("version-2") { "../.." } else { ".." };
+        let beside = ["txlog", "datalog"].map(|name| data.join(up).join(name));
+        let beside = beside.iter().find(|dir| !history.has_logs() && dir.join("version-2").is_dir());
+        if let Some(dir) = log_dir.or(beside.map(PathBuf::as_path)) {
+            history.files.retain(|file| first_zxid(file).is_none());
+            history.files.extend(listed(dir)?.into_iter().filter(|file| first_zxid(file).is_some()));
+        }
+        Ok(history)
+    }
+
+    async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
+        let files = fetch::list(&job.fleet, &job.ensemble, node).await?;
+        Ok(History { files, host: Some((job, node)), stage: stage()? })
+    }
+
+    pub(crate) fn has_logs(&self) -> bool {
+        !self.logs().is_empty()
+    }
+
+    /// The txn logs, oldest first.
+    pub fn logs(&self) -> Vec<&Listed> {
+        let mut logs: Vec<&Listed> = self.files.iter().filter(|file| first_zxid(file).is_some()).collect();
+        logs.sort_by_key(|log| first_zxid(log));
+        logs
+    }
+
+    /// Where a file is on this machine. It is fetched from its host once.
+    async fn local(&self, file: &Listed) -> Result<PathBuf, String> {
+        let Some((job, node)) = self.host else { return Ok(file.path.clone().into()) };
+        let to = self.stage.0.join(file.name());
+        if !to.exists() {
+            let text = format!("copying {}", file.name());
+            job.context.reporter.report(&Event::Working { node: node.name.clone(), text });
+            let copied = fetch::copy(&job.fleet, &job.ensemble, node, file, to.clone()).await;
+            job.context.reporter.report(&Event::Done { node: node.name.clone(), text: String::new() });
+            copied?;
+        }
+        Ok(to)
+    }
+
+    /// The first txn of a log from zxid `from` on, and its last one.
+    async fn ends(&self, log: &Listed, from: Zxid) -> Option<(TxnHeader, TxnHeader)> {
+        let bytes = fs::read(self.local(log).await.ok()?).ok()?;
+        let mut ends = None;
+        let read = txn_log_file::read(&bytes, |txn| {
+            if txn.header.zxid >= from {
+                ends.get_or_insert((txn.header, txn.header)).1 = txn.header;
+            }
+        });
+        read.ok().and(ends)
+    }
+
+    /// The first and the last moment that can be rebuilt, each with its time if a log has it.
+    async fn range(&self) -> Option<[(Zxid, Option<i64>); 2]> {
+        let all = (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty());
+        let oldest = all.last()?;
+        let first = snapshot_zxid(oldest[0])?;
+        let mut range = [(first, None), (snapshot_zxid(needed(&self.files, 0)[0])?, None)];
+        for log in &oldest[1..] {
+            if let Some((txn, _)) = self.ends(log, first).await {
+                range[0].1 = Some(txn.time);
+                break;
+            }
+        }
+        for log in oldest[1..].iter().rev() {
+            if let Some((_, txn)) = self.ends(log, range[1].0).await {
+                range[1] = (txn.zxid, Some(txn.time));
+                break;
+            }
+        }
+        Some(range)
+    }
+
+    /// The database at a moment, or after its last txn. The error names the range of moments.
+    pub async fn rebuild(&self, moment: Option<Moment>, rebuild: Rebuild) -> Result<Rebuilt, String> {
+        let mut problem = None;
+        // A snapshot may be newer than the moment, or hold later changes if an Apache server wrote it.
+        for files in (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty()) {
+            match self.rebuild_from(&files, moment, rebuild).await {
+                Ok(Some(rebuilt)) => return Ok(rebuilt),
+                Ok(None) => {}
+                Err(why) if moment.is_none() => _ = problem.get_or_insert(why),
+                Err(why) => problem = Some(why),
+            }
+        }
+        match moment {
+            Some(moment) => Err(self.out_of_reach(moment, problem).await),
+            None => Err(problem.unwrap_or_else(|| "there is no complete snapshot".into())),
+        }
+    }
+
+    async fn out_of_reach(&self, moment: Moment, problem: Option<String>) -> String {
+        let Some([first, last]) = self.range().await else { return "there is no complete snapshot".into() };
+        let (wanted, is_within) = match moment {
+            Moment::Zxid(zxid) => (format!("zxid {zxid}"), (first.0..=last.0).contains(&zxid)),
+            Moment::Time(ms) => (time_text(ms), first.1 <= Some(ms) && Some(ms) <= last.1),
+        };
+        let end = |(zxid, time): (Zxid, Option<i64>)| match time {
+            Some(ms) => format!("{zxid} ({})", time_text(ms)),
+            None => zxid.to_string(),
+        };
+        let range = format!("its snapshots and logs reach from zxid {} to {}", end(first), end(last));
+        match problem.filter(|_| is_within) {
+            Some(why) => format!("{wanted} cannot be read, although {range}: {why}"),
+            None => format!("{wanted} is out of range: {range}"),
+        }
+    }
+
+    /// `files` are a snapshot and its logs. `None` if the snapshot is newer than the moment.
+    async fn rebuild_from(
+        &self,
+        files: &[&Listed],
+        moment: Option<Moment>,
+        rebuild: Rebuild,
+    ) -> Result<Option<Rebuilt>, String> {
+        let mut count = files.len();
+        if let Some(Moment::Zxid(zxid)) = moment {
+            if snapshot_zxid(files[0]) > Some(zxid) {
+                return Ok(None);
+            }
+            // One later log shows which txn follows.
+            count = count.min(2 + files[1..].partition_point(|log| first_zxid(log) <= Some(zxid)));
+        }
+        let mut copies = Vec::new();
+        for file in &files[..count] {
+            copies.push((self.local(file).await?, file.name().to_owned()));
+        }
+        let work = stage()?;
+        let rebuilt = tokio::task::spawn_blocking(move || {
+            let dir = work.0.join("version-2");
+            fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+            for (from, name) in copies {
+                let copied = File::open(&from)
+                    .and_then(|mut from| io::copy(&mut from, &mut File::create(dir.join(&name))?));
+                copied.map_err(|error| format!("copying {name} to {}: {error}", dir.display()))?;
+            }
+            rebuild(&work.0, moment)
+        });
+        let rebuilt = rebuilt.await.map_err(|error| error.to_string())??;
+        self.check_for_gap(&rebuilt, moment).map(|()| Some(rebuilt))
+    }
+
+    /// A server that got a snapshot from its leader has no log of the txns before it.
+    fn check_for_gap(&self, rebuilt: &Rebuilt, moment: Option<Moment>) -> Result<(), String> {
+        let last = rebuilt.contents.last_zxid;
+        let skips =
+            |zxid: &Zxid| zxid.counter() > 0 && *zxid > last && rebuilt.next.is_none_or(|next| *zxid < next);
+        match self.files.iter().filter_map(snapshot_zxid).filter(skips).min() {
+            Some(zxid) if moment != Some(Moment::Zxid(last)) => {
+                Err(format!("the logs lack the txns between {last} and {zxid}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The nodes whose hosts answer; first the one that a backup would read, then the others that serve.
+fn candidates(views: &[NodeView]) -> Result<Vec<&Node>, Failure> {
+    let mut asked: Vec<&NodeView> =
+        views.iter().filter(|view| view.in_inventory && view.facts.is_ok()).collect();
+    let best = choose(views).map(|view| &view.node.name);
+    asked.sort_by_key(|view| (Some(&view.node.name) != best, choose(std::slice::from_ref(view)).is_none()));
+    if asked.is_empty() {
+        let why = |view: &NodeView| Some(format!("\n{}: {}", view.node.name, view.facts.as_ref().err()?));
+        let what = format!(
+            "no host could be asked for its files{}",
+            views.iter().filter_map(why).collect::<String>()
+        );
+        return Err(Failure::new(exit::PARTIAL, what).next("`zkctl check` says what is in the way"));
+    }
+    Ok(asked.into_iter().map(|view| &view.node).collect())
+}
+
+/// The inventory's ensemble at a moment, from the first node whose files reach it. Returns that node's name too.
+pub(crate) async fn of_ensemble(
+    context: &Context,
+    moment: Moment,
+    rebuild: Rebuild,
+) -> Result<(String, Rebuilt), Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let views = job.facts().await;
+    let found = async {
+        let mut reasons = String::new();
+        for node in candidates(&views)? {
+            match of_node(&job, node, (moment, last_txn(&views)), rebuild).await {
+                Ok(rebuilt) => return Ok((node.name.clone(), rebuilt)),
+                Err(why) => reasons += &format!("\n  {}: {why}", node.name),
+            }
+        }
+        Err(Failure::new(exit::FAILED, format!("no host has the files for that moment{reasons}"))
+            .next("choose a moment in that range, or name a backup as the source"))
+    };
+    let found = found.await;
+    job.fleet.close().await;
+    found
+}
+
+/// `newest` is the last txn of the ensemble. A node that lacks it cannot tell that nothing was written before the moment.
+async fn of_node(
+    job: &Job<'_>,
+    node: &Node,
+    (moment, newest): (Moment, Option<Zxid>),
+    rebuild: Rebuild,
+) -> Result<Rebuilt, String> {
+    let history = History::of_host(job, node).await?;
+    if matches!(moment, Moment::Time(ms) if ms / 1000 > crate::clock::unix_seconds() as i64) {
+        return Err(history.out_of_reach(moment, None).await);
+    }
+    let rebuilt = history.rebuild(Some(moment), rebuild).await?;
+    let is_behind = rebuilt.next.is_none() && Some(rebuilt.contents.last_zxid) < newest;
+    match moment {
+        Moment::Time(_) if is_behind => Err(history.out_of_reach(moment, None).await),
+        _ => Ok(rebuilt),
+    }
+}
+
+/// Copies the txn logs of the serving node whose logs reach back furthest, without those that end before `since`
+/// (milliseconds since 1970).
+pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let views = job.facts().await;
+    let copied = async {
+        let (mut histories, mut reasons) = (Vec::new(), String::new());
+        for node in candidates(&views)? {
+            match History::of_host(&job, node).await {
+                Ok(history) if history.has_logs() => histories.push((node, history)),
+                Ok(_) => reasons += &format!("\n  {}: there is none", node.name),
+                Err(why) => reasons += &format!("\n  {}: {why}", node.name),
+            }
+        }
+        let is_idle = |node: &Node| {
+            !views
+                .iter()
+                .any(|view| view.node.name == node.name && choose(std::slice::from_ref(view)).is_some())
+        };
+        let best = histories
+            .into_iter()
+            .min_by_key(|(node, history)| (is_idle(node), first_zxid(history.logs()[0])));
+        let (node, history) =
+            best.ok_or_else(|| Failure::new(exit::FAILED, format!("no txn log could be read{reasons}")))?;
+        let mut files = Vec::new();
+        for log in history.logs().into_iter().rev() {
+            let local = history.local(log).await;
+            let local = local.map_err(|why| Failure::new(exit::FAILED, format!("{}: {why}", node.name)))?;
+            files.push(Listed { path: local.display().to_string(), ..log.clone() });
+            if let Some(since) = since
+                && history.ends(log, Zxid::ZERO).await.is_some_and(|(first, _)| first.time < since)
+            {
+                break;
+            }
+        }
+        let first = files.last().and_then(first_zxid).unwrap_or(Zxid::ZERO);
+        context.note(format!("reading the txn logs of {}, from zxid {first} on", node.name));
+        Ok(History { files, host: None, stage: history.stage })
+    };
+    let copied = copied.await;
+    job.fleet.close().await;
+    copied
+}

@@ -1,0 +1,53 @@
+//! Tells backups, snapshots and txn logs apart, and decompresses snapshots.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use zkctl_proto::format::compressed::Expander;
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::format::{snapshot, txn_log};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileKind {
+    Backup,
+    Snapshot,
+    Log,
+    Other,
+}
+
+fn snapshot_name(file: &Path) -> Option<SnapshotName> {
+    SnapshotName::parse(&file.file_name()?.to_string_lossy())
+}
+
+impl FileKind {
+    /// How many bytes at the start of a file `of` looks at.
+    pub(crate) const HEAD: u64 = 4;
+
+    /// A compressed snapshot is known by its name, as it is to servers.
+    pub(crate) fn of(file: &Path, head: &[u8]) -> FileKind {
+        match head {
+            _ if snapshot_name(file).is_some() || head == snapshot::MAGIC.to_be_bytes() => FileKind::Snapshot,
+            _ if head == txn_log::MAGIC.to_be_bytes() => FileKind::Log,
+            [0x1f, 0x8b, ..] => FileKind::Backup,
+            _ => FileKind::Other,
+        }
+    }
+}
+
+/// Whether a regular file looks like a backup.
+pub fn is_backup(file: &Path) -> bool {
+    let mut head = Vec::new();
+    file.is_file()
+        && File::open(file).and_then(|open| open.take(FileKind::HEAD).read_to_end(&mut head)).is_ok()
+        && FileKind::of(file, &head) == FileKind::Backup
+}
+
+/// Decompresses the bytes of a file, if it is named like a compressed snapshot.
+pub fn expand(file: &Path, bytes: Vec<u8>) -> Result<Vec<u8>, String> {
+    let Some(compression) = snapshot_name(file).and_then(|name| name.compression) else { return Ok(bytes) };
+    let mut expander = Expander::new(compression);
+    let mut out = expander.push(&bytes)?;
+    out.extend(expander.end()?);
+    Ok(out)
+}
