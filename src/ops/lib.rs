@@ -2,7 +2,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | commands | `verbs` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `files`, `migration` |
+//! | commands | `verbs` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `data`, `files`, `migration` |
 //! | one run of a command | `job`: context, connections, locks, audit log |
 //! | execution | `execute`: runs the steps, each verified by a write; `status`, `audit`, `event` |
 //! | planning (pure) | `plan`: from facts and a goal to steps; `render` and `monitoring`: the files to write |
@@ -20,6 +20,7 @@ pub mod certificates;
 pub mod check;
 mod clock;
 mod compat;
+pub mod data;
 mod engine;
 pub mod event;
 pub mod execute;

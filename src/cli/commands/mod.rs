@@ -7,6 +7,7 @@ mod bench;
 mod check;
 mod completions;
 mod control;
+mod data;
 mod deploy;
 mod destroy;
 mod exec;
@@ -77,6 +78,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<exec::Exec>(),
             entry::<backup::Backup>(),
             entry::<restore::Restore>(),
+            entry::<data::Data>(),
             entry::<shell::Shell>(),
             entry::<ui::Ui>(),
         ],

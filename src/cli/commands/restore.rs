@@ -39,16 +39,16 @@ pub(super) struct Restore {
     dry: DryRun,
 }
 
-fn zxid(text: &str) -> Result<Zxid, String> {
+pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
     Zxid::parse(text).ok_or_else(|| "write it as the servers do, such as 0x500000019".into())
 }
 
-fn local_time(text: &str) -> Result<Timestamp, String> {
+pub(super) fn local_time(text: &str) -> Result<Timestamp, String> {
     time::instant(text, &TimeZone::system())
 }
 
 /// The last millisecond of an instant's second: the whole of the given second is restored.
-fn end_of_second(instant: Timestamp) -> Timestamp {
+pub(super) fn end_of_second(instant: Timestamp) -> Timestamp {
     Timestamp::from_millisecond(instant.as_second() * 1000 + 999).unwrap_or(instant)
 }
 

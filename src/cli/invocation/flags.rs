@@ -103,7 +103,7 @@ pub(crate) struct DryRun {
     pub(crate) dry_run: bool,
     /// With --dry-run: exit with 7 when there is something to do
     #[arg(long, requires = "dry_run")]
-    pub(super) exit_code: bool,
+    pub(crate) exit_code: bool,
 }
 
 /// The flag of commands that deploy a member list.

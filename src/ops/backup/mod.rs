@@ -4,6 +4,7 @@
 
 pub mod archive;
 pub mod fetch;
+pub mod history;
 pub mod manifest;
 pub mod replace;
 mod restore;
