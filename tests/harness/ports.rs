@@ -16,9 +16,14 @@ pub const BLOCK: u16 = 200;
 /// Blocks that a process holds. Beyond that it releases its oldest, so that long runs do not use up all ports.
 const HELD_MAX: usize = 45;
 
-/// Reserves a block of free ports and returns its first. A reservation is an abstract Unix socket, which the kernel
-/// releases when the process exits.
+/// Reserves a block of free ports and returns its first.
 pub fn free_block() -> u16 {
+    reserve_block().0
+}
+
+/// A reservation is an abstract Unix socket, which the kernel releases when the process exits. This returns a second
+/// handle to it, which keeps the block beyond `HELD_MAX`.
+fn reserve_block() -> (u16, UnixListener) {
     static HELD: Mutex<VecDeque<(u16, UnixListener)>> = Mutex::new(VecDeque::new());
     let mut held = HELD.lock().unwrap();
     let blocks: Vec<u16> = PORTS.step_by(BLOCK.into()).filter(|first| !FIXED.contains(first)).collect();
@@ -32,20 +37,20 @@ pub fn free_block() -> u16 {
     };
     let block = blocks[after..].iter().chain(&blocks[..after]).find_map(reserve);
     let (first, reservation) = block.unwrap_or_else(|| panic!("other tests hold all ports of {PORTS:?}"));
-    held.push_back((first, reservation));
+    held.push_back((first, reservation.try_clone().unwrap()));
     if held.len() > HELD_MAX {
         held.pop_front();
     }
-    first
+    (first, reservation)
 }
 
 /// Reserves one free port.
 pub fn free_port() -> u16 {
-    static LEFT: Mutex<Range<u16>> = Mutex::new(0..0);
-    let mut left = LEFT.lock().unwrap();
+    static LEFT: Mutex<(Range<u16>, Option<UnixListener>)> = Mutex::new((0..0, None));
+    let (left, kept) = &mut *LEFT.lock().unwrap();
     if left.is_empty() {
-        let first = free_block();
-        *left = first..first + BLOCK;
+        let (first, reservation) = reserve_block();
+        (*left, *kept) = (first..first + BLOCK, Some(reservation));
     }
     left.next().unwrap()
 }

@@ -232,7 +232,8 @@ fn who_is_no_member_cannot_connect_as_a_server() {
     let server = &ensemble.servers[ensemble.leader()];
     // Thousands of clients with TLS that return at once must not keep servers from each other.
     let mut threads = std::fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap();
-    let is_theirs = |path: PathBuf| std::fs::read_to_string(path.join("comm")).unwrap() == "tls-servers\n";
+    let is_theirs =
+        |path: PathBuf| std::fs::read(path.join("comm")).is_ok_and(|name| name == b"tls-servers\n");
     assert!(threads.any(|thread| is_theirs(thread.unwrap().path())));
     for (field, port) in [(1, "quorum"), (2, "election")] {
         let refusal = format!(
