@@ -4,8 +4,9 @@ use harness::command::{Finished, must, require_root_and};
 use harness::paths::{self, installed};
 use harness::run_dir::fresh_dir;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 /// Enters a copy of the Debian system `$1`, with the directory `$2` as /files, and runs the script `$3` there.
 const IN_A_COPY: &str = r#"
@@ -29,7 +30,7 @@ zkctl stop --yes
 "#;
 
 const INSTALL_DEB: &str = r#"
-DEBIAN_FRONTEND=noninteractive dpkg -i /files/zkctl_*.deb >/dev/null
+DEBIAN_FRONTEND=noninteractive dpkg -i /files/zkctl_*_"$(dpkg --print-architecture)".deb >/dev/null
 test -s /usr/share/man/man1/zkctl-deploy.1.gz
 test -s /lib/systemd/system/zkctl.service
 bash -n /usr/share/bash-completion/completions/zkctl
@@ -46,7 +47,8 @@ kill $server && wait $server
 
 const REMOVE_DEB: &str = "dpkg -r zkctl >/dev/null\ntest ! -e /usr/bin/zkctl\n";
 
-const UNPACK_TARBALL: &str = "tar -C /opt -xzf /files/zkctl-*.tar.gz\nPATH=$(echo /opt/zkctl-*):$PATH\n";
+const UNPACK_TARBALL: &str =
+    "tar -C /opt -xzf /files/zkctl-*-$(uname -m).tar.gz\nPATH=$(echo /opt/zkctl-*):$PATH\n";
 
 /// Runs a script with `LOCAL_ENSEMBLE` in it on a system of `target/booted`, in namespaces that end with it.
 #[track_caller]
@@ -67,12 +69,43 @@ fn packages_work_on(system: &str, files: &Path) {
     run_on(system, files, &[UNPACK_TARBALL, LOCAL_ENSEMBLE].concat());
 }
 
+/// Installs and removes the .rpm for the architecture `$2` in the directory `$1`, below a temporary root.
+const INSTALL_RPM: &str = r#"
+root=$(mktemp -d) && trap 'rm -rf "$root"' EXIT
+[ "$(rpm --root "$root" -qp --qf '%{NAME} %{ARCH}' "$1"/zkctl-*."$2".rpm)" = "zkctl $2" ]
+rpm --root "$root" -qp --requires "$1"/zkctl-*."$2".rpm | grep -q '^libc.so.6(GLIBC_2'
+rpm --root "$root" -i --nodeps --ignorearch "$1"/zkctl-*."$2".rpm
+tar -xzOf "$1"/zkctl-*-"$2".tar.gz --wildcards '*/zkctl' | cmp - "$root/usr/bin/zkctl"
+test -x "$root/usr/bin/zkctl"
+test -s "$root/usr/lib/systemd/system/zkctl.service"
+test -s "$root/usr/share/man/man1/zkctl-deploy.1.gz"
+rpm --root "$root" -e zkctl
+test ! -e "$root/usr/bin/zkctl"
+"#;
+
+fn rpm_installs_the_tarball_s_binary(files: &Path, arch: &str) {
+    require_root_and(&["rpm"]);
+    must("bash", &["-euxc", INSTALL_RPM, "try", files.to_str().unwrap(), arch]);
+}
+
+/// The directory with what `make dist` ships. It is built, unless ZKCTL_PACKAGES names one.
+pub(crate) fn shipped_packages() -> &'static Path {
+    static DIR: OnceLock<PathBuf> = OnceLock::new();
+    DIR.get_or_init(|| {
+        std::env::var_os("ZKCTL_PACKAGES").map(PathBuf::from).unwrap_or_else(|| {
+            must(paths::root().join("packaging/build").to_str().unwrap(), &[]);
+            paths::root().join("target/dist")
+        })
+    })
+}
+
 #[test]
 fn the_tarball_and_the_package_each_run_a_local_ensemble() {
     let dir = fresh_dir("packages");
     let package = paths::root().join("packaging/package");
     must(package.to_str().unwrap(), &[paths::zkctl().to_str().unwrap(), dir.to_str().unwrap()]);
     packages_work_on("root", &dir);
+    rpm_installs_the_tarball_s_binary(&dir, std::env::consts::ARCH);
     fs::remove_dir_all(dir).unwrap();
 }
 
@@ -80,8 +113,18 @@ fn the_tarball_and_the_package_each_run_a_local_ensemble() {
 #[test]
 #[ignore = "builds what ships: make soak"]
 fn the_package_works_on_an_old_debian() {
-    must(paths::root().join("packaging/build").to_str().unwrap(), &[]);
-    packages_work_on("bullseye", &paths::root().join("target/dist"));
+    packages_work_on("bullseye", shipped_packages());
+}
+
+#[test]
+#[ignore = "builds what ships: make soak"]
+fn each_architecture_has_a_deb_that_passes_lintian_and_an_rpm() {
+    let files = shipped_packages();
+    for (arch, debian_arch) in [("x86_64", "amd64"), ("aarch64", "arm64")] {
+        let lintian = r#"lintian --allow-root --fail-on error,warning "$0"/zkctl_*_"$1".deb >&2"#;
+        must("sh", &["-c", lintian, files.to_str().unwrap(), debian_arch]);
+        rpm_installs_the_tarball_s_binary(files, arch);
+    }
 }
 
 /// Installs the last commit, not the working tree.
