@@ -1,4 +1,4 @@
-//! Writes log segments with direct IO (O_DIRECT), without the page cache.
+//! Writes log segments with direct IO (O_DIRECT; F_NOCACHE on macOS), without the page cache.
 //!
 //! Bringing a new page into the cache costs more than writing the bytes in it, and a preallocated log would need each
 //! page twice: for the zeros and for the records. Direct IO writes only whole, aligned blocks. So the last block of the
@@ -7,10 +7,9 @@
 //! If the file system refuses direct IO, the caller writes through the page cache.
 
 use super::file_system;
-use rustix::fs::OFlags;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// Alignment of direct writes, in bytes. All common devices and file systems accept it.
@@ -42,8 +41,13 @@ impl Aligned {
 }
 
 fn open(path: &Path, create: bool) -> io::Result<File> {
-    let direct = OFlags::DIRECT.bits() as i32;
-    file_system::options().read(true).write(true).create(create).custom_flags(direct).open(path)
+    let mut options = file_system::options();
+    #[cfg(target_os = "linux")]
+    std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, rustix::fs::OFlags::DIRECT.bits() as i32);
+    let file = options.read(true).write(true).create(create).open(path)?;
+    #[cfg(target_vendor = "apple")]
+    rustix::fs::fcntl_nocache(&file, true)?;
+    Ok(file)
 }
 
 /// Writes `len` zeros at `offset`; creates the file if it is missing. Unaligned values give EINVAL, as a file

@@ -4,12 +4,12 @@
 //! this server goes on without a missing feature, and says once what that costs. A real I/O error is never ignored.
 
 use super::logging;
-use rustix::io::Errno;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::Once;
+pub(super) use zkctl_proto::optional_calls::{if_supported, is_unsupported};
 
 /// Options for a file that the server may create. The umask decides about the group's access, so that the next server
 /// can be another user of that group. Other users get none.
@@ -24,23 +24,22 @@ pub(super) fn create_dirs(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o770).create(dir)
 }
 
-/// Whether an optional call has failed because the file system, the kernel or a seccomp filter does not offer it.
-pub(super) fn is_unsupported(error: &io::Error) -> bool {
-    // Without a lock service NFS answers ENOLCK. EBADF: the call needs a file that is open for writing.
-    const ANSWERS: [Errno; 7] =
-        [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTTY, Errno::PERM, Errno::NOLCK, Errno::BADF];
-    Errno::from_io_error(error).is_some_and(|errno| ANSWERS.contains(&errno))
+/// Writes a file's content through to the disk.
+#[cfg(not(target_vendor = "apple"))]
+fn sync_content(file: &File) -> io::Result<()> {
+    file.sync_data().or_else(|e| if is_unsupported(&e) { file.sync_all() } else { Err(e) })
 }
 
-/// Takes the failure of a call for success if the call is not supported.
-pub(super) fn if_supported(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
+/// On macOS `fsync` leaves the content in the disk's cache; only `F_FULLFSYNC` empties that. `File::sync_all` uses it too.
+#[cfg(target_vendor = "apple")]
+fn sync_content(file: &File) -> io::Result<()> {
+    Ok(rustix::io::retry_on_intr(|| rustix::fs::fcntl_fullfsync(file))?)
 }
 
 /// Makes a file's content durable. Where that is not possible, it is an error unless `forceSync` is off.
 pub(super) fn sync_file(file: &File, force_sync: bool) -> io::Result<()> {
     static WARNED: Once = Once::new();
-    match file.sync_data().or_else(|e| if is_unsupported(&e) { file.sync_all() } else { Err(e) }) {
+    match sync_content(file) {
         Err(e) if is_unsupported(&e) && force_sync => Err(io::Error::other(format!(
             "{e}. This file system cannot sync files: use another one, or set forceSync=no and accept that a power cut \
              loses acknowledged writes"
@@ -80,14 +79,6 @@ pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn real_errors_are_not_missing_features() {
-        for errno in [Errno::IO, Errno::NOSPC, Errno::DQUOT, Errno::ROFS, Errno::STALE, Errno::WOULDBLOCK] {
-            assert!(if_supported(Err(errno.into())).is_err(), "{errno}");
-        }
-        assert!(if_supported(Err(Errno::OPNOTSUPP.into())).is_ok());
-    }
 
     #[test]
     fn a_directory_without_fsync_is_accepted_and_a_missing_one_is_not() {

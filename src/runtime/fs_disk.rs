@@ -202,7 +202,12 @@ const READ: &str = "read";
 fn failed(what: &str, path: &Path, error: &io::Error) -> DiskError {
     // A bad sector causes EIO. File systems that verify what they read return EUCLEAN or EBADMSG, some already when the
     // file is opened.
-    let lost_data = [Errno::IO, Errno::UCLEAN, Errno::BADMSG];
+    let lost_data = [
+        Errno::IO,
+        Errno::BADMSG,
+        #[cfg(target_os = "linux")]
+        Errno::UCLEAN,
+    ];
     let is_lost = what == READ && lost_data.iter().any(|e| error.raw_os_error() == Some(e.raw_os_error()));
     let (what, why) = (format!("{what} {}", path.display()), error.to_string());
     if is_lost { DiskError::Unreadable { what, why } } else { DiskError::Io { what, why } }

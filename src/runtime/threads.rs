@@ -8,15 +8,12 @@
 //!
 //! Snapshots, new segments and purges (the bulk lane) have a third thread.
 
+use super::alarm::Alarm;
 use super::fs_disk::FsDisk;
 use super::hot_loop::{DiskChannels, Exit, HotLoop};
 use super::logging;
 use mio::{Events, Waker};
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
-};
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -49,30 +46,6 @@ struct State {
     /// The hot loop, while the thread that ran it executes a log batch.
     parked_loop: Option<Box<HotLoop>>,
     recent: Recent,
-}
-
-/// Wakes the standby. To set and clear it for each batch costs far less than a standby that wakes up regularly to look.
-#[derive(Debug)]
-struct Alarm(OwnedFd);
-
-impl Alarm {
-    fn new() -> io::Result<Alarm> {
-        Ok(Alarm(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?))
-    }
-
-    /// Rings once after this time, which is less than a second. `None` clears the alarm.
-    fn set(&self, after: Option<Duration>) -> io::Result<()> {
-        let time = |nanos: u32| Timespec { tv_sec: 0, tv_nsec: nanos.into() };
-        let it_value = time(after.map_or(0, |after| after.subsec_nanos().max(1)));
-        timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: time(0), it_value })?;
-        Ok(())
-    }
-
-    /// Returns at once if the alarm has rung since it was set.
-    fn wait(&self) -> io::Result<()> {
-        rustix::io::retry_on_intr(|| rustix::io::read(&self.0, &mut [0; 8]))?;
-        Ok(())
-    }
 }
 
 /// Tells a slow disk from busy cores: on busy cores some batches wait for a core, but never all of them.

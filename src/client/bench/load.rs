@@ -8,12 +8,10 @@ use super::fan_out::{FanOut, Next};
 use super::replies::Head;
 use super::report::{Counted, Opening, Usage};
 use super::requests::{Templates, close, ping};
+use super::timer::Timer;
 use super::{BenchError, BenchOptions, BenchReport, Length, Mix};
 use mio::event::Event;
-use mio::unix::SourceFd;
-use mio::{Events, Interest, Poll, Token};
-use rustix::fd::{AsRawFd, OwnedFd};
-use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
+use mio::{Events, Poll, Token};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -52,7 +50,7 @@ pub(super) struct Load<'a> {
     options: &'a BenchOptions,
     templates: Templates,
     poll: Poll,
-    timer: OwnedFd,
+    timer: Timer,
     connections: Vec<Connection>,
     /// All servers. A session that loses its connection tries the next one.
     servers: Vec<SocketAddr>,
@@ -89,10 +87,7 @@ impl<'a> Load<'a> {
         root: &str,
     ) -> Result<Load<'a>, BenchError> {
         let poll = Poll::new()?;
-        let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-        let timer =
-            rustix::time::timerfd_create(TimerfdClockId::Monotonic, flags).map_err(std::io::Error::from)?;
-        poll.registry().register(&mut SourceFd(&timer.as_raw_fd()), TIMER, Interest::READABLE)?;
+        let timer = Timer::new(&poll, TIMER)?;
         let connections = (0..options.connections)
             .map(|n| Connection::new(servers[n % servers.len()], options.tls.clone()));
         Ok(Load {
@@ -160,14 +155,8 @@ impl<'a> Load<'a> {
             until = until.min(self.next_due);
         }
         let rest = until.saturating_sub(self.now());
-        // `poll` counts its timeout in whole milliseconds. Thousands of requests per second need a more precise timer.
         let timeout = if rest < 20_000_000 {
-            let value = Timespec { tv_sec: 0, tv_nsec: rest.max(1) as i64 };
-            let interval = Timespec { tv_sec: 0, tv_nsec: 0 };
-            let at = Itimerspec { it_interval: interval, it_value: value };
-            rustix::time::timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &at)
-                .map_err(std::io::Error::from)?;
-            None
+            self.timer.timeout(Duration::from_nanos(rest))?
         } else {
             Some(Duration::from_millis(10))
         };

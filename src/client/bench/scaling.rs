@@ -13,7 +13,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -83,13 +82,41 @@ struct Server {
 }
 
 /// Starts a process that is pinned to `cores`.
-fn spawn(cores: &CpuSet, command: &mut Command) -> io::Result<Process> {
-    let own = sched_getaffinity(None)?;
+fn spawn(cores: &[usize], command: &mut Command) -> io::Result<Process> {
+    let own = affinity::get()?;
     // The new process has the cores of the thread that starts it.
-    sched_setaffinity(None, cores)?;
+    affinity::set(cores)?;
     let child = command.spawn();
-    sched_setaffinity(None, &own)?;
+    affinity::set(&own)?;
     child.map(Process)
+}
+
+/// The cores of the calling thread.
+#[cfg(target_os = "linux")]
+mod affinity {
+    use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
+    pub(super) fn get() -> std::io::Result<Vec<usize>> {
+        let set = sched_getaffinity(None)?;
+        Ok((0..CpuSet::MAX_CPU).filter(|core| set.is_set(*core)).collect())
+    }
+
+    pub(super) fn set(cores: &[usize]) -> std::io::Result<()> {
+        let mut set = CpuSet::new();
+        cores.iter().for_each(|core| set.set(*core));
+        Ok(sched_setaffinity(None, &set)?)
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod affinity {
+    pub(super) fn get() -> std::io::Result<Vec<usize>> {
+        Err(std::io::Error::other("--scaling pins processes to cores, which works only on Linux"))
+    }
+
+    pub(super) fn set(_: &[usize]) -> std::io::Result<()> {
+        get().map(drop)
+    }
 }
 
 /// Waits, unless the run is interrupted.
@@ -105,7 +132,7 @@ fn pause(length: Duration, stop: &AtomicBool) -> io::Result<()> {
 }
 
 impl Server {
-    fn start(fronts: usize, cores: &CpuSet, stop: &AtomicBool) -> io::Result<Server> {
+    fn start(fronts: usize, cores: &[usize], stop: &AtomicBool) -> io::Result<Server> {
         let dir = std::env::temp_dir().join(format!("zkctl-scaling-{}", std::process::id()));
         let temp = TempDir(dir.clone());
         let named = |e: io::Error| io::Error::new(e.kind(), format!("cannot make {}: {e}", dir.display()));
@@ -171,12 +198,6 @@ impl Server {
     }
 }
 
-fn cores(range: impl Iterator<Item = usize>) -> CpuSet {
-    let mut set = CpuSet::new();
-    range.for_each(|core| set.set(core));
-    set
-}
-
 fn row(
     fronts: usize,
     seconds: f64,
@@ -206,13 +227,13 @@ fn measure(
     options: &BenchOptions,
     length: Duration,
     fronts: usize,
-    servers: &CpuSet,
-    clients: &[CpuSet],
+    servers: &[usize],
+    clients: &[&[usize]],
 ) -> io::Result<Row> {
     let server = Server::start(fronts, servers, &options.stop)?;
     let each = options.connections / clients.len();
     let keys = options.keys.min((KEYS_BYTES / options.value_bytes.max(1)) as u64).min(KEYS_MAX);
-    let start = |cores| {
+    let start = |cores: &&[usize]| {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["bench", "-o", "json", "--warm-up", "1", "-m", options.mix.name()]);
         for (flag, value) in [("-c", each), ("-p", options.pipeline), ("-s", options.value_bytes)] {
@@ -247,23 +268,21 @@ pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Sca
     if length < SHORTEST {
         return Err(io::Error::other("--scaling measures for a tenth of a second at least (-t 0.1)"));
     }
-    let all = sched_getaffinity(None)?;
+    let own = affinity::get()?;
     // A container may have less processor time than cores.
-    let count = (all.count() as usize).min(thread::available_parallelism()?.get());
+    let count = own.len().min(thread::available_parallelism()?.get());
     let apart = count >= APART_FROM;
-    let own: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|core| all.is_set(*core)).collect();
-    let (servers, clients) = if apart {
+    let (servers, clients): (&[usize], Vec<&[usize]>) = if apart {
         let (servers, clients) = own[..count].split_at(count / 2);
-        let clients = clients.iter().take(options.connections.max(1));
-        (cores(servers.iter().copied()), clients.map(|core| cores([*core].into_iter())).collect())
+        (servers, clients.chunks(1).take(options.connections.max(1)).collect())
     } else {
-        (all, vec![all])
+        (&own, vec![&own])
     };
-    let most = (servers.count() as usize).min(limits::FRONTS_MAX);
+    let most = servers.len().min(limits::FRONTS_MAX);
     let mut scaling = Scaling { cores: count, apart, rows: Vec::new() };
     let mut fronts = 0;
     while fronts <= most {
-        let row = measure(options, length, fronts, &servers, &clients)?;
+        let row = measure(options, length, fronts, servers, &clients)?;
         each(&row);
         scaling.rows.push(row);
         fronts = (fronts * 2).max(1);
