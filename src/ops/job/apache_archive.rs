@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::inventory::{APACHE_RELEASE, Apache};
 use crate::transport::Program;
+use zkctl_proto::text::Kind;
 
 /// Why an archive cannot be used, and what to do.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
         let fix = "download apache-zookeeper-VERSION-bin.tar.gz, and name it as `apache: { archive: ... }` in the inventory";
         refused(format!("{}: {error}", file.display()), fix)
     })?;
-    let expected = apache.sha512.clone().or_else(|| sum_beside(&file)).ok_or_else(|| {
+    let expected = expected_sum(&file, apache)?.ok_or_else(|| {
         let fix = format!(
             "put the file {}.sha512 beside it, which is downloaded from the same place, or write `apache: {{ sha512: ... }}`",
             file.file_name().unwrap_or_default().to_string_lossy()
@@ -81,7 +82,7 @@ fn cached(url: &str) -> PathBuf {
 
 /// Whether the cached file exists and has the expected checksum.
 fn is_known(file: &Path, apache: &Apache) -> bool {
-    let expected = apache.sha512.clone().or_else(|| sum_beside(file));
+    let expected = expected_sum(file, apache).ok().flatten();
     fs::read(file).is_ok_and(|bytes| Some(hex::encode(Sha512::digest(bytes))) == expected)
 }
 
@@ -91,13 +92,27 @@ fn beside(file: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The checksum in the `.sha512` file beside an archive. Its digits may be grouped, and come before or after the archive's
-/// name.
-fn sum_beside(file: &Path) -> Option<String> {
-    let text = fs::read_to_string(beside(file)).ok()?;
+/// The inventory's checksum, else the one beside the archive.
+fn expected_sum(file: &Path, apache: &Apache) -> Result<Option<String>, ArchiveError> {
+    apache.sha512.clone().map_or_else(|| sum_beside(file), |sum| Ok(Some(sum)))
+}
+
+/// The checksum in the `.sha512` file beside an archive; `None` if there is no such file. Its digits may be grouped, and come
+/// before or after the archive's name.
+fn sum_beside(file: &Path) -> Result<Option<String>, ArchiveError> {
+    let path = beside(file);
+    let fix = "download it again from where the archive is, or write `apache: { sha512: ... }`";
+    let text = match fs::File::open(&path).and_then(|opened| Kind::Other.read(opened)) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(refused(format!("{}: {error}", path.display()), fix)),
+    };
     let is_sum = |word: &&str| word.chars().all(|c| c.is_ascii_hexdigit());
-    let sum: String = text.split_whitespace().filter(is_sum).collect();
-    (sum.len() == 128).then(|| sum.to_lowercase())
+    let sum: String = text.as_str().split_whitespace().filter(is_sum).collect();
+    if sum.len() != 128 {
+        return Err(refused(format!("{} holds no SHA-512 of 128 hexadecimal digits", path.display()), fix));
+    }
+    Ok(Some(sum.to_lowercase()))
 }
 
 /// Downloads an archive, and optionally its `.sha512`, with curl, which knows the operator's proxies and certificates.
@@ -215,7 +230,17 @@ mod tests {
         let groups: Vec<String> =
             sum.as_bytes().chunks(8).map(|c| String::from_utf8_lossy(c).to_uppercase()).collect();
         let name = "apache-zookeeper-3.9.6-bin.tar.gz";
-        for text in [format!("{sum}  {name}\n"), format!("{name}: {}\n", groups.join(" "))] {
+        let line = format!("\u{feff}{sum}  {name}\r\n");
+        let utf16: Vec<u8> = line.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (bad, why) in [(&utf16[..99], "save it as UTF-8"), (&b"<html>Not Found"[..], "holds no SHA-512")]
+        {
+            fs::write(beside(&file), bad).unwrap();
+            let what = read(&apache).unwrap_err().what;
+            assert!(what.contains(".tar.gz.sha512") && what.contains(why), "{what}");
+        }
+        let texts = [format!("{sum}  {name}\n"), format!("{name}: {}\n", groups.join(" ")), line];
+        let latin1 = [sum.as_bytes(), b"  t\xe9l\xe9charg\xe9.tar.gz"].concat();
+        for text in texts.map(String::into_bytes).into_iter().chain([utf16, latin1]) {
             fs::write(beside(&file), text).unwrap();
             assert!(read(&apache).unwrap().release.starts_with("apache-3.9.6-"));
         }
