@@ -9,6 +9,7 @@ use super::prelude::*;
 Examples
   zkctl upgrade                         this binary
   zkctl upgrade --binary ./zkctl-0.2    another one
+  zkctl upgrade --binary releases/      for each host the release archive that fits it
   zkctl upgrade zk3                     on one node first
 
 The leader is last, and each server has to acknowledge a write before the next.
@@ -19,7 +20,7 @@ Servers of Apache ZooKeeper get the archive that the inventory names.")]
 pub(super) struct Upgrade {
     #[command(flatten)]
     nodes: Nodes,
-    /// The binary to use; this one by default
+    /// The binary, release archive or directory of archives to use; by default the inventory's `binary`, else this one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     #[command(flatten)]

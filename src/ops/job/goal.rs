@@ -9,7 +9,7 @@ use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, secrets};
 use crate::plan::converge::{AllowedChanges, Goal};
 use crate::render::{RenderError, Renderer};
-use crate::transport::Program;
+use crate::transport::{Program, binaries};
 
 /// Loads templates and secrets, and checks that every node's files render.
 pub(crate) fn renderer(
@@ -64,11 +64,16 @@ pub(crate) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<A
     Ok(Some(Arc::new(program)))
 }
 
-/// The binary in `file`, or the running one.
-pub(crate) fn program(file: Option<&std::path::Path>) -> Result<Arc<Program>, Failure> {
-    let program = match file {
-        Some(file) => Program::of(Some(file)).map(Arc::new),
-        None => Program::own(),
+/// The running binary; or the first of those at `path`, among which `binaries` chooses for each host.
+pub(crate) fn program(path: Option<&std::path::Path>) -> Result<Arc<Program>, Failure> {
+    let Some(path) = path else {
+        return Program::own().map_err(|e| Failure::new(exit::USAGE, e.to_string()));
     };
-    program.map_err(|e| Failure::new(exit::USAGE, e.to_string()))
+    let found = binaries::read(path).map_err(|error| {
+        Failure::new(exit::USAGE, error.to_string()).next(
+            "--binary, or `binary` in the inventory, takes a zkctl binary, an intact zkctl-VERSION-linux-ARCH.tar.gz, or a \
+             directory of such archives",
+        )
+    })?;
+    Ok(Arc::clone(&found[0]))
 }

@@ -5,7 +5,7 @@
 //! agent.
 
 use std::fs;
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 
 use super::command::{Command, Input};
+use super::release_archive;
 use super::ssh::Remote;
 use crate::inventory::Engine;
 
@@ -23,7 +24,7 @@ use crate::inventory::Engine;
 pub struct Program {
     /// The release's name: version and checksum prefix.
     pub release: String,
-    /// The file on this machine.
+    /// The file on this machine. For zkctl it may be a release archive; the other fields describe the binary in it.
     pub file: PathBuf,
     pub sha256: String,
     pub bytes: u64,
@@ -31,7 +32,7 @@ pub struct Program {
     pub arch: String,
     /// The GNU C library that it needs at least, such as `2.34`.
     pub glibc: Option<String>,
-    /// Whether it is the running binary, which is sure to understand this release's agent requests.
+    /// Whether it is the running binary, or takes its place as a host's agent: it understands this release's agent requests.
     pub is_own: bool,
 }
 
@@ -41,6 +42,51 @@ pub struct Program {
 pub struct ProgramError {
     program: String,
     error: io::Error,
+}
+
+impl ProgramError {
+    pub(super) fn new(path: &Path, error: io::Error) -> ProgramError {
+        ProgramError { program: path.display().to_string(), error }
+    }
+}
+
+/// What one pass over a binary finds.
+struct Content {
+    sha256: String,
+    bytes: u64,
+    /// The first `HEAD` bytes.
+    head: Vec<u8>,
+    is_zkctl: bool,
+}
+
+impl Content {
+    fn read(source: &mut dyn Read) -> io::Result<Content> {
+        let (mut hash, mut bytes, mut head) = (Sha256::new(), 0, Vec::new());
+        let (mut is_zkctl, mut window) = (false, Vec::new());
+        loop {
+            // The marker may span two reads.
+            window.drain(..window.len().saturating_sub(MARK.len()));
+            let kept = window.len();
+            if source.take(HEAD as u64).read_to_end(&mut window)? == 0 {
+                return Ok(Content { sha256: hex::encode(hash.finalize()), bytes, head, is_zkctl });
+            }
+            if bytes == 0 {
+                head.clone_from(&window);
+            }
+            is_zkctl = is_zkctl || memmem::find(&window, MARK).is_some();
+            bytes += (window.len() - kept) as u64;
+            hash.update(&window[kept..]);
+        }
+    }
+}
+
+/// The running binary's file. On Linux it can be read even after another has taken its name.
+fn own_file() -> PathBuf {
+    if cfg!(target_os = "linux") {
+        "/proc/self/exe".into()
+    } else {
+        std::env::current_exe().unwrap_or_default()
+    }
 }
 
 impl Program {
@@ -68,37 +114,31 @@ impl Program {
         Ok(Arc::clone(OWN.get_or_init(|| own)))
     }
 
-    /// Reads a zkctl binary; the running one if none is named.
+    /// Reads a zkctl binary, or the one in a release archive; the running one if none is named.
     pub fn of(program: Option<&Path>) -> Result<Program, ProgramError> {
-        let named = program.unwrap_or(Path::new("/proc/self/exe")).to_owned();
-        let fail = |error| ProgramError { program: named.display().to_string(), error };
+        let named = program.map_or_else(own_file, Path::to_owned);
+        let fail = |error| ProgramError::new(&named, error);
         let mut file = fs::File::open(&named).map_err(fail)?;
-        let mut hash = Sha256::new();
-        let mut buffer = vec![0; 1 << 20];
-        let mut bytes = 0;
-        let mut head = Vec::new();
-        let (mut is_zkctl, mut tail) = (program.is_none(), Vec::new());
-        loop {
-            let n = file.read(&mut buffer).map_err(fail)?;
-            if n == 0 {
-                break;
-            }
-            // The marker may span two reads.
-            tail.extend(&buffer[..n.min(MARK.len())]);
-            is_zkctl =
-                is_zkctl || [&tail, &buffer[..n]].iter().any(|part| memmem::find(part, MARK).is_some());
-            tail = buffer[n.saturating_sub(MARK.len())..n].to_vec();
-            bytes += n as u64;
-            head.extend(&buffer[..n.min(HEAD.saturating_sub(head.len()))]);
-            hash.update(&buffer[..n]);
-        }
-        if !is_zkctl {
+        let is_archive = release_archive::is_archive(&file);
+        let (version, content) = if is_archive {
+            release_archive::read(file, Content::read).map_err(fail)?
+        } else {
+            (None, Content::read(&mut file).map_err(fail)?)
+        };
+        let Content { sha256, bytes, head, is_zkctl } = content;
+        if !is_zkctl && program.is_some() {
             return Err(fail(io::Error::other("this is no zkctl")));
         }
-        let sha256: String = hex::encode(hash.finalize());
-        let version = program.and_then(version_of).unwrap_or_else(|| env!("CARGO_PKG_VERSION").into());
-        let release = format!("{version}-{}", &sha256[..12]);
         let arch = machine(&head).unwrap_or(std::env::consts::ARCH).to_owned();
+        let may_run = !is_archive && arch == std::env::consts::ARCH;
+        let in_path = |path: &Path| {
+            let (version, _) = path.ancestors().take(2).find_map(release_archive::version_and_arch)?;
+            Some(version.to_owned())
+        };
+        let version =
+            version.or_else(|| version_of(program.filter(|_| may_run)?)).or_else(|| in_path(program?));
+        let release =
+            format!("{}-{}", version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION")), &sha256[..12]);
         Ok(Program {
             release,
             file: named,
@@ -110,6 +150,11 @@ impl Program {
         })
     }
 
+    /// The version in the release's name.
+    pub(super) fn version(&self) -> &str {
+        self.release.rsplit_once('-').map_or(&self.release, |(version, _)| version)
+    }
+
     /// The binary's path on a host.
     pub fn path_below(&self, base: &str) -> String {
         format!("{base}/.zkctl/programs/{}/zkctl", self.release)
@@ -118,8 +163,16 @@ impl Program {
     /// Copies it to a host; nothing is left behind when that fails.
     pub async fn upload(&self, remote: &Remote, base: &str) -> Result<(), String> {
         let file = Engine::of_release(&self.release).profile().package_file;
+        let mut unpacked = None;
+        if file == "zkctl" {
+            let (path, sha256) = (self.file.clone(), self.sha256.clone());
+            let done = tokio::task::spawn_blocking(move || release_archive::unpacked(&path, &sha256)).await;
+            let done = done.unwrap_or_else(|error| Err(error.into()));
+            unpacked = done.map_err(|error| format!("reading {}: {error}", self.file.display()))?;
+        }
+        let source = unpacked.as_ref().map_or(&*self.file, |copy| copy.path());
         let command = Command::script(SCRIPT, [base, &self.release, &self.sha256, file])
-            .input(Input::File(self.file.clone()))
+            .input(Input::File(source.to_owned()))
             .timeout(Duration::from_secs(600));
         let output = remote.run(command).await.map_err(|e| e.to_string())?;
         if output.is_ok() { Ok(()) } else { Err(output.said()) }
@@ -139,11 +192,11 @@ fn glibc(head: &[u8]) -> Option<String> {
 
 /// The version that a binary prints, if it runs on this machine.
 fn version_of(program: &Path) -> Option<String> {
-    let output = std::process::Command::new(program).arg("--version").output().ok()?;
+    // A bare name would be looked up in the PATH.
+    let output = std::process::Command::new(Path::new(".").join(program)).arg("--version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     let version = text.lines().next()?.strip_prefix("zkctl ")?.trim();
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
-    (!version.is_empty() && version.chars().all(plain)).then(|| version.to_owned())
+    release_archive::is_version(version).then(|| version.to_owned())
 }
 
 /// A string that every zkctl binary contains.
@@ -185,7 +238,7 @@ trap 'rm -rf "$part"' HUP INT TERM
 mkdir -p "$programs" || exit 73
 for old in "$programs"/.*.part; do
   pid=${old##*-}
-  [ "$old" != "$part" ] && [ -d "/proc/${pid%.part}" ] || rm -rf "$old"
+  [ "$old" != "$part" ] && { [ -d "/proc/${pid%.part}" ] || kill -0 "${pid%.part}" 2>/dev/null; } || rm -rf "$old"
 done
 mkdir "$part" || exit 73
 cat >"$part/$4" || fail "writing $part/$4 failed"
@@ -198,7 +251,8 @@ if [ "$4" = zkctl ]; then
   "$part/zkctl" host scripts "$part" || fail "the binary could not write its scripts"
 fi
 rm -rf "$programs/$2"
-mv -T "$part" "$programs/$2" || [ -f "$programs/$2/$4" ] || fail "renaming $part failed"
+# Not every mv has -T.
+mv -T "$part" "$programs/$2" 2>/dev/null || [ -f "$programs/$2/$4" ] || mv "$part" "$programs/$2" || fail "renaming $part failed"
 rm -rf "$part"
 ls -t "$programs" | while read -r old; do [ ! -f "$programs/$old/$4" ] || echo "$old"; done | tail -n +4 |
   while read -r old; do rm -rf "${programs:?}/$old"; done

@@ -13,20 +13,21 @@ use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::job::{Context, Job, Outcome, archive, chosen, program};
-use crate::plan::Plan;
 use crate::plan::control::{Control, Verb, control as plan_for};
-use crate::transport::Program;
+use crate::plan::{Obstacle, Plan, refusals};
+use crate::transport::{Program, binaries};
 
-/// Upgrades the named nodes, or all: zkctl's servers to the running binary, Apache ZooKeeper to the inventory's archive. With
-/// `file`, only zkctl's servers change, to that binary.
+/// Upgrades the named nodes, or all: zkctl's servers to the inventory's `binary` or else the running one, Apache ZooKeeper to
+/// the inventory's archive. With `file` (a binary, a release archive or a directory of them), only zkctl's servers change.
 pub async fn upgrade(
     context: &Context,
     file: Option<&Path>,
     nodes: &[String],
     dry_run: bool,
 ) -> Result<Outcome, Failure> {
-    let program = program(file)?;
-    let (_, inventory) = context.load()?;
+    let (_, mut inventory) = context.load()?;
+    inventory.ensemble.binary = file.map(Path::to_owned).or(inventory.ensemble.binary);
+    let program = program(inventory.ensemble.binary.as_deref())?;
     if file.is_some() && chosen(&inventory.ensemble, nodes)?.iter().all(Node::needs_archive) {
         let what = "--binary names a zkctl, and these nodes run Apache ZooKeeper";
         let fix = "name the archive as `apache: { archive: ... }` in the inventory, and leave --binary out";
@@ -34,9 +35,12 @@ pub async fn upgrade(
     }
     let archive = if file.is_none() { archive(context, &inventory.ensemble)? } else { None };
     let of_archive = archive.as_ref().map(|archive| archive.release.clone());
-    let release = program.release.clone();
+    let (ensemble, first) = (inventory.ensemble.clone(), Arc::clone(&program));
     let to = move |_: &[NodeView], view: &NodeView| match view.node.installation() {
-        Installation::Binary => Some(release.clone()),
+        // A host that none fits is refused with the plan.
+        Installation::Binary => {
+            Some(binaries::server_for(&ensemble, &first, &view.host).unwrap_or(&first).release.clone())
+        }
         Installation::Archive | Installation::Foreign => of_archive.clone(),
     };
     change(context, inventory.ensemble, nodes, dry_run, Programs { program: Some(program), archive }, &to)
@@ -104,8 +108,16 @@ async fn carry_out(
     dry_run: bool,
 ) -> Result<Outcome, Failure> {
     let context = job.context;
-    let plan = plan_for(&wanted, &views);
-
+    let mut plan = plan_for(&wanted, &views);
+    if let Some(program) = &programs.program {
+        let chosen = views.iter().filter(|view| view.facts.is_ok() && wanted.nodes.contains(&view.node.name));
+        let unfit = chosen.filter_map(|view| {
+            let is_zkctl = view.node.installation() == Installation::Binary;
+            let unfit = binaries::obstacle(&job.ensemble, program, &view.host, is_zkctl)?;
+            Some(Obstacle::new(&view.node.name, format!("{} {}", view.node.host, unfit.what), unfit.fix))
+        });
+        plan.refusals.extend(refusals(unfit, exit::PREFLIGHT));
+    }
     if !dry_run {
         context.reporter.report(&Event::Plan(&plan));
     }
