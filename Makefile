@@ -19,9 +19,9 @@ check:
 test:
 	@./tests/run $(BESIDE)
 
-# A tarball and a Debian package in target/dist, for hosts with glibc 2.17 or later.
+# A tarball, a .deb and an .rpm in target/dist, for hosts with glibc 2.17 or later. ARCHS is x86_64, aarch64 or (by default) both.
 dist:
-	./packaging/build
+	./packaging/build $(ARCHS)
 
 bench:
 	cargo build --profile dist --locked
@@ -63,10 +63,12 @@ soak-clients:
 	cargo test --locked --test system processes::kafka -- --ignored --nocapture
 	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 
-# What `make dist` ships, on an old Debian; and `cargo install --git`.
+# What `make dist` ships: under lintian, on an old Debian, and under qemu in a mixed ensemble; `cargo install --git`; and
+# `cargo check` for macOS.
 soak-packages:
 	./tests/install-deps soak
-	cargo test --locked --test system packaging -- --ignored --test-threads 1
+	cargo test --locked --test system -- --ignored --test-threads 1 packaging hosts::architectures
+	./packaging/check-macos
 
 # The host variants with other versions of OpenSSH. Needs micromamba.
 soak-openssh:

@@ -13,14 +13,15 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - run: sudo apt-get update && sudo apt-get install -y rpm
       - run: make dist
       - name: Check that the tag names the version
         run: ls "target/dist/zkctl-${GITHUB_REF_NAME#v}-linux-x86_64.tar.gz"
-      - name: Publish the tarball, the Debian package and their checksums
+      - name: Publish the tarballs, the packages and their checksums
         working-directory: target/dist
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          sha256sum zkctl-*.tar.gz zkctl_*.deb >SHA256SUMS
+          sha256sum zkctl-*.tar.gz zkctl_*.deb zkctl-*.rpm >SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file ../../docs/CHANGELOG.md \
-            zkctl-*.tar.gz zkctl_*.deb SHA256SUMS
+            zkctl-*.tar.gz zkctl_*.deb zkctl-*.rpm SHA256SUMS

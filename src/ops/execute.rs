@@ -27,7 +27,7 @@ use super::plan::converge::Goal;
 use super::plan::model::Effect;
 use super::plan::{Action, Plan, Step};
 use super::status::{Health, status};
-use super::transport::{Fleet, Patience, Program, Target};
+use super::transport::{Fleet, Patience, Program, Target, binaries};
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::wire::order::{self, Order};
@@ -271,10 +271,15 @@ impl Executor {
     /// Uploads what a host lacks: the agent, and the binary or archive of its nodes' release.
     async fn upload(&self, view: &NodeView) -> Result<String, Failure> {
         let installed = |program: &&Arc<Program>| view.has_program(&program.release);
-        let agent = Some(&self.agent).filter(|_| view.host.agent.is_none());
-        let own = Some(&self.program)
-            .filter(|program| !installed(program) && program.release != self.agent.release);
-        let own = own.or(Some(&self.agent).filter(|program| agent.is_none() && !installed(program)));
+        let agent =
+            view.host.agent.is_none().then(|| binaries::agent_for(&self.ensemble, &self.agent, &view.host));
+        let unfit =
+            |why: binaries::Unfit| self.failure_on(&view.node, "no binary fits its host", why.to_string());
+        let agent = agent.transpose().map_err(unfit)?;
+        // A plan in which a node needs a binary that does not fit is refused.
+        let own = binaries::server_for(&self.ensemble, &self.program, &view.host).ok();
+        let own =
+            own.filter(|own| !installed(own) && agent.as_ref().is_none_or(|it| it.release != own.release));
         // One node of a host stands for all of them.
         let host = Target::of(&self.ensemble, &view.node);
         let needs_archive = |node: &Node| node.needs_archive() && Target::of(&self.ensemble, node) == host;
@@ -284,7 +289,7 @@ impl Executor {
             .filter(|archive| !installed(archive))
             .filter(|_| self.ensemble.nodes.iter().any(needs_archive));
         let mut sent: Vec<&str> = Vec::new();
-        for program in agent.into_iter().chain(own).chain(archive) {
+        for program in agent.iter().chain(own).chain(archive) {
             self.tell(&view.node, format!("copying {} ({} MB)", program.release, program.bytes >> 20));
             let copied = self.fleet.upload(&self.ensemble, &view.node, program).await;
             copied.map_err(|answer| self.failure_on(&view.node, "the binary could not be copied", answer))?;

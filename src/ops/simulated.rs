@@ -44,6 +44,8 @@ struct State {
     /// By host and directory.
     nodes: BTreeMap<(String, String), SimNode>,
     programs: BTreeMap<String, Vec<String>>,
+    /// The hosts whose architecture is not this machine's.
+    archs: BTreeMap<String, &'static str>,
     unreachable: BTreeSet<String>,
     /// Releases whose servers exit at once.
     broken: BTreeSet<String>,
@@ -116,6 +118,10 @@ impl Hosts {
 
     pub(crate) fn cut(&self, host: &str) {
         self.state().unreachable.insert(host.to_owned());
+    }
+
+    pub(crate) fn set_arch(&self, host: &str, arch: &'static str) {
+        self.state().archs.insert(host.to_owned(), arch);
     }
 
     pub(crate) fn break_program(&self, release: &str) {
@@ -639,7 +645,7 @@ impl Host for SimHost {
                 schema: SCHEMA,
                 agent: (!programs.is_empty()).then(|| "agent".into()),
                 programs,
-                arch: std::env::consts::ARCH.into(),
+                arch: state.archs.get(&self.name).copied().unwrap_or(std::env::consts::ARCH).into(),
                 java: request.java.is_some().then(|| Java { home: "/usr".into(), version: 17 }),
                 nodes: request.nodes.iter().map(facts).collect(),
                 ..HostFacts::default()

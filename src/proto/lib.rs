@@ -10,6 +10,7 @@ pub mod jute;
 pub mod keyed_map;
 pub mod limits;
 pub mod mutants;
+pub mod optional_calls;
 pub mod prng;
 pub mod text;
 pub mod time;

@@ -8,7 +8,6 @@ use super::history::History;
 use super::inspector::Inspector;
 use super::logging;
 use mio::Waker;
-use rustix::process::geteuid;
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
@@ -21,7 +20,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
 use zkctl_core::server::{Listing, OrderId};
-use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_through};
+use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_in};
 use zkctl_proto::wire::words::{NOT_SERVING, Word};
 
 /// How long a connection may take to send its command.
@@ -77,14 +76,15 @@ impl ControlSocket {
 
 fn bind(dir: &Path) -> io::Result<UnixListener> {
     let handle = File::open(dir)?;
-    let path = socket_through(handle.as_raw_fd());
+    let path = socket_in(dir, handle.as_raw_fd());
     match fs::remove_file(&path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
         _ => {}
     }
     let listener = UnixListener::bind(&path)?;
-    // The mode is a second barrier: `serve` checks every caller's user.
-    file_system::if_supported(fs::set_permissions(&path, fs::Permissions::from_mode(0o600)))?;
+    let restricted = fs::set_permissions(&path, fs::Permissions::from_mode(0o600));
+    // On Linux the mode is a second barrier: `serve` checks every caller's user.
+    if cfg!(target_os = "linux") { file_system::if_supported(restricted) } else { restricted }?;
     Ok(listener)
 }
 
@@ -126,8 +126,10 @@ fn listen(listener: UnixListener, handler: Handler) -> io::Result<()> {
 }
 
 fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
-    let user = rustix::net::sockopt::socket_peercred(&stream)?.uid;
-    if !user.is_root() && user != geteuid() {
+    #[cfg(target_os = "linux")]
+    if ![rustix::process::Uid::ROOT, rustix::process::geteuid()]
+        .contains(&rustix::net::sockopt::socket_peercred(&stream)?.uid)
+    {
         let why = "only root and the user of this server may use its control socket";
         return stream.write_all(answer(&Err(why.into())).as_bytes());
     }

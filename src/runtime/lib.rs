@@ -4,6 +4,7 @@
 
 mod accounts;
 mod addresses;
+mod alarm;
 mod audit_log;
 mod control_socket;
 mod database;

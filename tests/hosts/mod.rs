@@ -1,6 +1,7 @@
 //! Operating three real hosts: network namespaces with sshd, the addresses of the shipped inventory, and
 //! the operator's commands typed as they are.
 
+mod architectures;
 mod bastion;
 mod benchmark;
 mod check;

@@ -119,7 +119,7 @@ pub(crate) struct Older {
 pub(crate) struct Converge {
     #[command(flatten)]
     pub(crate) dry: DryRun,
-    /// The binary for nodes that have none yet; this one by default
+    /// The binary, release archive or directory of archives for nodes that have none yet; by default the inventory's `binary`, else this one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// Use the templates in this directory instead of the embedded ones

@@ -10,6 +10,7 @@ mod requests;
 pub mod scaling;
 mod socket;
 mod subtree;
+mod timer;
 mod usage;
 
 pub use report::{BenchReport, Latency, Opening, ServerUsage};

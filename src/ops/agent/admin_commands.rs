@@ -52,7 +52,7 @@ pub(super) async fn give(node: &NodeSpec, order: &str) -> Result<String, String>
 
 async fn send(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
     let handle = File::open(dir)?;
-    let mut stream = UnixStream::connect(order::socket_through(handle.as_raw_fd())).await?;
+    let mut stream = UnixStream::connect(order::socket_in(dir, handle.as_raw_fd())).await?;
     stream.write_all(format!("{order}\n").as_bytes()).await?;
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).await?;

@@ -16,6 +16,7 @@ mod owner;
 mod probe;
 mod process;
 pub mod protocol;
+mod ps;
 mod reconfig;
 mod relay;
 mod srvr;

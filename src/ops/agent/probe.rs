@@ -206,7 +206,7 @@ pub(super) fn linked(node: &NodeSpec, name: &str) -> Option<String> {
 
 /// The releases uploaded to this host: the directories beside the agent's own.
 fn programs() -> Vec<String> {
-    let own = fs::read_link("/proc/self/exe").unwrap_or_default();
+    let own = std::env::current_exe().unwrap_or_default();
     own.parent().and_then(Path::parent).map(releases_in).unwrap_or_default()
 }
 

@@ -8,10 +8,14 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use super::protocol::{NodeSpec, TakenPort};
+use super::ps;
 use super::state::State;
 
 /// Field 3 and field 22 of /proc/PID/stat: state and start time.
 fn stat(pid: i32) -> Option<(char, u64)> {
+    if !cfg!(target_os = "linux") {
+        return ps::stat(pid);
+    }
     parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
@@ -70,6 +74,9 @@ pub(super) fn is_of(state: &State, stat: (char, u64)) -> bool {
 
 /// Whether a process was started with this state file. After a reboot, another process can have the same pid and start time.
 pub(super) fn keeps(pid: i32, state_file: &str) -> bool {
+    if !cfg!(target_os = "linux") {
+        return ps::has_words(pid, &format!("--state-file {state_file}"));
+    }
     let named = file_after(pid, |word| word == b"--state-file");
     named.is_some() && named == fs::canonicalize(state_file).ok()
 }
@@ -84,6 +91,9 @@ pub(super) fn file_after(pid: i32, is_word: impl Fn(&[u8]) -> bool) -> Option<Pa
 }
 
 pub(super) fn up_ms(state: &State) -> u64 {
+    if !cfg!(target_os = "linux") {
+        return crate::clock::unix_seconds().saturating_sub(state.start_ticks) * 1000;
+    }
     let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
     let seconds: f64 = uptime.split(' ').next().and_then(|s| s.parse().ok()).unwrap_or(0.0);
     let per_second = rustix::param::clock_ticks_per_second().max(1);

@@ -22,7 +22,7 @@ use zkctl_proto::ids::Sid;
 #[cfg_attr(test, derive(Default))]
 pub struct State {
     pub pid: i32,
-    /// When it started, in the kernel's ticks since boot.
+    /// When it started, in the kernel's ticks since boot; without /proc, in seconds since 1970.
     pub start_ticks: u64,
     /// The boot id that the server sees. Only earlier releases compare it: in a container, a unit and a login can see different
     /// ones.
@@ -122,7 +122,10 @@ pub fn write_state(file: &Path, config: &Path, unit: Option<Unit>) -> io::Result
         client_port: client.map(|c| c.port),
         only_tls,
         members: parsed.map(|(c, _)| c.members.to_dynamic_text()).unwrap_or_default(),
-        program: fs::read_link("/proc/self/exe").map(|p| p.display().to_string()).unwrap_or_default(),
+        program: std::env::current_exe()
+            .and_then(|own| fs::canonicalize(&own).or(Ok(own)))
+            .map(|p| p.display().to_string())
+            .unwrap_or_default(),
         user_unit: unit.as_ref().map(|u| u.of_user),
         unit: unit.map(|u| u.name),
         engine: Engine::Zkctl,

@@ -40,7 +40,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let nodes = chosen(&ensemble, names)?;
     let renderer = renderer(&mut ensemble, None)?;
     context.report_all(renderer.warnings(&ensemble), Event::Warning);
-    let program = program(None)?;
+    let program = program(ensemble.binary.as_deref())?;
     let archive = archive(context, &ensemble)?;
     let job = Job::new(context, ensemble);
     let cluster = job.ensemble.name.clone();

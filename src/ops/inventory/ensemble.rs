@@ -29,6 +29,8 @@ pub struct Ensemble {
     pub reconfig_auth: Option<String>,
     /// The `tls` section. The lines it stands for are also in each node's `config`.
     pub tls: Option<Tls>,
+    /// The zkctl binary, release archive or directory of them that hosts get instead of the running binary.
+    pub binary: Option<PathBuf>,
 }
 
 /// How hosts are reached.

@@ -33,6 +33,7 @@ pub(super) const TOP: &[&str] = &[
     "version",
     "cluster",
     "engine",
+    "binary",
     "apache",
     "reconfig_auth",
     "tls",
@@ -232,7 +233,8 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     let tls = tls::read(top, &name, base, &mut nodes);
     let (file, leaving, removed) = (PathBuf::new(), Vec::new(), Vec::new());
     let reconfig_auth = top.get("reconfig_auth").and_then(|at| at.text().filter(|text| is_auth(&at, text)));
-    Some(Ensemble { name, file, connection, nodes, leaving, removed, reconfig_auth, tls })
+    let binary = top.get("binary").and_then(|at| read_binary(&at, base));
+    Some(Ensemble { binary, name, file, connection, nodes, leaving, removed, reconfig_auth, tls })
 }
 
 fn read_nodes(list: &At<'_>, shared: &Shared<'_>) -> Option<Vec<Node>> {
@@ -516,6 +518,14 @@ fn missing_files(at: &At<'_>, base: &Path, strict: bool) {
 fn is_absolute(at: &At<'_>, path: &str) -> bool {
     let is_path = path.starts_with('/') && !path.chars().any(char::is_control);
     require(at, is_path, format!("`{path}` is no absolute path"), "paths on hosts begin with /")
+}
+
+fn read_binary(at: &At<'_>, base: &Path) -> Option<PathBuf> {
+    let path = at.text()?;
+    let is_path = !path.is_empty() && !path.contains("://");
+    let help = "download the release archives into a directory, and name that";
+    require(at, is_path, "this is no path on this machine".into(), help);
+    Some(local(base, &path))
 }
 
 fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apache) -> Apache {

@@ -22,7 +22,7 @@ use crate::failure::exit;
 use crate::inventory::{Engine, Ensemble, Node, Scope, secrets};
 use crate::jvm_settings;
 use crate::render::{RenderError, Rendered, Renderer};
-use crate::transport::Program;
+use crate::transport::{Program, binaries};
 use zkctl_proto::config::{Member, MemberList, Properties, names_members, without};
 use zkctl_proto::ids::Sid;
 
@@ -140,13 +140,14 @@ impl Goal {
     pub fn release_of<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {
         let present = view.facts.as_ref().ok().and_then(|facts| facts.release.as_deref());
         let present = present.filter(|release| Engine::of_release(release) == view.node.engine);
-        present.filter(|_| !view.node.is_foreign()).or_else(|| self.newest_for(&view.node))
+        present.filter(|_| !view.node.is_foreign()).or_else(|| self.newest_for(view))
     }
 
     /// The release that a node gets if it has none yet.
-    fn newest_for(&self, node: &Node) -> Option<&str> {
-        match node.installation() {
-            Installation::Binary => Some(&self.program.release),
+    fn newest_for(&self, view: &NodeView) -> Option<&str> {
+        let binary = || binaries::server_for(&self.ensemble, &self.program, &view.host);
+        match view.node.installation() {
+            Installation::Binary => Some(&binary().unwrap_or(&self.program).release),
             Installation::Archive => Some(&self.archive.as_ref()?.release),
             Installation::Foreign => None,
         }
@@ -437,8 +438,10 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
         let what = format!("port {} on {host} is taken{by}", taken.port);
         refuse(what, "free it, or give the node another port");
     }
-    let of_program = runs_no_program(goal, view).filter(|_| uploads);
-    for (what, fix) in of_program.into_iter().chain(lacks_java(view)) {
+    if let Some((what, fix)) = runs_no_program(goal, view).filter(|_| uploads) {
+        refuse(what, &fix);
+    }
+    if let Some((what, fix)) = lacks_java(view) {
         refuse(what, fix);
     }
     let needed = bytes_needed(goal, view, uploads);
@@ -491,26 +494,12 @@ fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
 /// The first log segment, which is preallocated, and a little for everything else.
 pub const FIRST_LOG_BYTES: u64 = 80 << 20;
 
-/// The host's glibc version and the one that the binary needs, if the host's is older.
-fn too_old(view: &NodeView, program: &Program) -> Option<(String, String)> {
-    let number = |text: &str| -> Option<(u32, u32)> {
-        let (major, minor) = text.split_once('.')?;
-        Some((major.parse().ok()?, minor.split('.').next()?.parse().ok()?))
-    };
-    let (has, needs) = (view.host.glibc.clone()?, program.glibc.clone()?);
-    (number(&has)? < number(&needs)?).then_some((has, needs))
-}
-
-/// Why zkctl's binary cannot run on a host, and the fix.
-fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, &'static str)> {
-    let (host, machine, built) = (&view.node.host, &view.host.arch, &goal.program.arch);
-    if !machine.is_empty() && machine != built {
-        let what = format!("{host} is a {machine} machine, the binary is for {built}");
-        return Some((what, "deploy one for it with --binary"));
-    }
-    let (has, needs) = too_old(view, &goal.program)?;
-    let what = format!("{host} has glibc {has}, and this zkctl needs {needs}");
-    Some((what, "`make dist` builds a zkctl for older hosts; name it with --binary"))
+/// Why a host can run no agent, or no binary for a node that lacks one; and the fix.
+fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, String)> {
+    let lacks = view.node.installation() == Installation::Binary
+        && goal.release_of(view).is_some_and(|release| !view.has_program(release));
+    let unfit = binaries::obstacle(&goal.ensemble, &goal.program, &view.host, lacks)?;
+    Some((format!("{} {}", view.node.host, unfit.what), unfit.fix))
 }
 
 /// Why the host's Java cannot run Apache ZooKeeper, and the fix.
@@ -733,8 +722,9 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
         );
     }
     let old = views.iter().filter(|view| view.in_inventory).find_map(|view| {
-        let (release, newest) = (goal.release_of(view)?, goal.newest_for(&view.node)?);
-        let newest_is = if view.node.needs_archive() { "the inventory's archive" } else { "this zkctl" };
+        let (release, newest) = (goal.release_of(view)?, goal.newest_for(view)?);
+        let binary = if goal.program.is_own { "this zkctl" } else { "the named binary" };
+        let newest_is = if view.node.needs_archive() { "the inventory's archive" } else { binary };
         (release != newest).then_some((release, newest_is, newest))
     });
     if let Some((release, newest_is, newest)) = old {

@@ -266,7 +266,7 @@ fn hosts_that_cannot_work_are_refused_before_anything_is_sent() {
         "8 zk1: there is no user `zoo`",
         "8 zk2: port 2182 on 192.168.10.127 is taken by process 5 (nc)",
         "8 zk2: 192.168.10.127 has glibc 2.17, and this zkctl needs 2.34",
-        "8 zk3: 192.168.10.128 is a aarch64 machine",
+        "8 zk3: 192.168.10.128 has the architecture aarch64, and this zkctl is for x86_64",
         "8 zk3: only 1 MB are free",
     ] {
         assert!(text.contains(part), "{part} in\n{text}");

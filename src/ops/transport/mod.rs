@@ -5,6 +5,7 @@
 mod agents;
 mod askpass;
 mod audit_log;
+pub(crate) mod binaries;
 mod client;
 mod command;
 mod connection;
@@ -14,6 +15,7 @@ mod keyring;
 mod lock;
 mod login;
 mod login_log;
+mod release_archive;
 mod shell;
 mod ssh;
 mod ssh_config;

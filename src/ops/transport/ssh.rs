@@ -77,6 +77,11 @@ impl Remote {
         within: Option<Duration>,
     ) -> Result<Remote, RemoteError> {
         let connection = match target {
+            Target::Local if !cfg!(target_os = "linux") && !has_gnu_tools() => {
+                let reason =
+                    "a local ensemble needs timeout, sha256sum and flock; run `brew install coreutils flock`";
+                return Err(RemoteError::Connect { host: target.name().to_owned(), reason: reason.into() });
+            }
             Target::Local => None,
             Target::Ssh(host, ssh) => {
                 let opened = Connection::open(client, host, ssh, within).await;
@@ -125,6 +130,13 @@ impl Remote {
         let slot = self.slots.acquire().await.map_err(|e| e.to_string())?;
         Ok((within(limit, start_local(command, limited)).await??, slot))
     }
+}
+
+/// Whether the commands that the scripts use, and macOS lacks, are in the PATH.
+fn has_gnu_tools() -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let has = |tool| std::env::split_paths(&path).any(|dir| dir.join(tool).is_file());
+    ["timeout", "sha256sum", "flock"].into_iter().all(has)
 }
 
 /// A child is in zkctl's process group for a moment, where Ctrl-C terminates it too. Its command has not begun then, so it is

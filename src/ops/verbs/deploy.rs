@@ -26,7 +26,7 @@ use zkctl_proto::config::MemberList;
 pub struct ConvergeOptions {
     /// Only show the plan.
     pub dry_run: bool,
-    /// The binary for nodes that have none; the running one if absent.
+    /// The binary, release archive or directory of them for nodes that have none. If absent, the inventory's, or the running one.
     pub binary: Option<PathBuf>,
     /// Templates to use instead of the embedded ones.
     pub template_dir: Option<PathBuf>,
@@ -69,7 +69,8 @@ pub(super) async fn converge(
     }
     let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?.hide(deployment.secrets.clone());
     context.report_all(renderer.warnings(&ensemble), Event::Warning);
-    let program = program(options.binary.as_deref())?;
+    ensemble.binary = options.binary.clone().or(ensemble.binary);
+    let program = program(ensemble.binary.as_deref())?;
     let archive = archive(context, &ensemble)?;
     let job = Job::new(context, ensemble);
     let mut views = job.settled_facts().await;

@@ -1,6 +1,7 @@
 //! Every command on simulated hosts: without faults, and with a fault at each of its calls in turn, followed by a rerun.
 
 mod apache;
+mod architectures;
 mod audit;
 mod connections;
 mod earlier_readings;

@@ -6,6 +6,7 @@ use super::words::{self, Word};
 use crate::ids::Sid;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 /// The name of the socket, in the directory of the server's state file.
 pub const SOCKET: &str = "server.sock";
@@ -14,6 +15,12 @@ pub const SOCKET: &str = "server.sock";
 /// may have longer ones.
 pub fn socket_through(directory: i32) -> String {
     format!("/proc/self/fd/{directory}/{SOCKET}")
+}
+
+/// The path by which the socket in `dir` is bound and reached, while `dir` is open as the descriptor `directory`. Only Linux has
+/// paths through descriptors.
+pub fn socket_in(dir: &Path, directory: i32) -> PathBuf {
+    if cfg!(target_os = "linux") { socket_through(directory).into() } else { dir.join(SOCKET) }
 }
 
 pub const LINE_MAX: u64 = 1 << 20;
