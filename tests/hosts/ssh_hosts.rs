@@ -317,9 +317,13 @@ impl SshHosts {
     /// Whether something listens on a port of a host.
     pub(crate) fn listens(&self, name: &str, port: u16) -> bool {
         let port = format!(":{port}");
-        !run("ip", &["netns", "exec", &self.host(name).namespace, "ss", "-Hltn", "sport", "=", &port])
-            .stdout
-            .is_empty()
+        let output =
+            run("ip", &["netns", "exec", &self.host(name).namespace, "ss", "-ltn", "sport", "=", &port]);
+        // An `ss` that cannot ask the kernel may still exit with 0. It complains then, or lacks its heading.
+        let text = String::from_utf8_lossy(&output.stdout);
+        let has_answered = output.status.success() && output.stderr.is_empty() && text.starts_with("State");
+        assert!(has_answered, "ss on {name} failed: {}", String::from_utf8_lossy(&output.stderr));
+        text.lines().count() > 1
     }
 
     /// Cuts a host off, or connects it again and waits until its sshd is reached: others look for its hardware

@@ -7,11 +7,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use crate::hosts::HOSTS;
 use crate::hosts::load::Operator as _;
 use crate::hosts::ssh_hosts::SshHosts;
-use Step::{Client, Host, NewHostKey, Run, Ssh, Typed};
+use Step::{Client, Host, NewHostKey, Peer, Run, Ssh, Typed};
 
 /// The host is zk1, with the account `deploy`. Each field is what differs from `PLAIN`.
 struct Variant {
     name: &'static str,
+    /// With 2 there is also the host zk2, which is like zk1.
+    hosts: usize,
     /// Lines of sshd_config.
     sshd: &'static str,
     /// The login shell of `deploy`.
@@ -29,6 +31,8 @@ struct Variant {
 enum Step {
     /// A script that root runs on the host. It must succeed.
     Host(&'static str),
+    /// The same on zk2.
+    Peer(&'static str),
     /// Replaces the operator's ~/.ssh/config.
     Client(&'static str),
     /// Replaces `Variant::ssh`.
@@ -44,6 +48,7 @@ enum Step {
 
 const PLAIN: Variant = Variant {
     name: "",
+    hosts: 1,
     sshd: "",
     shell: "/bin/sh",
     sudoers: "",
@@ -104,7 +109,212 @@ END"#,
     &[],
 );
 
+const SUDOER: Variant = Variant { sudoers: "deploy ALL=(ALL) NOPASSWD: ALL", ssh: "become: sudo", ..PLAIN };
+const READY: Step = Run("zkctl check", 0, &["ready: ", "!error"]);
+/// Both commands refuse with the same words, and nothing is written.
+const REFUSED: &str = r#"zkctl check -o json >checked; [ $? = 8 ] || exit 99
+zkctl deploy --yes >refused 2>&1; code=$?; cat refused
+python3 -c '
+import json
+errors = [f for f in json.load(open("checked"))["findings"] if f["severity"] == "error"]
+said = open("refused").read()
+assert "nothing was changed" in said and all(f["what"] in said and f["fix"] in said for f in errors), errors' && exit $code"#;
+/// Gives the host an /etc of its own, in which useradd can rename files.
+const OWN_ETC: Step = Host(
+    "mkdir /run/etc /run/work && cp -p /etc/passwd /etc/group /etc/shadow /etc/sudoers /run/etc &&
+    mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc",
+);
+/// A session key that the server can read only through a supplementary group, once it is in `keys`.
+const KEY_FILE: Step = Host(
+    "groupadd keys && useradd -r zoo && printf %064d 7 >/data/key && chgrp keys /data/key && chmod 640 /data/key",
+);
+const WITH_KEY_FILE: &str = "service: { user: zoo }\nconfig: { zkctl.session.keyFile: /data/key }\n";
+const SECOND_BY_NAME: &str = "  - { name: zk2, id: 2, host: 192.168.10.127, address: two }\n";
+const SECOND: &str = "  - { name: zk2, id: 2, host: 192.168.10.127 }\n";
+
+/// Stand-ins for RHEL 7: the options of util-linux 2.23, SELinux's tools, and a systemd 219 that starts a binary only if it and
+/// the link to it have a label, and makes /home read-only but for `ReadWriteDirectories=`.
+const RHEL_7: Step = Host(
+    r#"mount -t tmpfs bin /usr/local/bin && mount -t tmpfs -o mode=755 home /home && mkdir -p /run/systemd/system && cd /usr/local/bin
+tool() { { echo '#!/bin/bash'; cat; } >"$1"; chmod 755 "$1"; }
+tool setpriv <<'END'
+case "$*" in *--init-groups*) echo "setpriv: unrecognized option '--init-groups'" >&2; exit 1 ;; esac
+exec /usr/bin/setpriv "$@"
+END
+tool getenforce <<<'echo Enforcing'
+tool semanage <<<'echo "$*" >>/run/rules'
+tool chcon <<<'[ "$1 $2 $3 $4" = "-R -h -t bin_t" ] && find "${@:5}" >>/run/labelled'
+tool systemctl <<'END'
+unit=/etc/systemd/system/$2
+value() { cat "$unit" "$unit".d/*.conf 2>/dev/null | sed -n "s/^$1=//p" | tail -n 1; }
+case $1 in
+  --version) printf 'systemd 219\n+PAM +AUDIT +SELINUX\n' ;;
+  is-enabled) echo enabled ;;
+  is-active) echo unknown; exit 3 ;;
+  stop) kill "$(cat /run/main.pid)" ;;
+  start)
+    set -- $(value ExecStart)
+    grep -qxF "${1%/*}" /run/labelled && grep -qxF "$(readlink -f "$1")" /run/labelled || { echo 203/EXEC >&2; exit 1; }
+    [[ $(value ReadWriteDirectories) = *"$(value WorkingDirectory)/data"* ]] || { echo 'Read-only file system' >&2; exit 1; }
+    [ "$(value NoNewPrivileges) $(value ProtectSystem)" = 'no full' ] || exit 1
+    setsid /usr/bin/setpriv --reuid "$(value User)" --regid "$(value User)" --init-groups "$@" </dev/null &>/dev/null &
+    echo $! >/run/main.pid ;;
+esac
+END"#,
+);
+
 const VARIANTS: &[Variant] = &[
+    Variant {
+        name: "ready: noexec, a broken link, and an address or a port that the server cannot have",
+        steps: &[
+            Host("mount -o remount,noexec /data"),
+            Run(REFUSED, 8, &["/data is mounted noexec"]),
+            Host("mount -o remount,exec /data && ln -s /nowhere /data/disk"),
+            Run(
+                "sed -i 's|126, |126, bind: 192.168.10.9, quorum_port: 888, paths: { logs: /data/disk/logs }|' inventories/*",
+                0,
+                &[],
+            ),
+            Run(
+                REFUSED,
+                8,
+                &["/data/disk is in the way", "192.168.10.9, where zk1", "only root may open port 888"],
+            ),
+            Host("[ ! -e /data/server ] && mkdir /data/disk2 && mount -t tmpfs -o noexec disk /data/disk2"),
+            Ssh(""),
+            Run("sed -i 's|126, |126, paths: { data: /data/disk2/data }|' inventories/*", 0, &[]),
+            READY,
+            DEPLOY,
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "ready: files are tried as the service's user, with its groups",
+        inventory: WITH_KEY_FILE,
+        steps: &[
+            OWN_ETC,
+            KEY_FILE,
+            Run(REFUSED, 8, &["/data/key on 192.168.10.126", "may not be read by its server"]),
+            Host(
+                "usermod -aG keys zoo && mkdir -m 750 /data/server && mkdir /data/log && touch /data/log/syslog",
+            ),
+            Run("sed -i 's|base: /data/server|&, logs: /data/log|' inventories/*", 0, &[]),
+            Run(REFUSED, 8, &["`zoo` may not enter /data/server,", "`zoo` may not write to /data/log,"]),
+            Host("chgrp keys /data/server && rm /data/log/syslog"),
+            READY,
+            DEPLOY,
+        ],
+        ..SUDOER
+    },
+    Variant {
+        name: "ready: a host's own name is 127.0.1.1, until a setting cures that",
+        hosts: 2,
+        inventory: SECOND_BY_NAME,
+        steps: &[
+            Host("echo '192.168.10.127 two' >/run/hosts && mount --bind /run/hosts /etc/hosts"),
+            Peer("echo '127.0.1.1 two' >/run/hosts && mount --bind /run/hosts /etc/hosts"),
+            Run(REFUSED, 8, &["`two`, the address of zk2, means 127.0.1.1 there", "quorumListenOnAllIPs"]),
+            Run("echo 'config: { quorumListenOnAllIPs: true }' >>inventories/one.yaml", 0, &[]),
+            READY,
+            Run("zkctl deploy --yes", 0, &["healthy: 2 of 2 voters serve", "!127.0.1.1"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "ready: firewalld closes ports that a deploy needs, and one that it does not",
+        hosts: 2,
+        inventory: SECOND,
+        steps: &[
+            Peer(
+                "mount -t tmpfs bin /usr/local/bin && ln -s /bin/true /usr/local/bin/firewall-cmd &&
+                iptables -w -A INPUT -p tcp --dport 2182:2183 -j REJECT --reject-with icmp-host-prohibited",
+            ),
+            Run(
+                REFUSED,
+                8,
+                &[
+                    "`firewall-cmd --permanent --add-port=2182/tcp --add-port=2183/tcp && firewall-cmd --reload`",
+                ],
+            ),
+            // The server with the higher id opens the election connection.
+            Peer("iptables -w -I INPUT -p tcp --dport 2182 -j ACCEPT"),
+            Run(
+                "zkctl deploy --yes",
+                0,
+                &["warning: zk2: port 2183 cannot be reached from zk1", "healthy: 2 of 2"],
+            ),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "ready: BusyBox",
+        sshd: "SetEnv PATH=/run/busybox",
+        inventory: "service: { user: daemon }\n",
+        steps: &[
+            Host(
+                "mkdir /run/busybox && busybox --install -s /run/busybox && ln -s /usr/bin/sudo /run/busybox",
+            ),
+            Run(REFUSED, 8, &["there is no `flock`"]),
+            Host("ln -s /usr/bin/flock /run/busybox"),
+            Run("zkctl check", 0, &["ready: ", "!clock", "!getent", "!bash"]),
+            DEPLOY,
+            RESTORES,
+        ],
+        ..SUDOER
+    },
+    Variant {
+        name: "ready: RHEL 7, with stand-ins",
+        inventory: WITH_KEY_FILE,
+        steps: &[
+            OWN_ETC,
+            KEY_FILE,
+            RHEL_7,
+            Run("sed -i 's|/data/server|/home/server|' inventories/*", 0, &[]),
+            Run(REFUSED, 8, &["may not be read by its server"]),
+            Host("usermod -aG keys zoo"),
+            READY,
+            DEPLOY,
+            // As after `restorecon` on a host without semanage.
+            Host(": >/run/labelled"),
+            Run("zkctl restart --yes && zkctl destroy --confirm one", 0, &["healthy: 1 of 1"]),
+            Host(
+                "! ls /etc/systemd/system | grep zkctl && rule='/home/server/zk1/(bin|releases)(/.*)?' &&
+                printf '%s\n' \"fcontext -a -t bin_t $rule\" \"fcontext -d $rule\" | diff - /run/rules >&2",
+            ),
+        ],
+        ..SUDOER
+    },
+    Variant {
+        name: "ready: init at a terminal, from Ansible, with a user that deploy creates and a session key",
+        steps: &[
+            OWN_ETC,
+            Host("sed -i /^zookeeper:/d /etc/passwd /etc/shadow"),
+            Run(
+                "rm inventories/* && echo 'a ansible_host=192.168.10.126 ansible_user=deploy ansible_become=yes' >hosts",
+                0,
+                &[],
+            ),
+            Typed(
+                "zkctl init prod --ansible hosts",
+                &[("as the user zookeeper", ""), ("Make a session key", "")],
+                0,
+                &["wrote inventories/prod.yaml"],
+            ),
+            READY,
+            Run("zkctl deploy", 9, &["the system user `zookeeper` is created for zk1"]),
+            Host("! id zookeeper"),
+            DEPLOY,
+            Host(
+                r#"cd /data/server/zk1 && [ "$(stat -c %U "/proc/$(grep -oP '"pid": \K\d+' run/server.json)")" = zookeeper ] &&
+                grep -q '^zookeeper:.*nologin$' /etc/passwd && [ "$(stat -c %a conf/zoo.cfg)" = 640 ] &&
+                grep -qx "zkctl.session.key=$(cat "$OPERATOR/inventories/prod.session.key")" conf/zoo.cfg"#,
+            ),
+            Run("zkctl deploy", 0, &["nothing to change", "!is created"]),
+            Run("sed -i 's/user: zookeeper/user: typo/; /create_user/d' inventories/prod.yaml", 0, &[]),
+            Run(REFUSED, 8, &["there is no user `typo`", "service.create_user"]),
+        ],
+        ..SUDOER
+    },
     Variant {
         name: "host keys: the user's strict checking stands, unless the inventory overrides it",
         steps: &[
@@ -342,7 +552,7 @@ const VARIANTS: &[Variant] = &[
 ];
 
 fn try_variant(variant: &Variant) {
-    let mut world = SshHosts::new(&HOSTS[..1]);
+    let mut world = SshHosts::new(&HOSTS[..variant.hosts]);
     let inventory = |world: &SshHosts, ssh: &str| {
         let head = format!("cluster: one\nssh: {{ user: deploy, {ssh} }}\npaths: {{ base: /data/server }}\n");
         let node = format!("nodes:\n  - {{ name: zk1, id: 1, host: 192.168.10.126, {} }}\n", variant.node);
@@ -351,7 +561,9 @@ fn try_variant(variant: &Variant) {
     if !variant.sshd.is_empty() {
         world.configure_sshd("zk1", variant.sshd);
     }
-    world.add_operator("zk1", variant.shell, PASSWORD, variant.sudoers);
+    for (name, ..) in &HOSTS[..variant.hosts] {
+        world.add_operator(name, variant.shell, PASSWORD, variant.sudoers);
+    }
     world.write("password", &format!("{PASSWORD}\n"));
     inventory(&world, variant.ssh);
     for step in variant.steps {
@@ -360,6 +572,10 @@ fn try_variant(variant: &Variant) {
             Typed(line, dialogue, code, texts) => (world.at_terminal(line, dialogue), code, texts),
             Host(script) => {
                 world.on("zk1", &format!("OPERATOR={}\n{script}", world.path("")));
+                continue;
+            }
+            Peer(script) => {
+                world.on("zk2", script);
                 continue;
             }
             Client(text) => {

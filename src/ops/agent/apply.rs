@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
-use super::{apache, owner, read_config, units};
+use super::{apache, owner, read_config, selinux, units};
 use crate::engine::ARCHIVE;
 use crate::files::file_system;
 use zkctl_proto::config::{Properties, bytes_like};
@@ -295,6 +295,9 @@ pub(super) fn switch(node: &NodeSpec, programs: &str, release: &str) -> Done<Vec
         }
     }
     prune(node, release);
+    if !changed.is_empty() {
+        selinux::register(node);
+    }
     Ok(changed)
 }
 
@@ -382,6 +385,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
     let mut changed = Vec::new();
     units::settle(node, None, &mut changed)?;
     units::enable_apache(node, false, &mut changed)?;
+    selinux::unregister(node);
     for name in ["bin", "previous", "releases", "run", ".zkctl.lock"] {
         let path = format!("{}/{name}", node.dir);
         if remove(Path::new(&path))? {

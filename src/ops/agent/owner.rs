@@ -4,13 +4,14 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown};
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
 
 use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
 use crate::inventory::Apache;
 
 /// Whether a server or `restore` keeps a file of this name in `dataDir`, `dataLogDir` or `logs`.
-fn is_server_file(name: &str) -> bool {
+pub(crate) fn is_server_file(name: &str) -> bool {
     let is_of_restore = name.starts_with("version-2.before-restore-") || name == "zkctl.restore";
     is_of_restore
         || matches!(
@@ -152,6 +153,43 @@ fn give(path: &Path, account: Account) -> Done<bool> {
         }
         done => Ok(done.is_ok()),
     }
+}
+
+/// Spawns a server, as `service.user` if one is named and the agent is root.
+pub(super) fn spawn(node: &NodeSpec, command: &mut Command) -> Done<Child> {
+    let spawned = match (account_of(node)?, &node.user) {
+        (Some(account), Some(user)) if rustix::process::geteuid().is_root() => {
+            spawn_as(command, user, account)
+        }
+        _ => command.spawn(),
+    };
+    spawned.map_err(|e| format!("starting {}: {e}", command.get_program().display()))
+}
+
+/// `Command::uid` drops the user's supplementary groups, through which it may read key stores. So a thread takes on the whole
+/// identity, which on Linux is its own, and the child inherits that.
+#[cfg(target_os = "linux")]
+fn spawn_as(command: &mut Command, user: &str, account: Account) -> std::io::Result<Child> {
+    use rustix::thread::{Gid, Uid, set_thread_gid, set_thread_groups, set_thread_uid};
+    let listed = Command::new("id").args(["-G", user]).output()?.stdout;
+    let listed = String::from_utf8_lossy(&listed);
+    let groups: Vec<Gid> =
+        listed.split_whitespace().filter_map(|gid| gid.parse().ok()).map(Gid::from_raw).collect();
+    let as_user = || {
+        // A user namespace may forbid this. The server then keeps the groups that it inherits, as with `Command::uid`.
+        set_thread_groups(&groups).or_else(|e| if e == rustix::io::Errno::PERM { Ok(()) } else { Err(e) })?;
+        set_thread_gid(Gid::from_raw(account.gid))?;
+        set_thread_uid(Uid::from_raw(account.uid))?;
+        command.spawn()
+    };
+    std::thread::scope(|scope| scope.spawn(as_user).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn spawn_as(command: &mut Command, _: &str, account: Account) -> std::io::Result<Child> {
+    use std::os::unix::process::CommandExt as _;
+    command.uid(account.uid).gid(account.gid).spawn()
 }
 
 /// Adds the missing bits of `mode`, if this user may. Returns whether any were added.

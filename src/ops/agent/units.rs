@@ -1,14 +1,15 @@
 //! Installs, queries, starts, stops and removes a node's systemd unit.
 
 use std::fs;
+use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::apache;
-use super::apply::{Done, at, file};
+use super::apply::{Done, at, file, remove};
 use super::probe::{file_of_unit, unit_file};
 use super::protocol::{FileSpec, NodeSpec};
 use super::state::{self, Unit};
+use super::{apache, selinux};
 
 /// Runs systemctl, with `--user` if `of_user` is set.
 fn call(of_user: bool, arguments: &[&str]) -> std::io::Result<Output> {
@@ -127,7 +128,8 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
     {
         return Err(format!("{} runs a server in {before}; stop it first", node.unit));
     }
-    let written = file(&unit, None)?;
+    let adapted = adapt(node, &unit.path, content)?;
+    let written = file(&unit, None)? || adapted;
     if written {
         systemctl(node.user_unit, &["daemon-reload"])?;
     }
@@ -137,6 +139,48 @@ fn install(node: &NodeSpec, content: &str, changed: &mut Vec<String>) -> Done<()
         changed.push(format!("wrote and enabled {}", unit.path));
     }
     Ok(())
+}
+
+/// The first systemd that knows `ReadWritePaths=` and `ProtectSystem=strict`.
+const STRICT_SINCE: u32 = 232;
+
+fn drop_in(unit_file: &str) -> String {
+    format!("{unit_file}.d/zkctl-old-systemd.conf")
+}
+
+/// Writes or removes the drop-in that an old systemd needs beside the unit. Returns whether it changed.
+fn adapt(node: &NodeSpec, unit_file: &str, unit: &str) -> Done<bool> {
+    // A user's unit has none of these settings.
+    if node.user_unit {
+        return Ok(false);
+    }
+    let said = call(false, &["--version"]).map(|output| output.stdout).unwrap_or_default();
+    let version =
+        String::from_utf8_lossy(&said).split_whitespace().nth(1).and_then(|word| word.parse::<u32>().ok());
+    let is_old = version.is_some_and(|version| version < STRICT_SINCE);
+    let path = drop_in(unit_file);
+    if is_old {
+        file(&FileSpec { path, content: for_old_systemd(unit, selinux::is_enabled()), mode: 0o644 }, None)
+    } else {
+        remove(Path::new(&path))
+    }
+}
+
+/// systemd 219 ignores the settings that it does not know, and obeys `ProtectHome=`. Without their older names, /usr and /etc
+/// would be writable, and a node in /home would not.
+fn for_old_systemd(unit: &str, has_selinux: bool) -> String {
+    let mut text =
+        "# Written by zkctl, for a systemd that lacks some settings of the unit.\n[Service]\n".to_owned();
+    for line in unit.lines() {
+        match line.split_once('=') {
+            Some(("ReadWritePaths", paths)) => text += &format!("ReadWriteDirectories={paths}\n"),
+            Some(("ProtectSystem", "strict")) => text += "ProtectSystem=full\n",
+            // Policies from before 2018 then deny the change to the service's domain.
+            Some(("NoNewPrivileges", _)) if has_selinux => text += "NoNewPrivileges=no\n",
+            _ => {}
+        }
+    }
+    text
 }
 
 /// The unit that the node was last deployed with, and the one that its server runs in.
@@ -167,6 +211,10 @@ fn retire(node: &NodeSpec, old: &Unit) -> Done<bool> {
     }
     systemctl(old.of_user, &["disable", &old.name])?;
     at(&path, "removing", fs::remove_file(&path))?;
+    if remove(Path::new(&drop_in(&path)))? {
+        // This fails if the operator has drop-ins there too.
+        let _ = fs::remove_dir(format!("{path}.d"));
+    }
     systemctl(old.of_user, &["daemon-reload"])?;
     Ok(true)
 }

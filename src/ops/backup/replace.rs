@@ -31,7 +31,13 @@ exit 0
 
 /// The start of `COPY` and `SWAP`, with dataDir as `$1`. Sets `new`, the directory of the copy, on the disk of the database.
 const PLACES: &str = r#"
-is_elsewhere() { [ -L "$1" ] || mountpoint -q "$1" 2>/dev/null; }
+is_elsewhere() {
+  [ -L "$1" ] && return
+  [ -d "$1" ] || return
+  if command -v mountpoint >/dev/null; then mountpoint -q "$1"; else [ "$(stat -c %d "$1")" != "$(stat -c %d "$1/..")" ]; fi
+}
+# BusyBox has no --reference.
+owner_of() { stat -L -c %u:%g "$1"; }
 must_exist() {
   if [ -L "$1" ] && ! [ -d "$1" ]; then echo "$1 is a link to $(readlink "$1"), which is not there; mount that disk" >&2; exit 66; fi
 }
@@ -55,7 +61,7 @@ for name in acceptedEpoch currentEpoch; do
 done
 owner="$1/version-2"
 [ -d "$owner" ] || owner=$1
-chown -R --reference="$owner" "$new" || fail "changing the owner of $new failed"
+chown -R "$(owner_of "$owner")" "$new" || fail "changing the owner of $new failed"
 sync
 "#;
 
@@ -63,7 +69,7 @@ sync
 const BAR: &str = r#"
 myid="$1/myid"
 [ -e "$myid" ] || [ -e "$myid.before-restore" ] || exit 0
-[ -e "$myid.before-restore" ] || ln -P "$myid" "$myid.before-restore" || cp -P "$myid" "$myid.before-restore" || exit 73
+[ -e "$myid.before-restore" ] || ln "$myid" "$myid.before-restore" || cp -pP "$myid" "$myid.before-restore" || exit 73
 echo "$2" >"$myid.part" && chmod 644 "$myid.part" && mv -f "$myid.part" "$myid" && sync
 "#;
 
@@ -86,7 +92,7 @@ set_aside() {
     [ -e "$file" ] || continue
     if ! [ -d "$1/version-2/$2" ]; then
       mkdir -m 750 "$1/version-2/$2"
-      chown --reference="$1/version-2" "$1/version-2/$2"
+      chown "$(owner_of "$1/version-2")" "$1/version-2/$2"
       ln -sfn "version-2/$2" "$1/$2"
     fi
     mv "$file" "$1/version-2/$2/"
@@ -110,8 +116,8 @@ else
 fi
 if ! [ -d "$2/version-2" ]; then
   mkdir "$2/version-2"
-  chmod --reference="$1/version-2" "$2/version-2"
-  chown --reference="$1/version-2" "$2/version-2"
+  chmod "$(stat -L -c %a "$1/version-2")" "$2/version-2"
+  chown "$(owner_of "$1/version-2")" "$2/version-2"
 fi
 sync
 "#;

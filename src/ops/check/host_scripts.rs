@@ -1,10 +1,11 @@
-//! The scripts that `check` runs on hosts, and the parsers of their output. They are plain sh and need no agent.
+//! The scripts that `check` and `deploy` run on hosts, and the parsers of their output. They are plain sh and need no agent.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
-use crate::inventory::{Ensemble, Node};
+use crate::facts::named_files::MAY;
+use crate::inventory::{Ensemble, Node, Scope};
 use crate::transport::Command;
 use zkctl_proto::config::Role;
 
@@ -13,15 +14,24 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of synced writes in each round of `DISKS`.
 const WRITES: f64 = 8.0;
 
-/// Takes four arguments per node: name, node directory, data directory, txlog directory. Times writes to a 32 KB file
-/// on each txn log disk and removes the file, even if interrupted. A later run removes one left by a power failure.
+/// Takes eight arguments per node: name, service user, `user` for a user unit, the directory of uploads, and the node, data,
+/// txlog and log directories. `Conditions` reads the lines that begin with `condition`.
+///
+/// If `$thorough` is set, it times writes to a 32 KB file on each txn log disk and removes the file, even if interrupted. A
+/// later run removes one left by a power failure. Otherwise it writes nothing.
 const DISKS: &str = r#"
-export LC_ALL=C
+export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 # The operator may be gone before the end; the file is removed all the same.
 trap '' PIPE
 file=
 trap '[ -z "$file" ] || rm -f "$file"; exit 1' HUP INT TERM
-for tool in flock sha256sum; do command -v "$tool" >/dev/null || echo "missing $tool"; done
+has() { command -v "$1" >/dev/null; }
+for tool in flock sha256sum; do has "$tool" || echo "missing $tool"; done
+has useradd || has adduser || echo "condition no_useradd"
+has getenforce && ! has chcon && [ "$(getenforce)" = Enforcing ] && echo "condition no_chcon"
+# 252 is firewalld's code for "not running". A user who may not ask gets another one.
+has firewall-cmd && { timeout 5 firewall-cmd --state >/dev/null 2>&1; [ $? = 252 ] || echo "condition firewalld"; }
+echo "condition open_ports $(cat /proc/sys/net/ipv4/ip_unprivileged_port_start 2>/dev/null)"
 echo "files $(ulimit -H -n)"
 [ -e "/var/lib/systemd/linger/$(id -un)" ] && echo "lingers"
 [ -e /usr/share/dbus-1/system-services/org.freedesktop.PolicyKit1.service ] || echo "no_polkit"
@@ -29,7 +39,7 @@ awk '/32 host LOCAL/ { print "address " last } { last = $2 }' /proc/net/fib_trie
 awk '{ print "address6 " $1 }' /proc/net/if_inet6 2>/dev/null
 sockets=$(awk '$4 == "0A" { port = $2; sub(/.*:/, "", port); print port ":" $10 }' /proc/net/tcp /proc/net/tcp6 2>/dev/null)
 for socket in $sockets; do echo "listen ${socket%:*} ${socket#*:}"; done
-ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(echo $sockets | sed 's/[^ ]*://g') " '
+[ -z "$thorough" ] || ls -l /proc/[0-9]*/fd 2>/dev/null | awk -v wanted=" $(echo $sockets | sed 's/[^ ]*://g') " '
   /^\/proc\// { split($1, part, "/") }
   match($0, /socket:\[[0-9]+\]/) {
     inode = substr($0, RSTART + 8, RLENGTH - 9)
@@ -48,23 +58,64 @@ time_syncs() {
   rm -f "$file"
   file=
 }
-timed=" "
+# Sets $place to the path or its nearest existing ancestor.
+nearest() {
+  place=$1
+  while [ ! -e "$place" ] && [ ! -L "$place" ]; do place=${place%/*}; place=${place:-/}; done
+}
+# deploy opens a node's directory to its owner.
+is_writable() { [ -w "$1" ] || { [ "$1" = "$path" ] && [ -O "$1" ] && stat -L -c %A "$1" | grep -q '^..-'; }; }
+# From free blocks, block size, inodes, free inodes and type: the type, free KB and free inodes.
+describe() {
+  kind=${5:-unknown} free=- files=-
+  [ $# -ge 5 ] || return 0
+  free=$(($1 * $2 / 1024))
+  [ "$3" = 0 ] || files=$4
+}
+# A later mount hides an earlier one, except that the root may be listed late.
+find_noexec() {
+  nearest "$2"
+  REAL=$(readlink -f "$place")/ awk -v start="condition noexec $node $1" '
+    { point = $2; gsub(/\\040/, " ", point) }
+    point == "/" ? !below : index(ENVIRON["REAL"], point "/") == 1 { below = point != "/"; found = point; options = "," $4 "," }
+    END { if (options ~ /,noexec,/) print start, found }' /proc/self/mounts
+}
+# Tries $path as the service user, and names the outermost directory that it cannot enter.
+try_as_user() {
+  parent=$place
+  [ "$place" != "$path" ] || parent=$(dirname "$(readlink -f "$path")")
+  if [ "$parent" != "$entered" ] && ! may "$user" -x "$parent"; then
+    while [ "$parent" != / ] && ! may "$user" -x "$(dirname "$parent")"; do parent=$(dirname "$parent"); done
+    echo "condition closed $node $what $parent"
+    return
+  fi
+  entered=$parent
+  [ "$what" != dir ] && [ "$place" = "$path" ] || return
+  case $path in "$dir"/*) [ -L "$path" ] || return ;; esac
+  may "$user" -w "$path" && return
+  [ ! -L "$path" ] || echo "condition holds $node $what ."
+  ls -A "$path/" | head -n 1000 | sed "s/^/condition holds $node $what /"
+}
+timed=" " me=$(id -u)
 while [ $# -gt 0 ]; do
-  node=$1
-  shift
-  for what in dir data txlog; do
-    place=$1
+  node=$1 user=$2 dir=$5 entered=
+  [ "$3" != user ] || { timeout 10 systemctl --user is-active basic.target >/dev/null 2>&1; [ $? != 1 ]; } || echo "condition no_manager $node"
+  find_noexec dir "$dir/releases"
+  find_noexec programs "$4"
+  [ -w "$place" ] || echo "condition unwritable $node programs $place"
+  shift 4
+  for what in dir data txlog logs; do
+    path=$1
     shift
-    while [ ! -e "$place" ]; do place=$(dirname "$place"); done
-    access=no
-    [ -w "$place" ] && access=yes
+    nearest "$path"
+    access=no device=-
+    is_writable "$place" && access=yes
     [ -d "$place" ] || access=file
-    device=$(stat -c %d "$place")
-    free=$(df -Pk "$place" | awk 'NR == 2 { print $4 }')
-    files=$(df -Pi "$place" | awk 'NR == 2 { print ($2 > 0 ? $4 : "-") }')
-    echo "place $node $access $(stat -f -c %T "$place" | tr ' ' _) ${free:--} ${files:--} $device $what $place"
-    [ "$what$access" = txlogyes ] || continue
-    case "$timed" in *" $device "*) continue ;; esac
+    describe $(stat -f -c '%a %S %c %d %T' "$place")
+    [ "$what$access$thorough" != txlogyesyes ] || device=$(stat -L -c %d "$place")
+    echo "place $node $access $kind $free $files $device $what $place"
+    [ -z "$user" ] || [ "$me" != 0 ] || [ "$access" = file ] || try_as_user
+    case "$timed- " in *" $device "*) continue ;; esac
     timed="$timed$device "
     time_syncs "$place" "$device"
   done
@@ -81,14 +132,23 @@ dial() {
     timeout 2 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2"
   elif command -v python3 >/dev/null; then
     timeout 2 python3 -c 'import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])))' "$1" "$2"
+  elif command -v busybox >/dev/null; then
+    timeout 4 busybox nc -w 2 "$1" "$2" </dev/null >/dev/null
   else
     return 127
   fi
 }
-command -v getent >/dev/null || echo "missing getent"
-command -v bash >/dev/null || command -v python3 >/dev/null || echo "missing bash"
+# Without getent, only a name in /etc/hosts is known.
+look_up() {
+  if command -v getent >/dev/null; then
+    echo "name $1 $(timeout 5 getent ahosts "$2" | awk '$2 == "STREAM" { printf "%s ", $1 }')"
+  else
+    found=$(awk -v name="$2" '{ sub(/#.*/, ""); for (i = 2; i <= NF; i++) if ($i == name) printf "%s ", $1 }' /etc/hosts)
+    if [ -n "$found" ]; then echo "name $1 $found"; else echo "missing getent"; fi
+  fi
+}
 while [ $# -gt 0 ]; do
-  (echo "name $1 $(timeout 5 getent ahosts "$2" | awk '$2 == "STREAM" { printf "%s ", $1 }')") &
+  case $2 in *:*) ;; *[!0-9.]*) look_up "$1" "$2" & ;; esac
   for port in "$3" "$4"; do
     [ -z "$port" ] || (said=$(dial "$2" "$port" 2>&1); echo "dial $1 $port $? $(echo "$said" | tail -n 1)") &
   done
@@ -173,11 +233,19 @@ pub fn clock() -> Command {
 
 /// The command that inspects the host and the disks of its nodes.
 pub fn disks(here: &[Node]) -> Command {
+    inspect(here, true)
+}
+
+/// Like `disks`. Unless it is `thorough`, it leaves out what takes time and can only lead to a warning.
+pub(super) fn inspect(here: &[Node], thorough: bool) -> Command {
     let values = here.iter().flat_map(|node| {
-        let paths = &node.paths;
-        [&node.name, &paths.dir, &paths.data, &paths.txlog].map(Clone::clone)
+        let (paths, user) = (&node.paths, node.service.user.clone().unwrap_or_default());
+        let scope = if node.service.scope == Scope::User { "user" } else { "system" }.to_owned();
+        [&node.name, &user, &scope, &paths.programs(), &paths.dir, &paths.data, &paths.txlog, &paths.logs]
+            .map(Clone::clone)
     });
-    Command::script(DISKS, values).timeout(SCRIPT_TIMEOUT)
+    let thorough = if thorough { "yes" } else { "" };
+    Command::script(&format!("thorough={thorough}{MAY}{DISKS}"), values).timeout(SCRIPT_TIMEOUT)
 }
 
 /// The command that resolves all nodes' addresses and connects to the peer ports of nodes on other hosts.
@@ -239,6 +307,8 @@ pub fn read(report: &mut HostReport, text: &str) {
                 found.sort_by_key(IpAddr::is_ipv6);
                 report.names.insert(first.to_owned(), found);
             }
+            // Neither bash, python3 nor BusyBox is installed.
+            "dial" if rest.split(' ').nth(1) == Some("127") => report.missing.push("bash".into()),
             "dial" => report.dials.extend(dialled(value)),
             "end" => report.finished += 1,
             _ => {}
@@ -286,8 +356,8 @@ fn dialled(value: &str) -> Option<Dial> {
     let reach = match code {
         "0" => Reach::Open,
         "124" => Reach::Silent,
-        // Neither bash nor python3 is installed.
-        "127" => return None,
+        // Some builds of BusyBox's nc do not say why they fail, and its timeout has no code of its own.
+        _ if said.is_empty() || said == "Terminated" => return None,
         _ if said.contains("refused") => Reach::Refused,
         _ if said.contains("timed out") => Reach::Silent,
         _ => Reach::Failed(said.rsplit(": ").next().unwrap_or(said).to_owned()),

@@ -1,10 +1,13 @@
 //! Preflight checks: finds what would make a deploy fail or a server slow, from facts already gathered. No I/O.
 //!
-//! The reasons to refuse a deploy come from `plan::converge`, so that `check` and `deploy` agree.
+//! `check` and `deploy` share all findings. Those that follow from the planner's facts come from `plan::converge`; for the
+//! others, `deploy` calls `preflight`.
 
+mod conditions;
 mod host;
 mod host_scripts;
 mod network;
+mod preflight;
 mod run;
 #[cfg(test)]
 mod tests;
@@ -12,7 +15,10 @@ mod tests;
 use serde::Serialize;
 
 pub use host_scripts::{Dial, HostReport, Listener, Place, Reach, clock, dial, disks, read, ways};
+pub(crate) use preflight::preflight;
 pub use run::{Checked, check};
+
+use conditions::Conditions;
 
 use super::facts::{NodeView, Service};
 use super::failure::{Failure, exit};
@@ -82,17 +88,43 @@ impl CheckedHost {
     }
 }
 
+/// The part of a deploy that an error makes fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Blocks {
+    /// Writing this node's files.
+    Files(String),
+    /// Starting this node's server.
+    Start(String),
+    /// Connections from one node to a port of another, or to all its ports.
+    Link { from: String, to: String, port: Option<u16> },
+}
+
 /// Collects findings, and merges identical ones from several hosts.
 struct Findings<'a> {
     goal: &'a Goal,
     all: Vec<Finding>,
+    /// With the index of the finding in `all`.
+    blocked: Vec<(usize, Blocks)>,
 }
 
 impl Findings<'_> {
+    /// Adds an error that keeps a node's files from being written.
+    fn blocks_files(&mut self, node: &Node, what: String, fix: impl Into<String>) {
+        let at = self.add_seen_from(&[], Severity::Error, std::slice::from_ref(&node.name), what, fix.into());
+        self.blocked.push((at, Blocks::Files(node.name.clone())));
+    }
+
+    /// Adds an error that keeps a node's server from starting.
+    fn blocks_start(&mut self, node: &Node, what: String, fix: impl Into<String>) {
+        let at = self.add_seen_from(&[], Severity::Error, std::slice::from_ref(&node.name), what, fix.into());
+        self.blocked.push((at, Blocks::Start(node.name.clone())));
+    }
+
     fn add(&mut self, severity: Severity, nodes: &[String], what: String, fix: impl Into<String>) {
         self.add_seen_from(&[], severity, nodes, what, fix.into());
     }
 
+    /// Returns the index of the finding.
     fn add_seen_from(
         &mut self,
         from: &[String],
@@ -100,7 +132,7 @@ impl Findings<'_> {
         nodes: &[String],
         what: String,
         fix: String,
-    ) {
+    ) -> usize {
         let new = Finding { severity, nodes: Vec::new(), hosts: Vec::new(), from: from.to_vec(), what, fix };
         let key = |f: &Finding| (f.severity, f.from.clone(), f.what.clone(), f.fix.clone());
         let at = self.all.iter().position(|known| key(known) == key(&new)).unwrap_or(self.all.len());
@@ -116,12 +148,22 @@ impl Findings<'_> {
                 finding.hosts.push(node.host.clone());
             }
         }
+        at
     }
 }
 
 /// All findings, most severe first.
 pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<Finding> {
-    let mut out = Findings { goal, all: Vec::new() };
+    all_findings(goal, views, hosts, &Conditions::default())
+}
+
+fn all_findings(
+    goal: &Goal,
+    views: &[NodeView],
+    hosts: &[CheckedHost],
+    conditions: &Conditions,
+) -> Vec<Finding> {
+    let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
     for obstacle in obstacles(goal, views) {
         let nodes: Vec<String> = obstacle.node.into_iter().collect();
         out.add(Severity::Error, &nodes, obstacle.what, obstacle.fix);
@@ -132,16 +174,22 @@ pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<F
         let fix = "see `zkctl status`, and `zkctl logs`, which shows why they do not find each other";
         out.add(Severity::Error, &running.collect::<Vec<_>>(), what.into(), fix);
     }
-    for here in hosts {
-        match &here.report {
-            Ok(report) => host::judge(&mut out, here, report, views),
-            Err(trouble) => report_unchecked(&mut out, here, trouble),
-        }
-    }
-    network::names(&mut out, hosts);
-    network::ports(&mut out, hosts, views);
+    of_hosts(&mut out, views, hosts, conditions);
     out.all.sort_by_key(|finding| finding.severity);
     out.all
+}
+
+/// Adds the findings that follow from the output of the hosts' scripts.
+fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], conditions: &Conditions) {
+    for here in hosts {
+        match &here.report {
+            Ok(report) => host::judge(out, here, report, views),
+            Err(trouble) => report_unchecked(out, here, trouble),
+        }
+    }
+    views.iter().filter(|view| view.in_inventory).for_each(|view| conditions.judge(out, view));
+    network::names(out, hosts);
+    network::ports(out, hosts, views, conditions);
 }
 
 /// Whether some servers run and all of those report that they are not serving.

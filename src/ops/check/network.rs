@@ -3,30 +3,67 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::{CheckedHost, Findings, HostReport, Reach, Severity};
+use super::conditions::Conditions;
+use super::{Blocks, CheckedHost, Findings, HostReport, Reach, Severity};
 use crate::facts::NodeView;
 use crate::inventory::Node;
 
 /// Checks that each node's address resolves to that node's host on every host.
 pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
     let ensemble = &out.goal.ensemble;
+    if matches!(ensemble.nodes.as_slice(), [only] if is_standalone(only)) {
+        return;
+    }
+    let alone = is_one_machine(hosts);
     for here in hosts {
         let Ok(report) = &here.report else { continue };
         for node in &ensemble.nodes {
-            let Some(found) = report.names.get(&node.name) else { continue };
-            if report.missing.iter().any(|program| program == "getent") {
+            let number = node.address.parse::<IpAddr>().ok().map(|ip| vec![ip]);
+            let Some(found) = number.as_ref().or(report.names.get(&node.name)) else { continue };
+            let Some(home) = hosts.iter().find(|host| host.has(node)) else { continue };
+            let (own, is_local) = (here.has(node), found.first().is_some_and(is_local));
+            // An address translation leads to the server, whatever addresses its host has.
+            let is_open = |dial: &super::Dial| dial.node == node.name && dial.reach == Reach::Open;
+            if !is_local && report.dials.iter().any(is_open) {
                 continue;
             }
-            let Some(home) = hosts.iter().find(|host| host.has(node)) else { continue };
-            if let Some((what, fix)) = wrong_name(node, found, home, here.has(node), hosts.len() == 1) {
-                out.add(Severity::Error, &here.names(), what, fix);
-            }
+            let Some((what, fix)) = wrong_name(node, found, home, own, alone) else { continue };
+            let at = out.add_seen_from(&[], Severity::Error, &here.names(), what, fix);
+            let link =
+                |from: &Node| Blocks::Link { from: from.name.clone(), to: node.name.clone(), port: None };
+            let blocks: Vec<Blocks> = match (own, is_local) {
+                (true, true) => ensemble.nodes.iter().filter(|other| !here.has(other)).map(link).collect(),
+                (true, false) if !node.listens_on_all() => vec![Blocks::Start(node.name.clone())],
+                (false, _) if is_local || found.is_empty() => here.nodes.iter().map(link).collect(),
+                _ => Vec::new(),
+            };
+            out.blocked.extend(blocks.into_iter().map(|blocks| (at, blocks)));
         }
     }
 }
 
+/// Whether the only server of an ensemble opens no ports for peers.
+fn is_standalone(node: &Node) -> bool {
+    let setting = node.config.get("standaloneEnabled");
+    setting.map_or(!node.engine.profile().reads_zkctl_settings, |value| value.eq_ignore_ascii_case("true"))
+}
+
+/// Whether all hosts are one machine, which ssh may reach by several names or as several users.
+fn is_one_machine(hosts: &[CheckedHost]) -> bool {
+    let is_same = |pair: &[CheckedHost]| match (&pair[0].report, &pair[1].report) {
+        (Ok(one), Ok(other)) => one.addresses == other.addresses,
+        _ => false,
+    };
+    hosts.windows(2).all(is_same)
+}
+
+/// Whether a connection to this address stays on its host.
+fn is_local(ip: &IpAddr) -> bool {
+    ip.is_loopback() || ip.is_unspecified()
+}
+
 /// The problem and fix if a node's address resolves wrongly (to `found`) on some host. `own`: that host is the node's
-/// own; `alone`: it is the only host.
+/// own; `alone`: all nodes are on one machine.
 fn wrong_name(
     node: &Node,
     found: &[IpAddr],
@@ -50,10 +87,13 @@ fn wrong_name(
         );
         return Some((format!("`{address}`, the address of {name}, is not known there"), fix));
     };
-    // Behind NAT, a host does not own the address that the others use for it.
+    // A server that listens on all addresses does not use its own name, and behind NAT its host does not own that address.
     let any = node.listens_on_all();
+    if any && own && !is_number {
+        return None;
+    }
     let reaches = |ip: &IpAddr| {
-        if ip.is_loopback() { alone } else { any || addresses.is_empty() || addresses.contains(ip) }
+        if is_local(ip) { alone } else { any || addresses.is_empty() || addresses.contains(ip) }
     };
     // A server listens on the first address, but its peers try all of them.
     if if own { reaches(first) } else { found.iter().any(reaches) } {
@@ -61,10 +101,13 @@ fn wrong_name(
     }
     if is_number {
         let what = format!("{address}, the address of {name}, is not an address of its host");
-        let fix = format!("correct `address` of {name} in the inventory{}", address_hint(&theirs));
+        let fix = format!(
+            "correct `address` of {name} in the inventory{}; behind NAT, set `quorumListenOnAllIPs: true` in `config`",
+            address_hint(&theirs)
+        );
         return Some((what, fix));
     }
-    let why = match (own, first.is_loopback()) {
+    let why = match (own, is_local(first)) {
         (true, true) => "the other servers could not reach its server",
         (true, false) => "its host does not have that address, so its server could not listen",
         (false, true) => "that is the host itself",
@@ -72,8 +115,9 @@ fn wrong_name(
     };
     let what = format!("`{address}`, the address of {name}, means {first} there: {why}");
     let fix = format!(
-        "in /etc/hosts there or in DNS, give `{address}` the address that other hosts use{}",
-        address_hint(&theirs)
+        "in /etc/hosts there or in DNS, give `{address}` the address that other hosts use{}{}",
+        address_hint(&theirs),
+        if own { ", or set `quorumListenOnAllIPs: true` in `config`" } else { "" }
     );
     Some((what, fix))
 }
@@ -91,7 +135,12 @@ fn address_hint(addresses: &[String]) -> String {
 }
 
 /// Checks that every host can reach the quorum and election ports of the other hosts' nodes.
-pub(super) fn ports(out: &mut Findings<'_>, hosts: &[CheckedHost], views: &[NodeView]) {
+pub(super) fn ports(
+    out: &mut Findings<'_>,
+    hosts: &[CheckedHost],
+    views: &[NodeView],
+    conditions: &Conditions,
+) {
     for home in hosts {
         // A host that could not be checked already has a finding.
         let Ok(there) = &home.report else { continue };
@@ -106,7 +155,7 @@ pub(super) fn ports(out: &mut Findings<'_>, hosts: &[CheckedHost], views: &[Node
                 }
             }
             for ((ports, why), from) in blocked {
-                add(out, node, &ports, &why, &from);
+                add(out, node, &ports, &why, &from, conditions.has(node, "firewalld"));
             }
         }
     }
@@ -137,16 +186,34 @@ fn unreachable(
     out
 }
 
-fn add(out: &mut Findings<'_>, node: &Node, ports: &BTreeSet<u16>, why: &str, from: &[String]) {
+fn add(
+    out: &mut Findings<'_>,
+    node: &Node,
+    ports: &BTreeSet<u16>,
+    why: &str,
+    from: &[String],
+    has_firewalld: bool,
+) {
     let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
     let word = if ports.len() == 1 { "port" } else { "ports" };
     let (numbers, sources) = (numbers.join(" and "), from.join(", "));
     let what = format!("{word} {numbers} cannot be reached from {sources}: {why}");
     let hosts: Vec<&str> =
         from.iter().filter_map(|name| out.goal.ensemble.node(name)).map(|node| node.host.as_str()).collect();
-    let fix = format!(
+    let mut fix = format!(
         "let TCP from {} to {word} {numbers} through the firewall there, and through those on the way",
         hosts.join(", ")
     );
-    out.add_seen_from(from, Severity::Error, std::slice::from_ref(&node.name), what, fix);
+    if has_firewalld {
+        let flags: String = ports.iter().map(|port| format!(" --add-port={port}/tcp")).collect();
+        let client = node.client_port;
+        fix += &format!(
+            ". It runs firewalld: `firewall-cmd --permanent{flags} && firewall-cmd --reload` opens the default zone; clients \
+             need port {client} too"
+        );
+    }
+    let at = out.add_seen_from(from, Severity::Error, std::slice::from_ref(&node.name), what, fix);
+    for (from, port) in from.iter().flat_map(|from| ports.iter().map(move |port| (from, *port))) {
+        out.blocked.push((at, Blocks::Link { from: from.clone(), to: node.name.clone(), port: Some(port) }));
+    }
 }

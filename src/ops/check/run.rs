@@ -1,13 +1,16 @@
 //! `zkctl check`: queries all hosts in parallel for what would make a deploy fail or a server slow. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
+use super::conditions::Conditions;
+use super::host_scripts::inspect;
 use super::{
-    CheckedHost, Finding, HostReport, Severity, Trouble, clock, disks, findings, lacks_quorum, read, ways,
+    CheckedHost, Finding, HostReport, Severity, Trouble, all_findings, clock, lacks_quorum, read, ways,
 };
 use crate::certificates;
 use crate::event::Event;
@@ -20,6 +23,7 @@ use crate::job::{
 };
 use crate::plan::Obstacle;
 use crate::plan::converge::{AllowedChanges, Goal};
+use crate::service_user;
 use crate::transport::{Command, Fleet, Output, by_host};
 
 #[derive(Clone, Debug)]
@@ -46,7 +50,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let cluster = job.ensemble.name.clone();
     let text = "asking its hosts".to_owned();
     context.reporter.report(&Event::Working { node: cluster.clone(), text });
-    let hosts = ask_all(&job).await;
+    let (hosts, mut conditions) = ask_all(&job.fleet, &job.ensemble, true).await;
     let mut views = job.facts().await;
     if lacks_quorum(&views) {
         // It may have been an election.
@@ -59,13 +63,14 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     name_holders(&mut views, &hosts);
+    conditions.new_users = service_user::to_create(&inventory, &mut views);
     // Name resolution is judged from the output of `ways` instead.
     views.iter_mut().for_each(|view| view.host.unknown_names.clear());
     let issued = certificates::issue(&job.ensemble, &views);
     let (certificates, refused) =
         issued.map_or_else(|why| (BTreeMap::new(), Some(why)), |(all, _)| (all, None));
     let goal = goal(&job, renderer, program, AllowedChanges::default(), &views);
-    let mut findings = findings(&Goal { archive, certificates, ..goal }, &views, &hosts);
+    let mut findings = all_findings(&Goal { archive, certificates, ..goal }, &views, &hosts, &conditions);
     let finding = |Obstacle { node, what, fix }| {
         let (nodes, hosts, from) = (Vec::from_iter(node), Vec::new(), Vec::new());
         Finding { severity: Severity::Error, nodes, hosts, from, what, fix }
@@ -79,34 +84,57 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     Ok(Checked { cluster, hosts: hosts.len(), findings })
 }
 
-async fn ask_all(job: &Job<'_>) -> Vec<CheckedHost> {
+/// Asks all hosts of an ensemble. Unless `thorough`, only for what can make a deploy fail.
+pub(super) async fn ask_all(
+    fleet: &Arc<Fleet>,
+    ensemble: &Arc<Ensemble>,
+    thorough: bool,
+) -> (Vec<CheckedHost>, Conditions) {
     let mut tasks = JoinSet::new();
-    for (place, (_, here)) in by_host(&job.ensemble, &job.ensemble.nodes).into_iter().enumerate() {
+    for (place, (_, here)) in by_host(ensemble, &ensemble.nodes).into_iter().enumerate() {
         let nodes: Vec<Node> = here.into_iter().cloned().collect();
-        let (fleet, ensemble) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble));
-        tasks.spawn(async move {
-            let report = ask(&fleet, &ensemble, &nodes).await;
-            (place, CheckedHost { nodes, report })
-        });
+        let (fleet, ensemble) = (Arc::clone(fleet), Arc::clone(ensemble));
+        tasks.spawn(async move { (place, (ask(&fleet, &ensemble, &nodes, thorough).await, nodes)) });
     }
-    in_order(tasks).await
+    let (mut hosts, mut conditions) = (Vec::new(), Conditions::default());
+    for (answer, nodes) in in_order(tasks).await {
+        let report = answer.map(|(report, text)| {
+            conditions.read(&nodes, &text);
+            report
+        });
+        hosts.push(CheckedHost { nodes, report });
+    }
+    (hosts, conditions)
 }
 
-/// Asks the host of these nodes.
-async fn ask(fleet: &Fleet, ensemble: &Ensemble, here: &[Node]) -> Result<HostReport, Trouble> {
+/// Asks the host of these nodes. Returns its report, and the output that was read into it.
+async fn ask(
+    fleet: &Fleet,
+    ensemble: &Ensemble,
+    here: &[Node],
+    thorough: bool,
+) -> Result<(HostReport, String), Trouble> {
     let run = async |command: Command| fleet.run(ensemble, &here[0], command).await.map_err(Trouble::Slow);
     fleet.reach(ensemble, &here[0]).await.map_err(Trouble::Unreachable)?;
-    // The first command shows whether commands can run at all.
-    run(clock()).await?.into_text().map_err(Trouble::NoCommands)?;
-    let (disks, ways) = tokio::join!(run(disks(here)), run(ways(ensemble, here)));
-    let mut report = HostReport::default();
-    for output in [disks?, ways?] {
-        read(&mut report, &String::from_utf8_lossy(&output.stdout));
+    if thorough {
+        // The first command shows whether commands can run at all.
+        run(clock()).await?.into_text().map_err(Trouble::NoCommands)?;
     }
-    let before = now_ns();
-    let output = run(clock()).await?;
-    report.clock_ms = ahead_ms(&output, before, now_ns());
-    Ok(report)
+    let text =
+        async |command| Ok::<_, Trouble>(String::from_utf8_lossy(&run(command).await?.stdout).into_owned());
+    let has_names = here.iter().any(|node| node.address.parse::<IpAddr>().is_err());
+    let has_ways = thorough || has_names || here.len() < ensemble.nodes.len();
+    let ways = async { if has_ways { text(ways(ensemble, here)).await } else { Ok(String::new()) } };
+    let (disks, ways) = tokio::join!(text(inspect(here, thorough)), ways);
+    let text = format!("{}\n{}", disks?, ways?);
+    let mut report = HostReport::default();
+    read(&mut report, &text);
+    if thorough {
+        let before = now_ns();
+        let output = run(clock()).await?;
+        report.clock_ms = ahead_ms(&output, before, now_ns());
+    }
+    Ok((report, text))
 }
 
 fn now_ns() -> i128 {
@@ -116,8 +144,12 @@ fn now_ns() -> i128 {
 /// A lower bound of a host's clock offset: its clock was read between `before` and `after`.
 fn ahead_ms(output: &Output, before: i128, after: i128) -> i64 {
     let text = String::from_utf8_lossy(&output.stdout);
-    let Ok(there) = text.trim().parse::<i128>() else { return 0 };
-    let ahead = if there < before { there - before } else { (there - after).max(0) };
+    let digits = text.trim().trim_end_matches(['%', 'N']);
+    let Ok(number) = digits.parse::<i64>().map(i128::from) else { return 0 };
+    // BusyBox prints whole seconds.
+    let unit = if digits.len() == 10 { 1_000_000_000 } else { 1 };
+    let (earliest, latest) = (number * unit, (number + 1) * unit - 1);
+    let ahead = if latest < before { latest - before } else { (earliest - after).max(0) };
     i64::try_from(ahead / 1_000_000).unwrap_or(i64::MAX)
 }
 
@@ -139,8 +171,11 @@ mod tests {
 
     #[test]
     fn the_way_of_an_answer_does_not_count_as_a_difference_of_clocks() {
-        let said = |ms: i128| Output::example(0, &format!("{}\n", ms * 1_000_000), "");
-        let ahead = |there| ahead_ms(&said(there), 10_000_000_000, 13_000_000_000);
+        const NOW: i128 = 1_800_000_000_000_000_000;
+        let of =
+            |said: &str| ahead_ms(&Output::example(0, said, ""), NOW + 10_000_000_000, NOW + 13_000_000_000);
+        let ahead = |ms: i128| of(&format!("{}\n", NOW + ms * 1_000_000));
+        assert_eq!([of("1800000010%N\n"), of("1800000020\n"), of("1800000004\n")], [0, 7000, -5000]);
         assert_eq!([ahead(9_000), ahead(10_000), ahead(13_000), ahead(15_500)], [-1000, 0, 0, 2500]);
     }
 }

@@ -166,6 +166,59 @@ fn each_thing_that_is_wrong_is_found_once_and_with_its_fix() {
 }
 
 #[test]
+fn what_a_setting_has_cured_is_no_finding() {
+    for (setting, old, new) in [
+        ("quorumListenOnAllIPs: true", "name zk2 fe80::2%eth0 10.0.0.2 ", "name zk2 127.0.1.1 "),
+        ("quorumListenOnAllIPs: true", "name zk3 10.0.0.3 ", "name zk3 10.0.0.7 "),
+        ("forceSync: 'no'", "0.0008 s,", "0.4 s,"),
+        // The data and the txn log are elsewhere, or the txn log alone.
+        ("", "xfs 90000000 1000000 7 dir", "nfs 900000 1000000 7 dir"),
+        ("", "xfs 90000000 - 7 data", "nfs 90000000 - 7 data"),
+        // An address translation leads to zk1.
+        ("", "name zk1 10.0.0.1 ", "name zk1 10.0.0.7 "),
+    ] {
+        let found = World::new(&format!("config: {{ {setting} }}\n{NAMES}"), &[(old, new)]).shown();
+        assert!(found.is_empty(), "{new}: {found:#?}");
+    }
+}
+
+/// Each row: what host 2 says, the nodes that the plan starts, whether it founds the ensemble, and whether it is refused.
+#[test]
+fn a_deploy_is_refused_only_for_what_its_plan_needs() {
+    use crate::plan::{Action, Plan, Step};
+    for (said, started, initialize, is_refused) in [
+        ("missing flock", "zk2", false, true),
+        ("missing flock", "zk1", false, false),
+        ("condition noexec zk2 dir /my data", "zk2", false, true),
+        ("condition no_chcon", "zk2", false, true),
+        ("name zk2 127.0.1.1", "zk1 zk2 zk3", true, true),
+        ("name zk2 10.0.0.7", "zk2", false, true),
+        ("name zk2 10.0.0.7", "zk3", false, false),
+        ("dial zk3 2182 124 ", "zk1 zk2 zk3", true, true),
+        ("dial zk1 2183 124 ", "zk1 zk2 zk3", true, true),
+        // zk1 is not elected, and zk3 opens the election connection.
+        ("dial zk1 2182 124 ", "zk1 zk2 zk3", true, false),
+        ("dial zk3 2183 124 ", "zk1 zk2 zk3", true, false),
+        // No server leads.
+        ("dial zk3 2182 124 ", "zk1 zk2 zk3", false, false),
+    ] {
+        let world = World::new(NAMES, &[("name zk3 10.0.0.3 ", &format!("name zk3 10.0.0.3\n{said}"))]);
+        let mut conditions = Conditions::default();
+        conditions.read(&world.hosts[1].nodes, said);
+        let mut found = Findings { goal: &world.goal, all: Vec::new(), blocked: Vec::new() };
+        of_hosts(&mut found, &world.views, &world.hosts, &conditions);
+        let steps = vec![Step::new(Action::Start, started.split(' ').map(str::to_owned).collect())];
+        let plan = Plan { steps, initialize, ..Plan::default() };
+        let (fatal, others) = preflight::Needs::of(&world.goal.ensemble, &world.views, &plan).sort(found);
+        assert_eq!(
+            (fatal.len(), others.len()),
+            (usize::from(is_refused), usize::from(!is_refused)),
+            "{said} {started}"
+        );
+    }
+}
+
+#[test]
 fn a_host_that_does_not_answer_is_one_finding() {
     let mut world = World::new(&format!("ssh: {{ user: me, become: sudo }}\n{NAMES}"), &[]);
     world.hosts[0].report = Err(Trouble::Unreachable("10.0.0.1: no answer within 5 s".into()));

@@ -10,22 +10,42 @@ use crate::facts::NodeView;
 use crate::inventory::{Ensemble, Node};
 use crate::transport::{Command, Fleet, by_host};
 
+/// Defines `may USER TEST PATH`: whether `[ TEST PATH ]` holds for that user with its groups. Root tries it as that user, or as
+/// an unprivileged one if the user does not exist yet. Otherwise, and for an empty name, the current user tries it.
+///
+/// `setpriv` of util-linux 2.23 has no `--init-groups`, and that of BusyBox cannot change the user at all.
+pub(crate) const MAY: &str = r#"
+may() {
+  answer= question='if [ "$ZKCTL_TEST" "$ZKCTL_PATH" ]; then echo yes; else echo no; fi'
+  export ZKCTL_TEST="$2" ZKCTL_PATH="$3"
+  if [ -n "$1" ] && [ "$(id -u)" = 0 ]; then
+    if uid=$(id -u "$1" 2>/dev/null); then
+      account=$1 gid=$(id -g "$1") groups=$(id -G "$1" | tr ' ' ,)
+    else
+      account=nobody uid=65534 gid=$(awk -F : -v name="$1" '$1 == name { print $3 }' /etc/group)
+      groups=${gid:=65534}
+    fi
+    answer=$(setpriv --reuid "$uid" --regid "$gid" --groups "$groups" sh -c "$question" 2>/dev/null) ||
+      answer=$(su -s /bin/sh -c "$question" "$account" 2>/dev/null </dev/null)
+  fi
+  case $answer in *yes) return 0 ;; *no) return 1 ;; *) [ "$2" "$3" ] ;; esac
+}
+"#;
+
 /// Takes two arguments per file: the user that must read it (empty for the current user), and its path. Prints the
 /// index of each missing or unreadable file.
 const SCRIPT: &str = r#"
 number=0
-is_root=$([ "$(id -u)" = 0 ] && command -v setpriv)
 while [ $# -gt 0 ]; do
-  user=$1 path=$2
+  may "$1" -r "$2" || if [ -e "$2" ]; then echo "unreadable $number"; else echo "missing $number"; fi
   shift 2
-  if [ -n "$is_root" ] && uid=$(id -u "${user:-/}" 2>/dev/null); then
-    setpriv --reuid "$uid" --regid "$(id -g "$user")" --init-groups test -r "$path"
-  else
-    [ -r "$path" ]
-  fi || if [ -e "$path" ]; then echo "unreadable $number"; else echo "missing $number"; fi
   number=$((number + 1))
 done
 "#;
+
+fn command(values: impl IntoIterator<Item = String>) -> Command {
+    Command::script(&format!("{MAY}{SCRIPT}"), values)
+}
 
 /// Keys whose value is the path of a file that the server reads.
 fn names_file(key: &str) -> bool {
@@ -35,7 +55,7 @@ fn names_file(key: &str) -> bool {
 }
 
 /// The (key, path) of each file that a node's settings name, except those that `deploy` installs.
-fn named(node: &Node) -> Vec<(&str, &str)> {
+pub(crate) fn named(node: &Node) -> Vec<(&str, &str)> {
     let brought = [node.paths.certificate(), node.paths.authority()];
     let paths = node.config.iter().filter(|(key, _)| names_file(key)).flat_map(|(key, value)| {
         let is_list = key.ends_with(".crlFiles");
@@ -60,7 +80,7 @@ pub(crate) async fn look(fleet: &Arc<Fleet>, ensemble: &Arc<Ensemble>, views: &m
             let values = nodes
                 .iter()
                 .flat_map(|node| named(node).into_iter().map(|(_, path)| [user(node), path.to_owned()]));
-            let said = fleet.run(&ensemble, &nodes[0], Command::script(SCRIPT, values.flatten())).await;
+            let said = fleet.run(&ensemble, &nodes[0], command(values.flatten())).await;
             problems(&nodes, &said.map(|output| output.stdout).unwrap_or_default())
         });
     }
@@ -122,7 +142,7 @@ mod tests {
         let ask = || {
             let values =
                 named(&nodes[0]).into_iter().flat_map(|(_, path)| ["nobody".to_owned(), path.to_owned()]);
-            let said = crate::transport::run_here(&Command::script(SCRIPT, values));
+            let said = crate::transport::run_here(&command(values));
             problems(&nodes, &said.stdout).into_iter().map(|(_, what, _)| what).collect::<Vec<_>>()
         };
         set_mode(if rustix::process::geteuid().is_root() { 0o600 } else { 0o200 });

@@ -19,7 +19,7 @@ use super::settings::read_config;
 use super::spans::{self, line_and_column};
 use super::syntax::{Cause, explain};
 use super::tls;
-use super::walk::{At, Document, Findings};
+use super::walk::{At, Document, Findings, boolean};
 use super::yaml::{self, Fault, Value};
 use crate::engine::Engine;
 use zkctl_proto::config::Role;
@@ -88,7 +88,7 @@ pub(super) const SSH: &[&str] = &[
     "connect_timeout",
 ];
 pub(super) const PATHS: &[&str] = &["base", "data", "txlog", "logs", "zoo_cfg"];
-pub(super) const SERVICE: &[&str] = &["manager", "scope", "user", "unit", "script"];
+pub(super) const SERVICE: &[&str] = &["manager", "scope", "user", "create_user", "unit", "script"];
 pub(super) const APACHE: &[&str] = &["archive", "sha512", "java", "heap"];
 /// The archive is the same for all nodes.
 pub(super) const NODE_APACHE: &[&str] = &["java", "heap"];
@@ -123,6 +123,18 @@ pub fn parse(file: &str, text: &str, base: &Path) -> Parsed {
 /// The values in an inventory's text that earlier releases read in another way.
 pub(super) fn rereadings(text: &str, base: &Path) -> Vec<Rereading> {
     examine(text, base).0.rereadings.into_inner()
+}
+
+/// `service.create_user` of the node with this index, in an inventory without problems. `Service` has no field for it, because
+/// programs build that type.
+pub(super) fn creates_user(text: &str, index: usize) -> bool {
+    let Ok(top) = yaml::read(text) else { return false };
+    let node = match top.get("nodes") {
+        Some(Value::List(nodes)) => nodes.get(index),
+        _ => None,
+    };
+    let said = |at: &Value| boolean(at.get("service")?.get("create_user")?.text()?);
+    node.and_then(said).or_else(|| said(&top)).unwrap_or(false)
 }
 
 fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<Ensemble>) {
@@ -565,6 +577,8 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
     if let Some(found) = at.get("user") {
         service.user = found.text().filter(|user| valid_name(&found, user)).or(service.user);
     }
+    // `creates_user` reads the value.
+    at.word_of("create_user", &[("true", ()), ("false", ())]);
     if let Some(found) = at.get("unit") {
         // Allow an instance of a template unit, such as zookeeper@1.service.
         let fits = |unit: &String| {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::liveness::refuse_if_alive;
 use super::members::Leaving;
 use crate::certificates::{self, NewAuthority};
+use crate::check::preflight;
 use crate::event::{Event, Question};
 use crate::execute::{Executor, Planner};
 use crate::facts::NodeView;
@@ -19,6 +20,7 @@ use crate::job::{
 };
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Plan, Refusal, refusals};
+use crate::service_user;
 use zkctl_proto::config::MemberList;
 
 /// Options of `deploy` and the commands built on it.
@@ -116,7 +118,7 @@ async fn carry_out(
     options: &ConvergeOptions,
     deployment: &Deployment<'_>,
     goal: Arc<Goal>,
-    views: Vec<NodeView>,
+    mut views: Vec<NodeView>,
 ) -> Result<Outcome, Failure> {
     let context = job.context;
     let is_gone = |view: &&NodeView| options.allowed.gone.contains(&view.node.sid);
@@ -129,11 +131,17 @@ async fn carry_out(
         let what = format!("{}: {gone}", view.node.name);
         return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed"));
     }
+    let mut new_users = service_user::to_create(&deployment.inventory, &mut views);
     let mut plan = plan_for(&goal, &views);
+    new_users.retain(|node| plan.touched().contains(node.name.as_str()));
+    plan.notes.extend(service_user::notes(&new_users));
     let reread = earlier_readings::obstacles(job, &deployment.inventory, &views).await;
     plan.refusals.splice(..0, refusals(reread, exit::FAILED));
     if let Some(message) = refuse_second(&context.directory, &job.ensemble).filter(|_| plan.initialize) {
         plan.refusals.push(Refusal { exit: exit::FAILED, message });
+    }
+    if plan.refusals.is_empty() && !plan.is_empty() {
+        plan.refusals = refusals(preflight(job, &goal, &views, &plan, &new_users).await, exit::PREFLIGHT);
     }
     context.reporter.report(&Event::Plan(&plan));
     if options.dry_run || !plan.refusals.is_empty() {
@@ -148,10 +156,12 @@ async fn carry_out(
         return Ok(job.outcome(plan, false, &views));
     }
     let locks = job.lock(&views, deployment.verb, &plan).await?;
-    let views = job.settled_facts().await;
+    let mut views = job.settled_facts().await;
+    service_user::to_create(&deployment.inventory, &mut views);
     if !plan.covers(&plan_for(&goal, &views)) {
         return Err(changed_since());
     }
+    service_user::create(job, &new_users).await?;
     if let Some(authority) = &deployment.authority {
         authority.save(context)?;
     }
