@@ -8,7 +8,10 @@ use dialoguer::{Confirm, Input};
 
 use super::prelude::*;
 use crate::cli::output::prompt::Prompt;
-use zkctl_ops::inventory::{Draft, refuse_host, refuse_name, refuse_path, refuse_user};
+use zkctl_ops::git_ignore;
+use zkctl_ops::inventory::{
+    Draft, DraftOptions, ansible, refuse_host, refuse_name, refuse_path, refuse_user,
+};
 
 /// Write a new inventory
 #[derive(Parser)]
@@ -17,11 +20,12 @@ use zkctl_ops::inventory::{Draft, refuse_host, refuse_name, refuse_path, refuse_
 Examples
   zkctl init --local
   zkctl init
-  zkctl init prod --hosts zk1.example,zk2.example,zk3.example --user root
+  zkctl init prod --hosts zk1.example,zk2.example,zk3.example --user root --safe
+  zkctl init prod --ansible hosts.ini --group zookeeper
 
-At a terminal it asks for what the flags do not say, except with --local. The
-file is inventories/NAME.yaml unless -i names another. An existing file is not
-changed.")]
+At a terminal it asks for what the flags do not say, and proposes what --safe
+sets, except with --local or --yes. The file is inventories/NAME.yaml unless -i
+names another. An existing file is not changed.")]
 pub(super) struct Init {
     /// The ensemble's name, such as prod
     #[arg(value_name = "NAME", value_parser = name)]
@@ -29,6 +33,12 @@ pub(super) struct Init {
     /// The hosts, as ssh reaches them; none for three servers on this machine
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1.., value_parser = host)]
     hosts: Vec<String>,
+    /// Take the hosts and their ssh settings from this Ansible inventory
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["hosts", "local"])]
+    ansible: Option<PathBuf>,
+    /// The group in the Ansible inventory; zookeeper by default
+    #[arg(long, value_name = "GROUP", requires = "ansible")]
+    group: Option<String>,
     /// Three servers on this machine, without ssh; NAME is local by default
     #[arg(long, conflicts_with_all = ["hosts", "user", "sudo"])]
     local: bool,
@@ -41,7 +51,16 @@ pub(super) struct Init {
     /// The directory on the hosts that holds everything; /data/server by default
     #[arg(long, value_name = "DIR")]
     base: Option<String>,
+    /// Make a session key and, with root or sudo, run the servers as zookeeper
+    #[arg(long)]
+    safe: bool,
+    /// Run the servers as this user, which deploy creates
+    #[arg(long, value_name = "USER", value_parser = name, conflicts_with = "local")]
+    service_user: Option<String>,
 }
+
+/// The service user that is proposed.
+const SERVICE_USER: &str = "zookeeper";
 
 pub(super) fn name(text: &str) -> Result<String, String> {
     refuse_name(text).map(|()| text.to_owned())
@@ -57,8 +76,12 @@ pub(super) fn host(text: &str) -> Result<String, String> {
 
 impl Run for Init {
     fn run(self, cli: Invocation) -> u8 {
-        let mut draft = match draft(&self, Prompt::can_ask(cli.globals.yes) && !self.local) {
-            Ok(draft) => draft,
+        let ask = Prompt::can_ask(cli.globals.yes) && !self.local;
+        let mut options = DraftOptions::default();
+        let answers = draft(&self, ask, &mut options)
+            .and_then(|draft| Ok((safe_defaults(&self, ask, &draft, &mut options)?, draft)));
+        let (has_key, mut draft) = match answers {
+            Ok(answers) => answers,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                 return refuse(exit::INTERRUPTED, "interrupted; nothing was written");
             }
@@ -72,7 +95,10 @@ impl Run for Init {
         if draft.hosts.is_empty() && !is_in_inventories(&file) {
             draft.base.get_or_insert_with(|| format!(".zkctl/{}", draft.cluster));
         }
-        let text = match draft.text(&file) {
+        let key = has_key.then(|| file.with_extension("session.key"));
+        options.session_key =
+            key.as_ref().and_then(|key| key.file_name()).map(|name| name.to_string_lossy().into_owned());
+        let text = match draft.text_with(&file, &options) {
             Ok(text) => text,
             Err(error) => {
                 let why = format!("nothing was written, because this would be wrong:\n{error}");
@@ -88,18 +114,83 @@ impl Run for Init {
             };
             return refuse(exit::FAILED, &format!("{} was not written: {why}", file.display()));
         }
-        let shown = file.to_string_lossy();
-        let word = shell_words::quote(&shown);
-        if cli.screen.json {
-            let written = json!({ "schema": 1, "file": shown, "cluster": draft.cluster });
-            out(&format!("{written}\n"));
-        } else if draft.hosts.is_empty() {
-            out(&format!("wrote {shown}\nnext: zkctl deploy {word}, then zkctl status\n"));
-        } else {
-            out(&format!("wrote {shown}\nnext: zkctl check {word}, then zkctl deploy {word}\n"));
+        if let Some(key) = &key
+            && let Err(error) = write_key(key)
+        {
+            let _ = std::fs::remove_file(&file);
+            return refuse(exit::FAILED, &format!("nothing was written: {}: {error}", key.display()));
         }
+        report(cli.screen.json, &draft, &file, key.as_deref());
         0
     }
+}
+
+fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
+    let shown = file.to_string_lossy();
+    let word = shell_words::quote(&shown);
+    if as_json {
+        let mut written = json!({ "schema": 1, "file": shown, "cluster": draft.cluster });
+        if let Some(key) = key {
+            written["session_key"] = key.to_string_lossy().into();
+        }
+        return out(&format!("{written}\n"));
+    }
+    out(&format!("wrote {shown}\n"));
+    if let Some(key) = key {
+        out(&format!(
+            "{} holds the session key: git ignores it, and every operator needs a copy\n",
+            key.display()
+        ));
+    }
+    if draft.hosts.is_empty() {
+        out(&format!("next: zkctl deploy {word}, then zkctl status\n"));
+    } else {
+        out(&format!("next: zkctl check {word}, then zkctl deploy {word}\n"));
+    }
+}
+
+/// Writes a new session key. An existing one stays: an ensemble may be using it.
+fn write_key(file: &Path) -> io::Result<()> {
+    git_ignore::add(file)?;
+    if file.is_file() { Ok(()) } else { write_new(file, &format!("{}\n", verbs::random_digits()?), true) }
+}
+
+/// Sets the service user, and returns whether to make a session key: by the flags, or else by the answers if `ask` is set.
+fn safe_defaults(wanted: &Init, ask: bool, draft: &Draft, options: &mut DraftOptions) -> io::Result<bool> {
+    let agrees = |question: String| match (wanted.safe, ask) {
+        (false, true) => {
+            answer(Confirm::new().with_prompt(question).default(true).wait_for_newline(true).interact())
+        }
+        (safe, _) => Ok(safe),
+    };
+    options.service_user = wanted.service_user.clone();
+    if options.service_user.is_none() && (wanted.safe || ask) && !draft.hosts.is_empty() {
+        if !has_root(draft, options) {
+            err("note: without root or sudo there is no service user: the servers run as the login user\n");
+        } else if agrees(format!("Run the servers as the user {SERVICE_USER}, which deploy creates?"))? {
+            options.service_user = Some(SERVICE_USER.into());
+        }
+    }
+    agrees("Make a session key, so that no client can take over another's session?".into())
+}
+
+/// Whether commands run as root on every host.
+fn has_root(draft: &Draft, options: &DraftOptions) -> bool {
+    draft.hosts.iter().enumerate().all(|(i, host)| {
+        let login = options.logins.get(i).cloned().unwrap_or_default();
+        let in_host = host.trim_start_matches("ssh://").rsplit_once('@').map(|(user, _)| user.to_owned());
+        let user = || in_host.or(login.user).or(draft.user.clone()).or_else(|| configured_user(host));
+        draft.sudo || login.sudo || user().as_deref() == Some("root")
+    })
+}
+
+/// The login name that the user's ssh configuration gives a host. ssh does not connect for this.
+fn configured_user(host: &str) -> Option<String> {
+    let output = std::process::Command::new("ssh").args(["-G", "--", host]).output().ok()?;
+    String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .find_map(|line| line.strip_prefix("user "))
+        .map(str::to_owned)
 }
 
 /// `inventories/CLUSTER.yaml`, or only the file's name if the current directory is `inventories`.
@@ -113,7 +204,7 @@ fn is_in_inventories(file: &Path) -> bool {
 }
 
 /// The values of the flags, completed at the terminal if `ask` is set.
-fn draft(wanted: &Init, ask: bool) -> io::Result<Draft> {
+fn draft(wanted: &Init, ask: bool, options: &mut DraftOptions) -> io::Result<Draft> {
     let mut draft = Draft {
         cluster: wanted.cluster.clone().or(wanted.local.then(|| "local".into())).unwrap_or_default(),
         hosts: wanted.hosts.clone(),
@@ -121,6 +212,13 @@ fn draft(wanted: &Init, ask: bool) -> io::Result<Draft> {
         sudo: wanted.sudo,
         base: wanted.base.clone(),
     };
+    if let Some(source) = &wanted.ansible {
+        let (group, user) = (wanted.group.as_deref(), wanted.user.as_deref());
+        let found =
+            ansible::read_group(source, group, &std::env::current_dir()?, user).map_err(io::Error::other)?;
+        found.warnings.iter().for_each(|warning| err(&format!("warning: {warning}\n")));
+        (draft.hosts, options.logins) = (found.hosts, found.logins);
+    }
     if ask {
         ask_for_the_rest(wanted, &mut draft)?;
     }
@@ -141,7 +239,7 @@ fn ask_for_the_rest(wanted: &Init, draft: &mut Draft) -> io::Result<()> {
         let input = Input::<String>::new().with_prompt("Name of the ensemble").default("prod".into());
         draft.cluster = answer(input.validate_with(|text: &String| refuse_name(text)).interact_text())?;
     }
-    if !wanted.hosts.is_empty() {
+    if !draft.hosts.is_empty() {
         return Ok(());
     }
     let hosts = Input::<String>::new()

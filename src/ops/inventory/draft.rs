@@ -25,6 +25,47 @@ pub struct Draft {
     pub base: Option<String>,
 }
 
+/// What a new inventory may have besides its `Draft`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DraftOptions {
+    /// The user that the servers run as, which `deploy` creates.
+    pub service_user: Option<String>,
+    /// The name of the file beside the inventory that holds the session key.
+    pub session_key: Option<String>,
+    /// For each of the draft's hosts, or none.
+    pub logins: Vec<Login>,
+}
+
+/// One host's own settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Login {
+    /// Its server's id; its position by default.
+    pub id: Option<usize>,
+    pub user: Option<String>,
+    pub port: Option<u16>,
+    /// The file of the private key.
+    pub key: Option<String>,
+    pub jump: Vec<String>,
+    pub sudo: bool,
+}
+
+impl Login {
+    /// The entries of `ssh` as YAML, with the draft's where this has none.
+    fn entries(&self, draft: &Draft) -> Vec<String> {
+        let jump: Vec<String> = self.jump.iter().map(|host| quoted(host)).collect();
+        let values = [
+            ("user", self.user.as_deref().or(draft.user.as_deref()).map(quoted)),
+            ("port", self.port.map(|port| port.to_string())),
+            ("key", self.key.as_deref().map(quoted)),
+            ("jump", (!jump.is_empty()).then(|| format!("[{}]", jump.join(", ")))),
+            ("become", (self.sudo || draft.sudo).then(|| "sudo".to_owned())),
+        ];
+        values.into_iter().filter_map(|(key, value)| Some(format!("{key}: {}", value?))).collect()
+    }
+}
+
 pub fn refuse_name(cluster: &str) -> Result<(), String> {
     is_name(cluster).then_some(()).ok_or_else(|| format!("`{cluster}` is no good name: write {NAME_FORM}"))
 }
@@ -49,11 +90,25 @@ impl Draft {
     /// # Errors
     /// The problems of that text, if a value does not fit into an inventory.
     pub fn text(&self, file: &Path) -> Result<String, InventoryError> {
+        self.text_with(file, &DraftOptions::default())
+    }
+
+    /// Like `text`, with further settings. What all hosts have in common goes into the ensemble's `ssh`.
+    ///
+    /// # Errors
+    /// As for `text`.
+    pub fn text_with(&self, file: &Path, options: &DraftOptions) -> Result<String, InventoryError> {
+        let login = |i: usize| options.logins.get(i).cloned().unwrap_or_default();
+        let mut ssh = login(0).entries(self);
+        ssh.retain(|entry| options.logins.iter().all(|other| other.entries(self).contains(entry)));
         let local = self.hosts.is_empty();
         let hosts = if local { vec!["127.0.0.1".to_owned(); 3] } else { self.hosts.clone() };
         let node = |(i, host): (usize, &String)| {
             let ports = if local { local_ports(i) } else { String::new() };
-            context! { name => format!("zk{}", i + 1), id => i + 1, host => quoted(host.trim()), ports }
+            let (id, mut own) = (login(i).id.unwrap_or(i + 1), login(i).entries(self));
+            own.retain(|entry| !ssh.contains(entry));
+            let ssh = if own.is_empty() { String::new() } else { format!(", ssh: {{ {} }}", own.join(", ")) };
+            context! { name => format!("zk{id}"), id, host => quoted(host.trim()), ports, ssh }
         };
         let nodes: Vec<_> = hosts.iter().enumerate().map(node).collect();
         let base = match (&self.base, local) {
@@ -66,8 +121,10 @@ impl Draft {
             cluster => quoted(&self.cluster),
             file => &shown,
             local,
-            user => self.user.as_deref().map(quoted),
-            sudo => self.sudo,
+            has_user => ssh.first().is_some_and(|entry| entry.starts_with("user:")),
+            ssh => ssh.clone(),
+            service_user => options.service_user.as_deref().map(quoted),
+            session_key => options.session_key.as_ref().map(|name| quoted(&format!("file:{name}"))),
             base,
             nodes,
         };

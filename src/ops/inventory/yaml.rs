@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::{self, Deserialize as _, DeserializeSeed, Deserializer, EnumAccess, IgnoredAny};
-use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::de::{MapAccess, SeqAccess, VariantAccess as _, Visitor};
 
 use super::limits::{BYTES_MAX, DEPTH_MAX, Excess, SCALAR_BYTES_MAX, VALUES_MAX};
 
@@ -108,8 +108,21 @@ fn without_idle_tabs(text: &str) -> String {
 }
 
 pub(super) fn read(text: &str) -> Result<Value, YamlError> {
+    read_as(text, false)
+}
+
+/// What `read_foreign` gives for a value with a tag, such as Ansible's `!vault`: a template that cannot be rendered.
+pub(super) const ENCRYPTED: &str = "{{";
+
+/// Reads another tool's YAML, in which a mapping may have a key twice, and values may have tags.
+pub(super) fn read_foreign(text: &str) -> Result<Value, YamlError> {
+    read_as(text, true)
+}
+
+fn read_as(text: &str, is_foreign: bool) -> Result<Value, YamlError> {
     let text = &without_idle_tabs(text);
-    let budget = Budget { values: Cell::new(0), bytes: Cell::new(0), fault: Cell::new(Fault::Syntax) };
+    let budget =
+        Budget { values: Cell::new(0), bytes: Cell::new(0), fault: Cell::new(Fault::Syntax), is_foreign };
     let failed = |error: serde_yaml::Error| YamlError {
         fault: budget.fault.get(),
         at: error.location().map(|place| place.index()).filter(|at| text.is_char_boundary(*at)),
@@ -138,6 +151,7 @@ struct Budget {
     values: Cell<usize>,
     bytes: Cell<usize>,
     fault: Cell<Fault>,
+    is_foreign: bool,
 }
 
 impl Budget {
@@ -234,8 +248,12 @@ impl<'de> Visitor<'de> for Shape<'_> {
         self.visit_unit()
     }
 
-    fn visit_enum<A: EnumAccess<'de>>(self, _: A) -> Result<Value, A::Error> {
-        self.budget.stop(Fault::Tag)
+    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Value, A::Error> {
+        if !self.budget.is_foreign {
+            return self.budget.stop(Fault::Tag);
+        }
+        tagged.variant::<IgnoredAny>()?.1.newtype_variant_seed(self.inner()?)?;
+        self.visit_str(ENCRYPTED)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
@@ -250,7 +268,7 @@ impl<'de> Visitor<'de> for Shape<'_> {
         let (inner, mut entries, mut seen) = (self.inner()?, Vec::new(), BTreeSet::new());
         while let Some(key) = map.next_key::<String>()? {
             self.budget.spend(1, key.len())?;
-            if !seen.insert(key.clone()) {
+            if !seen.insert(key.clone()) && !self.budget.is_foreign {
                 return self.budget.stop(Fault::DuplicateKey);
             }
             entries.push((key, map.next_value_seed(inner)?));

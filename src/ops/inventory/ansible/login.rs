@@ -1,0 +1,130 @@
+//! Turns the variables of an Ansible host into its ssh settings. Passwords are never copied.
+
+use std::path::Path;
+
+use super::groups::Vars;
+use crate::inventory::destination::{Destination, is_host, is_user};
+use crate::inventory::draft::Login;
+use crate::inventory::paths::local;
+use crate::inventory::walk::boolean;
+use crate::template::environment;
+
+/// The variables in which common roles keep a server's id.
+const IDS: [&str; 6] = ["zookeeper_id", "zookeeper_myid", "zookeeper_server_id", "zk_id", "zk_myid", "myid"];
+/// How deep variables may refer to others.
+const REFERENCES_MAX: usize = 8;
+
+/// The value of the first of these variables that is set, with its references to others resolved.
+fn value(vars: &Vars, names: &[&str]) -> Result<Option<String>, String> {
+    let Some((name, text)) = names.iter().find_map(|name| vars.get_key_value(*name)) else { return Ok(None) };
+    let mut text = text.clone();
+    for _ in 0..REFERENCES_MAX {
+        if !text.contains("{{") && !text.contains("{%") {
+            return Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()));
+        }
+        let Ok(next) = environment().and_then(|environment| environment.render_str(&text, vars.clone()))
+        else {
+            break;
+        };
+        text = next;
+    }
+    let or_flag = if name.ends_with("_user") { ", or pass --user" } else { "" };
+    Err(format!("`{name}` is encrypted, or a template that needs Ansible; write its value there{or_flag}"))
+}
+
+/// The host for ssh, and how to log in there. Where a variable has two names, the one with `ssh` wins, as in Ansible.
+pub(super) fn of(
+    name: &str,
+    mut vars: Vars,
+    project: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<(String, Login), String> {
+    vars.insert("inventory_hostname".into(), name.into());
+    vars.insert("inventory_hostname_short".into(), name.split('.').next().unwrap_or(name).into());
+    let get = |names: &[&str]| value(&vars, names);
+    if get(&["ansible_connection"])?
+        .is_some_and(|kind| !kind.ends_with("ssh") && !["smart", "paramiko"].contains(&kind.as_str()))
+    {
+        return Err(
+            "its `ansible_connection` is not ssh; name another group, or use --local for this machine".into(),
+        );
+    }
+    let host = get(&["ansible_ssh_host", "ansible_host"])?.unwrap_or_else(|| name.to_owned());
+    let user = get(&["ansible_ssh_user", "ansible_user"])?;
+    if !is_host(&host) || !user.as_deref().is_none_or(is_user) {
+        return Err("its name, `ansible_host` or `ansible_user` has characters that ssh does not take".into());
+    }
+    let port = get(&["ansible_ssh_port", "ansible_port"])?.map(|port| port.parse::<u16>());
+    let port = port.transpose().map_err(|_| "`ansible_port` is no port")?;
+    // What cannot be read of the rest is left to the user's ssh configuration.
+    let mut lost = Vec::new();
+    let mut optional = |names: &[&str]| get(names).map_err(|why| lost.push(why)).ok().flatten();
+    let key = optional(&["ansible_ssh_private_key_file", "ansible_private_key_file"]);
+    let id = optional(&IDS).and_then(|id| id.parse().ok());
+    let becomes =
+        optional(&["ansible_become"]).is_some_and(|word| word == "1" || boolean(&word) == Some(true));
+    let by_sudo = optional(&["ansible_become_method"]).is_none_or(|method| method.ends_with("sudo"));
+    let arguments = ["ansible_ssh_args", "ansible_ssh_common_args", "ansible_ssh_extra_args"]
+        .map(|name| optional(&[name]));
+    warnings.append(&mut lost);
+    let mut jump = Vec::new();
+    for arguments in arguments.iter().flatten() {
+        jump.extend(jumps(arguments, warnings));
+    }
+    if becomes && !by_sudo {
+        warnings.push("`ansible_become_method` is not sudo, the only one that zkctl has; log in as root, or pass --sudo".into());
+    }
+    if ["password", "ssh_pass", "ssh_password", "become_password", "become_pass"]
+        .iter()
+        .any(|end| vars.contains_key(&format!("ansible_{end}")))
+    {
+        warnings.push("passwords were not copied: zkctl asks at a terminal, and `ssh.become_password` names where sudo's is".into());
+    }
+    let key = key.and_then(|key| {
+        let path = local(project, &key);
+        if !path.exists() {
+            warnings.push(format!("there is no key file {}, so `ssh.key` was not set", path.display()));
+        }
+        path.exists().then(|| if key.starts_with("~/") { key } else { path.display().to_string() })
+    });
+    Ok((host, Login { id, user, port, key, jump, sudo: becomes && by_sudo }))
+}
+
+/// The jump hosts in arguments of ssh. Warns of other options that decide whether a host is reached.
+fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Vec<String> {
+    let (mut found, mut is_whole) = (Vec::new(), true);
+    let mut words = shell_words::split(arguments).unwrap_or_else(|_| vec![arguments.to_owned()]).into_iter();
+    while let Some(word) = words.next() {
+        let option = match word.split_at_checked(2) {
+            Some(("-C" | "-q", "")) => continue,
+            Some((flag @ ("-J" | "-o"), rest)) => {
+                let rest = if rest.is_empty() { words.next().unwrap_or_default() } else { rest.to_owned() };
+                if flag == "-J" { format!("ProxyJump={rest}") } else { rest }
+            }
+            _ => word,
+        };
+        let (key, value) = option.split_once(['=', ' ']).unwrap_or((&option, ""));
+        let hosts: Vec<&str> = match key.to_ascii_lowercase().as_str() {
+            "proxyjump" if value == "none" => continue,
+            "proxyjump" => value.split(',').collect(),
+            "proxycommand" => {
+                let is_usual = |word: &&str| ["ssh", "-q", "-W", "%h:%p", "[%h]:%p"].contains(word);
+                let rest: Vec<&str> = value.split_whitespace().filter(|word| !is_usual(word)).collect();
+                if value.contains("-W") && rest.len() == 1 { rest } else { Vec::new() }
+            }
+            key if key.starts_with("control") || key.starts_with("serveralive") => continue,
+            _ => Vec::new(),
+        };
+        if !hosts.is_empty() && hosts.iter().all(|host| Destination::parse(host).is_some()) {
+            found.extend(hosts.into_iter().map(|host| Destination::of(host).to_string()));
+        } else {
+            is_whole = false;
+        }
+    }
+    if !is_whole {
+        warnings.push(
+            "of Ansible's ssh arguments only jump hosts are copied; put the others into ~/.ssh/config".into(),
+        );
+    }
+    found
+}

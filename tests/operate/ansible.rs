@@ -1,0 +1,129 @@
+//! `zkctl init --ansible` finds the hosts and logins that Ansible finds. Neither contacts a host.
+
+use std::process::{Command, Stdio};
+
+use harness::project::Project;
+use serde_json::Value;
+use zkctl_ops::inventory::{Become, load};
+
+const INI: &str = r#"; Hosts outside any group come first.
+lone.example:2200
+[zookeeper:children]
+west   # declared below
+east
+
+[east]
+zk[08:10].example ansible_user=east # a comment
+zk-[a:e:2]:2222 note="two words" ansible_become=true
+[west]  # a comment
+alias ansible_host=192.0.2.7 ansible_port=2022 ansible_ssh_user='old style'
+[2001:db8::1]:2201
+2001:db8::2
+192.0.2.[1:2]
+zk09.example:9 ansible_user="'both'"
+[zookeeper]
+alias ansible_ssh_user=ops
+
+[west:vars]
+ansible_user = "west"
+ansible_port=2300 # a comment
+[east:vars]
+ansible_port=2400
+ansible_group_priority=5
+[zookeeper:vars]
+ansible_user=parent
+ansible_become=no
+[all:vars]
+ansible_become=yes
+"#;
+
+const YAML: &str = r#"all:
+  vars: { ansible_user: everyone, secret: !vault "$ANSIBLE_VAULT;1.1;AES256" }
+  hosts:
+    lone.example:
+  children:
+    zookeeper:
+      vars: &shared { ansible_port: 2022, ansible_become: yes }
+      children:
+        b: { hosts: "b[1:2]-[x:y]", vars: { ansible_user: first, ansible_user: second } }
+        a:
+          children:
+            deep: { hosts: { "10.0.0.[8:9]:2200": , b1-x: }, vars: { ansible_port: "2023" } }
+      hosts:
+        own: { <<: *shared, ansible_host: own.example, ansible_become: false }
+b:
+  hosts:
+    late:
+"#;
+
+const FILES: &[(&str, &str)] = &[
+    ("ini/hosts", INI),
+    ("yaml/hosts.yml", YAML),
+    ("dir/1-hosts", "[old]\nzk[1:2] ansible_port=1\n[old:vars]\nansible_user=old\n"),
+    ("dir/2-more.yaml", "zookeeper:\n  children:\n    old:\n  hosts:\n    zk3:\n"),
+    ("dir/README.md", "Not an inventory.\n"),
+    ("dir/group_vars/all.yml", "ansible_user: all\nansible_port: 2\n"),
+    ("dir/group_vars/zookeeper/a.yml", "ansible_port: 3\nansible_become: true\n"),
+    ("dir/group_vars/zookeeper/b", "ansible_port: 4\n"),
+    ("dir/host_vars/zk2.yaml", "ansible_port: 5\nansible_host: two.example\n"),
+];
+
+/// Host, user, port, and whether it has sudo.
+type Login = (String, Option<String>, Option<u16>, bool);
+
+fn ansible(project: &Project, line: &str) -> String {
+    let words: Vec<&str> = line.split(' ').collect();
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).current_dir(&project.path).stdin(Stdio::null());
+    command.env("HOME", &project.path).env("LC_ALL", "C.UTF-8").env("ANSIBLE_INVENTORY_UNPARSED_FAILED", "1");
+    let output = command.output().unwrap_or_else(|e| panic!("{line}: {e}; run tests/install-deps as root"));
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn login_of(name: &str, vars: &Value) -> Login {
+    let text = |key: &str| vars.get(key).map(|value| value.as_str().map_or(value.to_string(), str::to_owned));
+    let user = text("ansible_ssh_user").or(text("ansible_user"));
+    let sudo = text("ansible_become").is_some_and(|word| word == "true" || word == "yes");
+    (
+        text("ansible_host").unwrap_or(name.into()),
+        user,
+        text("ansible_port").map(|port| port.parse().unwrap()),
+        sudo,
+    )
+}
+
+#[test]
+fn init_reads_the_hosts_that_ansible_reads() {
+    let project = Project::empty("ansible");
+    FILES.iter().for_each(|(name, text)| project.write(name, text));
+    let init = |source: &str, group: &str| -> Vec<Login> {
+        let mut command = project.command(&format!("init c -i new.yaml --ansible {source} --group {group}"));
+        let output = command.env("HOME", &project.path).output().unwrap();
+        assert!(output.status.success(), "{source}: {}", String::from_utf8_lossy(&output.stderr));
+        let file = project.path.join("new.yaml");
+        let nodes = load(&file).unwrap().ensemble.nodes;
+        std::fs::remove_file(file).unwrap();
+        nodes
+            .into_iter()
+            .map(|n| (n.host, n.ssh.user, n.ssh.port, n.ssh.become_root == Become::Sudo))
+            .collect()
+    };
+    for (source, group, count) in
+        [("ini/hosts", "all", 12), ("yaml/hosts.yml", "zookeeper", 8), ("dir", "zookeeper", 3)]
+    {
+        let listed = ansible(&project, &format!("ansible-inventory -i {source} --list"));
+        let all: Value = serde_json::from_str(&listed).unwrap();
+        let names = ansible(&project, &format!("ansible -i {source} --list-hosts {group}"));
+        let login = |name: &str| login_of(name.trim(), &all["_meta"]["hostvars"][name.trim()]);
+        let mut expected: Vec<Login> = names.lines().skip(1).map(login).collect();
+        assert_eq!(expected.len(), count, "{names}");
+        assert_eq!(init(source, group), expected, "{source}");
+        // Some versions sort this list.
+        project.write("listed", &listed);
+        let mut found = init("listed", group);
+        found.sort();
+        expected.sort();
+        assert_eq!(found, expected, "{source} as a list");
+    }
+}
