@@ -41,6 +41,7 @@ mod releases;
 pub mod render;
 #[cfg(test)]
 mod scratch;
+mod service_user;
 #[cfg(test)]
 mod simulated;
 pub mod status;

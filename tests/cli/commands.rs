@@ -135,6 +135,40 @@ fn a_new_inventory_is_written_once_and_can_be_deployed() {
 }
 
 #[test]
+fn init_with_safe_makes_a_key_and_names_a_service_user_where_there_is_root() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let project = Project::empty("init-safe");
+    let read =
+        |name: &str| fs::read_to_string(project.path.join("inventories").join(name)).unwrap_or_default();
+    for (name, flags, user, has_key) in [
+        ("plain", "--hosts a --user root", None, false),
+        ("root", "--hosts root@a,b --user root --safe", Some("zookeeper"), true),
+        ("sudo", "--hosts a --user ops --sudo --safe", Some("zookeeper"), true),
+        ("user", "--hosts a,ops@b --user root --safe", None, true),
+        ("named", "--hosts a --service-user zk", Some("zk"), false),
+        ("local", "--local --safe", None, true),
+    ] {
+        project.expect(&format!("init {name} {flags}"), 0);
+        let file = project.path.join(format!("inventories/{name}.yaml"));
+        let node = zkctl_ops::inventory::load(&file).unwrap().ensemble.nodes.remove(0);
+        assert_eq!(node.service.user.as_deref(), user, "{name}");
+        assert_eq!(read(&format!("{name}.yaml")).contains("create_user: true"), user.is_some(), "{name}");
+        assert_eq!(node.config.contains_key("zkctl.session.key"), has_key, "{name}");
+        assert_eq!(read(".gitignore").contains(&format!("/{name}.session.key\n")), has_key, "{name}");
+        let mode =
+            fs::metadata(file.with_extension("session.key")).map(|key| key.permissions().mode() & 0o777);
+        assert_eq!(mode.ok(), has_key.then_some(0o600), "{name}");
+    }
+    let key = read("root.session.key");
+    assert!(key.len() == 65 && key != read("sudo.session.key"));
+    assert!(!project.expect("render inventories/root.yaml", 0).contains(key.trim()));
+    // An ensemble may still use the key of a removed inventory.
+    fs::remove_file(project.path.join("inventories/root.yaml")).unwrap();
+    project.expect("init root --hosts a --user root --safe", 0);
+    assert_eq!(read("root.session.key"), key);
+}
+
+#[test]
 fn init_local_writes_what_the_shipped_inventory_says() {
     let (project, checkout) = (Project::empty("init-local"), Project::empty("init-shipped"));
     checkout.write("inventories/local.yaml", &shipped("local.yaml"));

@@ -1,5 +1,6 @@
 //! Ensembles on this machine, operated without SSH.
 
+mod ansible;
 mod apache_adoption;
 mod apache_install;
 mod apache_reconfig;

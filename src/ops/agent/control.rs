@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant, SystemTime};
@@ -11,13 +10,12 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::apply::account_of;
 use super::client_port::ClientPort;
 use super::probe::{has_systemd, takes_clients};
 use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, Unit};
-use super::{owner, process, read_config, units};
+use super::{owner, process, read_config, selinux, units};
 
 /// How long a server may take to stop before it is killed.
 const STOP: Duration = Duration::from_secs(30);
@@ -81,6 +79,7 @@ async fn start_locked(
     engine.driver.before_start(&layout)?;
     // The server must be able to write files that an earlier one created as root since the last deploy.
     owner::settle(node)?;
+    selinux::label(node);
     let _ = fs::remove_file(node.state_file());
     let mut launch = Launch::begin(node)?;
     // A server is up once it listens: it makes all its checks before that. A large database may take longer than the timeout to
@@ -179,12 +178,7 @@ fn detached(node: &NodeSpec) -> Result<Child, String> {
     let (out, err) = (open().map_err(failed)?, open().map_err(failed)?);
     let mut command = node.engine.profile().driver.detached_command(&node.layout())?;
     command.env_remove("INVOCATION_ID").current_dir(&node.dir).stdin(Stdio::null()).stdout(out).stderr(err);
-    if let Some(account) = account_of(node)?
-        && rustix::process::geteuid().is_root()
-    {
-        command.uid(account.uid).gid(account.gid);
-    }
-    command.spawn().map_err(|e| format!("starting {}: {e}", command.get_program().display()))
+    owner::spawn(node, &mut command)
 }
 
 /// Stops the server. Returns whether it was running.

@@ -19,6 +19,7 @@ pub mod protocol;
 mod ps;
 mod reconfig;
 mod relay;
+mod selinux;
 mod srvr;
 mod state;
 mod units;
@@ -36,6 +37,7 @@ pub use drop_in::{
 };
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
+pub(crate) use owner::is_server_file;
 pub use probe::{free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};

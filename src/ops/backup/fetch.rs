@@ -34,7 +34,7 @@ exit 0
 const READ: &str = r#"
 if command -v gzip >/dev/null; then
   echo "zkctl-file gzip"
-  exec nice gzip -1c <"$1"
+  exec $(command -v nice) gzip -1c <"$1"
 fi
 echo "zkctl-file plain"
 exec cat <"$1"

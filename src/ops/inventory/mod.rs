@@ -2,6 +2,7 @@
 //!
 //! serde_yaml parses the values (`yaml`), and `spans` finds their positions in the text. Nothing here contacts a host.
 
+pub mod ansible;
 mod check;
 mod deployed;
 mod destination;
@@ -35,7 +36,7 @@ pub(crate) use check::SETTINGS;
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
 pub(crate) use destination::Destination;
 pub(crate) use draft::quoted;
-pub use draft::{Draft, refuse_host, refuse_name, refuse_path, refuse_user};
+pub use draft::{Draft, DraftOptions, Login, refuse_host, refuse_name, refuse_path, refuse_user};
 pub(crate) use earlier::Rereading;
 pub(crate) use edit::set_joined;
 pub(crate) use edit::set_node_config;
@@ -66,6 +67,12 @@ pub struct Inventory {
 }
 
 impl Inventory {
+    /// Whether `deploy` may create a node's `service.user`.
+    pub(crate) fn creates_user(&self, node: &str) -> bool {
+        let index = self.ensemble.nodes.iter().position(|known| known.name == node);
+        index.is_some_and(|index| parse::creates_user(&self.text, index))
+    }
+
     /// Its values that earlier releases read in another way.
     pub(crate) fn rereadings(&self) -> Vec<Rereading> {
         let base = base_of(&self.ensemble.file).unwrap_or_default();

@@ -27,7 +27,8 @@ all=$#
 take() (
   if [ $# = 0 ]; then
     echo 'zkctl: locked'
-    while timeout 60 sh -c 'read -r sign_of_life && echo "$sign_of_life"'; do :; done
+    # The timeout of BusyBox outlives its command, and must not keep the lock.
+    while timeout 60 sh -c 'read -r sign_of_life && echo "$sign_of_life"' 9>&-; do :; done
     exit
   fi
   at=$((all - $#))

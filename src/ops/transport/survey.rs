@@ -102,7 +102,7 @@ while [ $# -gt 0 ]; do
     while [ ! -e "$place" ]; do place=$(dirname "$place"); done
     echo "free $(df -Pk "$place" | awk 'NR == 2 { print $4 }')"
   done
-  [ -z "$5" ] || getent passwd "$5" >/dev/null || echo "no_user $5"
+  [ -z "$5" ] || id -u "$5" >/dev/null 2>&1 || echo "no_user $5"
   said=$(LC_ALL=C cat "$2/run/server.json" 2>&1 >/dev/null)
   case $said in "" | *"No such file"*) ;; *) echo "unknown ${said#cat: }" ;; esac
   if [ -f "$2/run/server.json" ]; then
