@@ -5,17 +5,23 @@
 //! appends to the current file. Deliberately absent: what is logged (`server`).
 
 use super::file_system;
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
+use tracing::field::Field;
+use tracing::{Event, Subscriber};
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::writer::MakeWriterExt as _;
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
-use tracing_subscriber::{Registry, reload};
+use tracing_subscriber::{Layer, Registry, reload};
 use zkctl_core::server::Level;
 
 /// A log file is rotated before it grows beyond this size.
@@ -79,29 +85,84 @@ fn filter_of(directives: &str) -> Targets {
     filter.unwrap_or_else(|_| Targets::new().with_default(tracing::Level::INFO))
 }
 
+fn initial_filter() -> Targets {
+    filter_of(std::env::var("ZKCTL_LOG").as_deref().unwrap_or("info"))
+}
+
+/// Whether `ZKCTL_LOG_FORMAT` asks for one JSON object on each line.
+pub fn logs_json() -> bool {
+    std::env::var("ZKCTL_LOG_FORMAT").is_ok_and(|format| format.trim().eq_ignore_ascii_case("json"))
+}
+
+/// Formats a line as `{"level":…,"message":…,"time":…}`.
+struct JsonLine;
+
+impl<S, N> FormatEvent<S, N> for JsonLine
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let time = format!("{:.6}", jiff::Timestamp::now());
+        let mut line = serde_json::json!({ "level": event.metadata().level().as_str(), "time": time });
+        // A message is `fmt::Arguments`, whose debug form is its text.
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            line[field.name()] = format!("{value:?}").into()
+        });
+        writeln!(out, "{line}")
+    }
+}
+
+/// Writes lines as text or as JSON.
+fn lines<S, W>(writer: W, colour: bool) -> Box<dyn Layer<S> + Send + Sync>
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+{
+    let layer = tracing_subscriber::fmt::layer().with_target(false).with_ansi(colour).with_writer(writer);
+    if logs_json() { layer.event_format(JsonLine).boxed() } else { layer.boxed() }
+}
+
+/// The level of a [`log_line`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    Info,
+    Warn,
+    Error,
+}
+
+/// Writes a line to stderr in the format of the server's log, also before the server has started and after it has exited.
+pub fn log_line(severity: Severity, text: &str) {
+    let stderr = lines(io::stderr, io::stderr().is_terminal());
+    let subscriber = tracing_subscriber::registry().with(initial_filter()).with(stderr);
+    tracing::subscriber::with_default(subscriber, || match severity {
+        Severity::Info => tracing::info!("{text}"),
+        Severity::Warn => tracing::warn!("{text}"),
+        Severity::Error => tracing::error!("{text}"),
+    });
+}
+
 /// Begins to log to a file in `dir`, or to stderr. Logging ends when the guards are dropped.
 pub(super) fn start(dir: Option<&Path>) -> io::Result<Vec<WorkerGuard>> {
-    let filter = filter_of(std::env::var("ZKCTL_LOG").as_deref().unwrap_or("info"));
-    let (filter, handle) = reload::Layer::new(filter);
+    let (filter, handle) = reload::Layer::new(initial_filter());
     let _ = FILTER.set(handle);
     let registry = tracing_subscriber::registry().with(filter);
-    let lines = tracing_subscriber::fmt::layer().with_target(false);
     let Some(dir) = dir else {
         let colour = io::stderr().is_terminal();
         let (writer, guard) = non_blocking(io::stderr());
-        let _ = registry.with(lines.with_ansi(colour).with_writer(writer)).try_init();
+        let _ = registry.with(lines(writer, colour)).try_init();
         return Ok(vec![guard]);
     };
     file_system::create_dirs(dir)?;
     let (file, guard) = non_blocking(Current::open(dir, NAME)?);
     if !stderr_is_journal() {
-        let _ = registry.with(lines.with_ansi(false).with_writer(file)).try_init();
+        let _ = registry.with(lines(file, false)).try_init();
         return Ok(vec![guard]);
     }
     let (journal, journal_guard) = non_blocking(io::stderr());
     // Errors end the server, and the caller prints them to stderr.
     let writer = file.and(journal.with_min_level(tracing::Level::WARN));
-    let _ = registry.with(lines.with_ansi(false).with_writer(writer)).try_init();
+    let _ = registry.with(lines(writer, false)).try_init();
     Ok(vec![guard, journal_guard])
 }
 

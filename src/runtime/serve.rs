@@ -14,7 +14,8 @@ use crate::peer_names::PeerNames;
 use crate::relocation::Relocation;
 use crate::signals::Stop;
 use crate::startup::{self, ServeOptions, raise_file_limit};
-use crate::{directories, hot_loop, http, logging, oracle, ports, signals, threads};
+use crate::{cgroup, container, directories, hot_loop, http, logging, oracle, ports, signals, threads};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
@@ -34,6 +35,11 @@ pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), Serv
         let writers = logging::start(its_options.log_dir.as_deref())
             .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write logs: {e}")))?;
         let _ = keep.send(writers);
+        if !logging::logs_json()
+            && std::env::var("ZKCTL_LOG_FORMAT").is_ok_and(|f| !matches!(&*f, "" | "text"))
+        {
+            logging::warn("ZKCTL_LOG_FORMAT has no effect: write text or json");
+        }
         run(&its_options, record, stop)
     });
     let _writers = kept.try_recv();
@@ -46,8 +52,19 @@ pub fn serve(options: &ServeOptions, record: Arc<dyn Record>) -> Result<(), Serv
     })
 }
 
+/// The directory of the control socket: the given one, else that of the container.
+fn run_dir(options: &ServeOptions, zoo_cfg: &Path) -> Result<Option<PathBuf>, ServeFailure> {
+    let is_used = |dir: &PathBuf| options.run_dir.as_ref().is_none_or(|given| given == dir);
+    let Some(dir) = zkctl_proto::container::run_dir().filter(is_used) else {
+        return Ok(options.run_dir.clone());
+    };
+    container::occupy(&dir, zoo_cfg).map_err(|why| ServeFailure::new(exit_code::ERROR, why))?;
+    Ok(Some(dir))
+}
+
 fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(), ServeFailure> {
     let zoo_cfg = startup::find_config(options)?;
+    let run_dir = run_dir(options, &zoo_cfg)?;
     let config = startup::load(&zoo_cfg, options)?;
     let audit = AuditLog::start(config.audit, startup::user_name(), options.log_dir.as_deref())
         .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write the audit log: {e}")))?;
@@ -75,7 +92,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
     let server = Server::new(parts).with_disk_space_marks(startup::disk_space_marks(&config));
     let server = server.loaded_in(loaded_in, txns);
     let (inspector, looks) = Inspector::new(&waker);
-    let is_asked = config.observation.admin().is_some() || options.run_dir.is_some();
+    let is_asked = config.observation.admin().is_some() || run_dir.is_some();
     let history = History::start(&inspector, is_asked).map_err(io)?;
     let keys = encryption.client_keys();
     http::start_all(&config, &inspector, &history, &dirs, &zoo_cfg, https, keys).map_err(io)?;
@@ -83,7 +100,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
     let relocation = Relocation::new(&config, &listeners, ports_left, &waker).map_err(io)?;
     let half_tick = Duration::from_millis(u64::from(config.tick_ms).div_ceil(2));
     let oracle = oracle::ask(config.oracle_path.as_deref(), half_tick, &waker).map_err(io)?;
-    let orders = ControlSocket::start(options.run_dir.as_deref(), &waker, &inspector, history);
+    let orders = ControlSocket::start(run_dir.as_deref(), &waker, &inspector, history);
     let make = |disk| {
         let facts = Facts::start(dirs.clone(), Arc::clone(&waker))?;
         HotLoop::new(Parts {
@@ -104,7 +121,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
             encryption,
             looks,
             fronts: config.zkctl.fronts.map(|fronts| fronts as usize),
-            client_output_mb: config.zkctl.client_output_mb,
+            client_output_mb: config.zkctl.client_output_mb.or_else(cgroup::client_output_mb),
         })
     };
     let warning_after = Duration::from_millis(config.fsync_warning_ms);

@@ -33,7 +33,7 @@ pub struct ServeOptions {
     pub log_dir: Option<PathBuf>,
     /// Properties given as `-D name=value`.
     pub defines: Vec<(String, String)>,
-    /// Directory of the control socket. `None`: the server takes no admin commands.
+    /// Directory of the control socket. `None`: that of `ZKCTL_RUN_DIR`; without it, the server takes no admin commands.
     pub run_dir: Option<PathBuf>,
 }
 

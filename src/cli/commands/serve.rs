@@ -7,7 +7,7 @@ use super::prelude::*;
 use zkctl_ops::agent::{Unit, note_members, script_settings, write_state};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
-use zkctl_runtime::{Record, ServeOptions, serve};
+use zkctl_runtime::{Record, ServeOptions, Severity, log_line, logs_json, serve};
 
 /// Run a server in the foreground
 #[derive(Parser)]
@@ -71,15 +71,23 @@ impl Run for Serve {
             }
             Err(why) => return refuse(zkctl_runtime::exit_code::CONFIG, &why),
         };
-        let options = ServeOptions { config, log_dir: self.log_dir, defines, run_dir };
-        match serve(&options, Arc::new(record)) {
-            Ok(()) => 0,
-            Err(failure) => {
-                err(&format!("zkctl serve: {}\n", failure.message));
-                failure.code
-            }
-        }
+        run_server(&ServeOptions { config, log_dir: self.log_dir, defines, run_dir }, record)
     }
+}
+
+/// Runs a server that has no state file. Returns the exit code.
+pub(super) fn serve_unrecorded(options: &ServeOptions) -> u8 {
+    run_server(options, StateFile { file: None, unit: None })
+}
+
+fn run_server(options: &ServeOptions, record: StateFile) -> u8 {
+    let Err(failure) = serve(options, Arc::new(record)) else { return 0 };
+    if logs_json() {
+        log_line(Severity::Error, &failure.message);
+    } else {
+        err(&format!("zkctl serve: {}\n", failure.message));
+    }
+    failure.code
 }
 
 /// The state file, if one is wanted, with the zoo.cfg that the server reads.

@@ -1,8 +1,10 @@
 //! One session of the load: its socket, the bytes to send, and the requests in flight.
 
+use super::login::Login;
 use super::replies::{Head, Replies};
 use super::requests::handshake;
 use super::socket::{Encryption, Socket};
+use crate::Sasl;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use std::collections::VecDeque;
@@ -58,6 +60,9 @@ pub(super) struct Connection {
     state: State,
     pub(super) server: SocketAddr,
     encryption: Encryption,
+    sasl: Option<Sasl>,
+    /// Follows the handshake, while the state is still `Opening`.
+    login: Option<Login>,
     pub(super) out: Vec<u8>,
     sent: usize,
     blocked: bool,
@@ -76,11 +81,13 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(server: SocketAddr, encryption: Encryption) -> Connection {
+    pub(super) fn new(server: SocketAddr, encryption: Encryption, sasl: Option<Sasl>) -> Connection {
         Connection {
             state: State::Down { until: 0 },
             server,
             encryption,
+            sasl,
+            login: None,
             out: Vec::new(),
             sent: 0,
             blocked: false,
@@ -134,6 +141,7 @@ impl Connection {
     pub(super) fn disconnect(&mut self, until: u64, last_error: String) -> usize {
         self.last_error = last_error;
         self.state = State::Down { until };
+        self.login = None;
         self.out.clear();
         (self.sent, self.blocked, self.next_xid) = (0, false, 1);
         self.replies = Replies::default();
@@ -241,28 +249,40 @@ impl Connection {
         }
     }
 
-    /// Finishes the handshake if the answer to it is complete. Returns what is wrong with the answer, if anything.
+    /// Takes the answer to the handshake or to a step of SASL, if it is complete. Returns what is wrong with the answer, if anything.
     fn open(&mut self) -> Option<Received> {
-        let State::Opening(_, answer) = &self.state else { return None };
-        let response = match frame::next(answer, HANDSHAKE_MAX) {
-            Ok((payload, _)) => ConnectResponse::decode(payload),
+        let State::Opening(_, answer) = &mut self.state else { return None };
+        let invalid = |e| Some(Received::Invalid(format!("its answer to the handshake is none: {e}")));
+        let payload = match frame::next(answer, HANDSHAKE_MAX) {
+            Ok((payload, _)) => payload,
             Err(jute::Error::Short(_)) => return None,
-            Err(e) => Err(e),
+            Err(e) => return invalid(e),
         };
-        match response {
-            Err(e) => Some(Received::Invalid(format!("its answer to the handshake is none: {e}"))),
-            Ok(response) if response.timeout_ms <= 0 => {
-                Some(Received::End("the server opened no session".into()))
-            }
-            Ok(_) => {
-                if let State::Opening(stream, _) =
-                    std::mem::replace(&mut self.state, State::Down { until: u64::MAX })
-                {
-                    self.state = State::Open(stream);
+        let is_done = match (&mut self.login, &self.sasl) {
+            (Some(login), Some(sasl)) => match login.on_reply(sasl, payload, &mut self.out) {
+                Ok(is_done) => is_done,
+                Err(why) => return Some(Received::End(why.into())),
+            },
+            _ => match ConnectResponse::decode(payload) {
+                Err(e) => return invalid(e),
+                Ok(response) if response.timeout_ms <= 0 => {
+                    return Some(Received::End("the server opened no session".into()));
                 }
-                None
-            }
+                Ok(_) => {
+                    self.login = self.sasl.is_some().then(|| Login::begin(&mut self.out));
+                    self.login.is_none()
+                }
+            },
+        };
+        if !is_done {
+            answer.clear();
+            return self.flush().err().map(|e| Received::End(e.to_string()));
         }
+        if let State::Opening(stream, _) = std::mem::replace(&mut self.state, State::Down { until: u64::MAX })
+        {
+            self.state = State::Open(stream);
+        }
+        None
     }
 }
 
@@ -278,7 +298,7 @@ mod tests {
     #[test]
     fn a_connection_ends_in_the_same_event_as_its_last_answer() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut connection = Connection::new(listener.local_addr().unwrap(), None);
+        let mut connection = Connection::new(listener.local_addr().unwrap(), None, None);
         let mut poll = Poll::new().unwrap();
         connection.connect(poll.registry(), Token(0), 0).unwrap();
         let mut server = listener.accept().unwrap().0;
@@ -308,7 +328,7 @@ mod tests {
 
     #[test]
     fn requests_that_wait_for_a_server_are_not_done() {
-        let mut connection = Connection::new(SocketAddr::from(([127, 0, 0, 1], 1)), None);
+        let mut connection = Connection::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, None);
         assert!(connection.is_idle() && !connection.is_open());
         connection.due.push_back(5);
         assert!(!connection.is_idle());

@@ -1,8 +1,10 @@
 //! Creates the znodes of a run before it, and deletes them after it, through a blocking connection.
 
+use super::login::{Login, REFUSED};
 use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value};
 use super::socket::{Encryption, Socket};
 use super::{BenchError, BenchOptions, Mix};
+use crate::Sasl;
 use crate::operations::body;
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -31,6 +33,9 @@ const FIRST: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(30);
 const SESSION_MS: i32 = 30_000;
 
+/// How a session is encrypted and authenticated.
+type Access = (Encryption, Option<Sasl>);
+
 /// A session for creating and deleting znodes.
 #[derive(Debug)]
 struct SetupSession {
@@ -40,7 +45,7 @@ struct SetupSession {
 }
 
 impl SetupSession {
-    fn open(server: SocketAddr, encryption: &Encryption) -> io::Result<SetupSession> {
+    fn open(server: SocketAddr, (encryption, sasl): &Access) -> io::Result<SetupSession> {
         let stream = TcpStream::connect_timeout(&server, Duration::from_secs(2))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
@@ -51,7 +56,23 @@ impl SetupSession {
         if response.timeout_ms <= 0 {
             return Err(io::Error::other("the server opened no session"));
         }
+        sasl.iter().try_for_each(|sasl| session.authenticate(sasl))?;
         Ok(session)
+    }
+
+    /// Fails with `PermissionDenied` if the server refuses.
+    fn authenticate(&mut self, sasl: &Sasl) -> io::Result<()> {
+        let denied = |why| io::Error::new(io::ErrorKind::PermissionDenied, why);
+        let mut out = Vec::new();
+        let mut login = Login::begin(&mut out);
+        loop {
+            self.stream.write_all(&std::mem::take(&mut out))?;
+            let is_refusal = |e: &io::Error| login.has_answered() && e.kind() == io::ErrorKind::UnexpectedEof;
+            let reply = self.frame().map_err(|e| if is_refusal(&e) { denied(REFUSED) } else { e })?;
+            if login.on_reply(sasl, &reply, &mut out).map_err(denied)? {
+                return Ok(());
+            }
+        }
     }
 
     fn frame(&mut self) -> io::Result<Vec<u8>> {
@@ -103,7 +124,7 @@ impl SetupSession {
 /// Opens a session on the first server that grants one. Gives up after `patience`, or when `stop` is set.
 fn open_any(
     servers: &[SocketAddr],
-    encryption: &Encryption,
+    access: &Access,
     patience: Duration,
     stop: Option<&AtomicBool>,
 ) -> Result<SetupSession, BenchError> {
@@ -112,10 +133,13 @@ fn open_any(
     loop {
         let server = servers[attempts % servers.len()];
         attempts += 1;
-        match SetupSession::open(server, encryption) {
+        match SetupSession::open(server, access) {
             Ok(session) => return Ok(session),
             Err(_) if stop.is_some_and(|stop| stop.load(Ordering::Relaxed)) => {
                 return Err(BenchError::Interrupted);
+            }
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return Err(BenchError::Address { server: server.to_string(), error });
             }
             Err(error) if began.elapsed() >= patience => {
                 return Err(BenchError::NoSession {
@@ -147,15 +171,20 @@ fn sync() -> (OpCode, Vec<u8>) {
 pub(super) struct Subtree {
     pub(super) root: String,
     servers: Vec<SocketAddr>,
-    encryption: Encryption,
+    access: Access,
 }
 
 impl Subtree {
     /// Creates the znodes, and waits until every server has them.
-    pub(super) fn make(options: &BenchOptions, servers: &[SocketAddr]) -> Result<Subtree, BenchError> {
+    pub(super) fn make(
+        options: &BenchOptions,
+        servers: &[SocketAddr],
+        sasl: Option<&Sasl>,
+    ) -> Result<Subtree, BenchError> {
         let root = format!("/zkctl-bench-{}", std::process::id());
-        let subtree = Subtree { root, servers: servers.to_vec(), encryption: options.tls.clone() };
-        let session = open_any(servers, &options.tls, FIRST, Some(&options.stop))?;
+        let subtree =
+            Subtree { root, servers: servers.to_vec(), access: (options.tls.clone(), sasl.cloned()) };
+        let session = open_any(servers, &subtree.access, FIRST, Some(&options.stop))?;
         let made = subtree.fill(options, session);
         if made.is_err() {
             let _ = subtree.remove();
@@ -184,7 +213,7 @@ impl Subtree {
         session.close();
         // Followers may lag behind. After a sync, no getData can miss a znode.
         for &server in BTreeSet::from_iter(&self.servers) {
-            let mut session = open_any(&[server], &self.encryption, RETRY, None)?;
+            let mut session = open_any(&[server], &self.access, RETRY, None)?;
             session.send(&[sync()]).map_err(|e| self.failed("cannot sync", e))?;
             session.close();
         }
@@ -214,7 +243,7 @@ impl Subtree {
     pub(super) fn remove(&self) -> Result<(), BenchError> {
         let began = Instant::now();
         loop {
-            let mut session = open_any(&self.servers, &self.encryption, RETRY, None)?;
+            let mut session = open_any(&self.servers, &self.access, RETRY, None)?;
             match self.delete_all(&mut session) {
                 Ok(()) => {
                     session.close();

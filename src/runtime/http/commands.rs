@@ -23,6 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 use zkctl_core::server::{Listing, ProcessFacts};
 use zkctl_proto::config::{Observation, is_loopback, is_secret, text_of, without};
+use zkctl_proto::container::advice;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::wire::measure::{self, Measure};
 use zkctl_proto::wire::txn::DIGEST_VERSION;
@@ -38,7 +39,7 @@ pub(crate) struct AdminServer {
     dirs: Directories,
     /// The text of zoo.cfg at the start, without secrets.
     zoo_cfg: String,
-    page: WebUi,
+    page: Option<WebUi>,
     /// Where the port is open.
     host: String,
 }
@@ -119,7 +120,7 @@ impl AdminServer {
             inspector: inspector.clone(),
             dirs: dirs.clone(),
             zoo_cfg: without(&text_of(fs::read(zoo_cfg)?), is_secret),
-            page,
+            page: observation.has_web_ui.then_some(page),
             host: place.host.clone(),
         };
         start("admin", "admin.serverPort", &place, https, server)
@@ -384,7 +385,7 @@ impl Site for AdminServer {
             return Ok(());
         }
         let Some(name) = command else {
-            if !self.page.answer(path, &request.query, answer)? {
+            if !self.page.as_ref().map_or(Ok(false), |page| page.answer(path, &request.query, answer))? {
                 answer.refuse("404 Not Found");
             }
             return Ok(());
@@ -402,9 +403,11 @@ impl Site for AdminServer {
             Some(command) => (command.run)(self)?,
             None if REFUSED.contains(&name) => {
                 answer.status = "403 Forbidden";
-                fields!["error" => format!(
-                    "{name} changes the server, and the admin server does not know who asks: use `zkctl words` or `zkctl snapshot`"
-                )]
+                let fix = advice(
+                    "use `zkctl words` or `zkctl snapshot`",
+                    "use the four-letter word, or `zkctl backup`",
+                );
+                fields!["error" => format!("{name} changes the server, and the admin server does not know who asks: {fix}")]
             }
             None => fields!["error" => format!("Unknown command: {name}")],
         };

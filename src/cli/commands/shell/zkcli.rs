@@ -1,13 +1,12 @@
 //! `bin/zkCli.sh` on the hosts: the shell with the command line of Apache ZooKeeper's.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 
 use super::{options, serve, typed};
+use crate::cli::invocation::sasl::digest_md5;
 use crate::cli::output::{err, out};
 use zkctl_client::shell::OutputStyle;
-use zkctl_client::{Options, Sasl, ServerList};
-use zkctl_core::auth::digest_md5;
+use zkctl_client::{Options, ServerList};
 use zkctl_ops::agent::{self, JvmFlags};
 use zkctl_ops::failure::exit;
 
@@ -72,15 +71,6 @@ fn own_server(config: &Path, is_secure: bool) -> Result<String, String> {
         if is_secure { agent::secure_client_address_of(config) } else { agent::client_address_of(config) };
     found.ok_or_else(|| {
         format!("no client port can be read from {}; name a server with -server HOST:PORT", config.display())
-    })
-}
-
-/// DIGEST-MD5 authentication with these credentials.
-fn digest_md5((user, password): (String, String)) -> Sasl {
-    Sasl::new(move |challenge| {
-        // The keys of these hashers come from the kernel's random source.
-        let cnonce = [0, 1].map(|part| format!("{:016x}", RandomState::new().hash_one(part))).concat();
-        digest_md5::respond(digest_md5::CLIENTS, (&user, &password), &cnonce, challenge)
     })
 }
 

@@ -1,0 +1,121 @@
+//! `zkctl health`: the liveness and readiness probes.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::os::fd::AsRawFd as _;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::UnixStream;
+
+use super::prelude::*;
+use crate::cli::invocation::time;
+use zkctl_client::{ServerList, Tls, four_letter_word};
+use zkctl_proto::container::run_dir;
+use zkctl_proto::wire::order;
+use zkctl_proto::wire::words::{Mode, NOT_SERVING};
+use zkctl_runtime::container::{ROOT_ACL_PENDING, is_claimed};
+
+/// Probe a server's liveness or readiness
+#[derive(Parser)]
+#[command(name = "health", args = ignores_all())]
+#[command(after_help = "\
+Examples
+  zkctl health --live
+  zkctl health --ready --timeout 2
+  zkctl health --ready --server zk1:2181
+
+In a container it asks that container's server through its control socket, so it
+needs no certificate or password. Elsewhere it sends `srvr` to localhost:2181.
+
+Exit code: 0 healthy, 1 not.")]
+pub(super) struct Health {
+    /// The server responds or is starting; it needs no quorum
+    #[arg(long, conflicts_with = "ready")]
+    live: bool,
+    /// The server leads, is synchronized with a leader, or is standalone; the default
+    #[arg(long)]
+    ready: bool,
+    /// Send `srvr` to this client port
+    #[arg(short, long, value_name = "HOST:PORT", value_parser = one_server)]
+    server: Option<(String, u16)>,
+    /// How long to wait for the answer: seconds, or a duration such as 500ms
+    #[arg(short, long, value_name = "SECONDS", default_value = "5", value_parser = time::seconds)]
+    timeout: Duration,
+    #[command(flatten)]
+    tls: TlsFiles,
+}
+
+fn one_server(text: &str) -> Result<(String, u16), String> {
+    let only = <[_; 1]>::try_from(text.parse::<ServerList>()?.servers);
+    only.map(|[server]| server).map_err(|_| "name one server".into())
+}
+
+/// What a server that lives is doing: its mode, or why it does not serve.
+type State = Result<Mode, &'static str>;
+
+const NO_LEADER: &str = "it is not synchronized with a leader; its log says which servers it cannot reach";
+
+async fn ask_socket(run_dir: &Path) -> Result<State, String> {
+    let ask = async {
+        let dir = File::open(run_dir)?;
+        let mut stream = UnixStream::connect(order::socket_through(dir.as_raw_fd())).await?;
+        stream.write_all(b"health\n").await?;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).await.map(|_| line)
+    };
+    match ask.await {
+        Ok(line) => match Mode::parse(&order::outcome(&line).ok_or("the server has exited")??) {
+            Some(_) if run_dir.join(ROOT_ACL_PENDING).exists() => Ok(Err("the ACL of / is not set yet")),
+            mode => Ok(mode.ok_or(NO_LEADER)),
+        },
+        Err(e) if !matches!(e.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => Err(format!(
+            "cannot use the control socket in {}: {e}; run this as the server's user",
+            run_dir.display()
+        )),
+        Err(_) if is_claimed(run_dir) => Ok(Err("it is starting")),
+        Err(_) => Err("no server runs in this container".into()),
+    }
+}
+
+async fn ask_port((host, port): (String, u16), tls: Option<&Tls>, within: Duration) -> Result<State, String> {
+    let answer = four_letter_word(&host, port, tls, "srvr", within).await;
+    let answer = answer.map_err(|why| format!("{host}:{port}: {why}"))?;
+    match answer.lines().find_map(|line| Mode::parse(line.strip_prefix("Mode: ")?)) {
+        Some(mode) => Ok(Ok(mode)),
+        None if answer.trim_end() == NOT_SERVING.trim_end() => Ok(Err(NO_LEADER)),
+        None => Err(format!(
+            "{host}:{port} does not answer `srvr`; if the port takes only TLS, use --ca and --cert"
+        )),
+    }
+}
+
+impl Run for Health {
+    fn run(self, _: Invocation) -> u8 {
+        let tls = match self.tls.load() {
+            Ok(tls) => tls,
+            Err(why) => return refuse(exit::USAGE, &why),
+        };
+        let asked = block_on(async {
+            let Some(dir) = run_dir().filter(|_| self.server.is_none()) else {
+                let server = self.server.unwrap_or(("localhost".into(), 2181));
+                return ask_port(server, tls.as_ref(), self.timeout).await;
+            };
+            let silent = |_| format!("no answer within {} ms", self.timeout.as_millis());
+            tokio::time::timeout(self.timeout, ask_socket(&dir)).await.map_err(silent)?
+        });
+        let verdict = asked.map_err(|e| e.to_string()).and_then(|asked| match asked? {
+            Ok(Mode::ReadOnly) if !self.live => Err(format!("it serves reads only: {NO_LEADER}")),
+            Ok(mode) => Ok(mode.text()),
+            Err(why) if self.live => Ok(why),
+            Err(why) => Err(why.into()),
+        });
+        let probe = if self.live { "live" } else { "ready" };
+        // Kubernetes and Docker show a probe's stdout.
+        match &verdict {
+            Ok(state) => out(&format!("{probe}: {state}\n")),
+            Err(why) => out(&format!("not {probe}: {why}\n")),
+        }
+        u8::from(verdict.is_err())
+    }
+}

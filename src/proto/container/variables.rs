@@ -1,0 +1,92 @@
+//! A container's environment: `*_FILE` secrets, Kubernetes' service links, and warnings about variables that have no effect.
+
+use std::collections::BTreeMap;
+
+use super::Dialect;
+use crate::config::nearest;
+
+/// The variables that every dialect has.
+const OWN: [&str; 6] =
+    ["ZKCTL_DIALECT", "ZKCTL_INVENTORY", "ZKCTL_LOG", "ZKCTL_LOG_FORMAT", "ZKCTL_PASSWORD", "ZKCTL_RUN_DIR"];
+/// A variable that begins with one of these is meant for this server.
+const PREFIXES: [&str; 4] = ["ZOO_", "ZOOKEEPER_", "ZKCTL_", "ALLOW_ANON"];
+
+/// The variables that have a value. It has no `Debug`: some are passwords.
+pub struct Variables(BTreeMap<String, String>);
+
+/// Whether Kubernetes has made this variable for a service. One named `zookeeper-client` gives `ZOOKEEPER_CLIENT_PORT=tcp://…`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let words: Vec<&str> = name.split('_').collect();
+    let is_port = |three: &[&str]| {
+        three[0] == "PORT" && three[1].parse::<u16>().is_ok() && matches!(three[2], "TCP" | "UDP" | "SCTP")
+    };
+    name.ends_with("_PORT") && value.contains("://")
+        || words.windows(2).any(|two| matches!(two, ["SERVICE", "HOST" | "PORT"]))
+        || words.windows(3).any(is_port)
+}
+
+impl Variables {
+    /// Leaves out empty variables and service links.
+    pub fn new(all: impl IntoIterator<Item = (String, String)>) -> Variables {
+        let counts =
+            |(name, value): &(String, String)| !value.trim().is_empty() && !is_service_link(name, value);
+        Variables(all.into_iter().filter(counts).collect())
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    /// Gives each variable `NAME` of the dialect the text of the file that `NAME_FILE` names, without the last line end.
+    ///
+    /// # Errors
+    /// A file cannot be read. Bitnami's image goes on then, possibly without a password.
+    pub fn read_files(
+        &mut self,
+        dialect: Dialect,
+        read: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<(), String> {
+        for name in dialect.names() {
+            let Some(file) = self.0.remove(&format!("{name}_FILE")) else { continue };
+            let text = read(&file).map_err(|why| {
+                format!(
+                    "{name}_FILE: cannot read {file}: {why}; mount the secret there, or set {name} instead"
+                )
+            })?;
+            match text.trim_end_matches(['\r', '\n']) {
+                "" => self.0.remove(&name),
+                value => self.0.insert(name, value.into()),
+            };
+        }
+        Ok(())
+    }
+
+    /// A warning for each variable that seems to be meant for the server, and that this dialect does not read.
+    pub fn without_effect(&self, dialect: Dialect) -> Vec<String> {
+        let known = dialect.names();
+        let is_ours = |name: &&str| {
+            PREFIXES.iter().any(|start| name.starts_with(start))
+                || ["KAFKA_OPTS", "JVMFLAGS", "SERVER_JVMFLAGS"].contains(name)
+        };
+        let warn = |name: &str| {
+            let mut text = format!("{name} has no effect: the {} image has no such variable", dialect.name());
+            if let Some(near) = nearest(name, known.iter().map(String::as_str).chain(OWN)) {
+                text += &format!("; did you mean {near}?");
+            }
+            if let Some(other) = Dialect::ALL.iter().find(|other| other.reads(name)) {
+                let stop = if text.ends_with('?') { "" } else { "." };
+                text += &format!("{stop} It belongs to ZKCTL_DIALECT={}", other.name());
+            }
+            text
+        };
+        self.names()
+            .filter(is_ours)
+            .filter(|name| !OWN.contains(name) && !dialect.reads(name))
+            .map(warn)
+            .collect()
+    }
+}

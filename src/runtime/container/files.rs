@@ -1,0 +1,61 @@
+//! What the start of a container asks of its files, and how it writes them for the server's user.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
+use std::path::Path;
+
+use crate::file_system;
+
+/// Whether a `dataDir` or `dataLogDir` holds a file whose name begins like this.
+pub(super) fn holds(dir: &Path, prefix: &str) -> bool {
+    let mut entries = fs::read_dir(dir.join("version-2")).into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+}
+
+pub(super) fn has_database(data_dir: &Path) -> bool {
+    holds(data_dir, "snapshot.") || holds(data_dir, "log.")
+}
+
+/// The uid and gid that the server will have; `None` if it keeps those of this process.
+#[derive(Clone, Copy)]
+pub(super) struct Owner(pub(super) Option<(u32, u32)>);
+
+impl Owner {
+    /// Changes the owner of one file, and not of what a link leads to. Some volumes refuse that and are writable all the same; the
+    /// server reports the others.
+    pub(super) fn take(self, path: &Path) {
+        if let Some((uid, _)) = self.0
+            && path.symlink_metadata().is_ok_and(|file| file.uid() != uid)
+        {
+            let _ = lchown(path, Some(uid), None);
+        }
+    }
+
+    /// Takes a directory, the files in it, and all of its `version-2`. Other directories in it are not the server's.
+    pub(super) fn take_directory(self, dir: &Path) {
+        self.take(dir);
+        let is_database = dir.iter().any(|name| name == "version-2");
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+            if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                self.take(&entry.path());
+            } else if is_database || entry.file_name() == "version-2" {
+                self.take_directory(&entry.path());
+            }
+        }
+    }
+
+    /// Replaces a file atomically and durably. Other users cannot read it, since it may hold passwords.
+    pub(super) fn write(self, path: &Path, text: &str) -> io::Result<()> {
+        let (dir, temporary) = (path.parent().unwrap_or(Path::new(".")), path.with_extension("new"));
+        file_system::create_dirs(dir)?;
+        let _ = fs::remove_file(&temporary);
+        let mut file = File::options().write(true).create_new(true).mode(0o640).open(&temporary)?;
+        self.take(&temporary);
+        let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+        written
+            .and_then(|()| fs::rename(&temporary, path))
+            .inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+        file_system::sync_dir(dir)
+    }
+}
