@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, whose jars ZK_CLASSPATH names.
 
-.PHONY: test check deps dist bench bench-operator soak soak-clients soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist image bench bench-operator soak soak-clients soak-containers soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
@@ -22,6 +22,14 @@ test:
 # A tarball, a .deb and an .rpm in target/dist, for hosts with glibc 2.17 or later. ARCHS is x86_64, aarch64 or (by default) both.
 dist:
 	./packaging/build $(ARCHS)
+
+# The container image of each binary of `make dist`, as an archive for `docker load` in target/dist. Needs root, podman and mmdebstrap.
+image: dist
+	set -e; for binary in target/dist/build/*-unknown-linux-gnu/dist/zkctl; do \
+		arch=$$(echo "$$binary" | sed 's|.*/\([^/-]*\)-unknown.*|\1|; s/x86_64/amd64/; s/aarch64/arm64/'); \
+		packaging/image "$$binary" "localhost/zkctl:$$arch" "target/dist/zkctl-image-$$arch.tar.gz"; \
+		[ "$$arch" != "$$(dpkg --print-architecture)" ] || podman tag "localhost/zkctl:$$arch" localhost/zkctl:latest; \
+	done
 
 bench:
 	cargo build --profile dist --locked
@@ -70,6 +78,11 @@ soak-packages:
 	cargo test --locked --test system -- --ignored --test-threads 1 packaging hosts::architectures
 	./packaging/check-macos
 
+# Each dialect of the container image on volumes that Apache ZooKeeper wrote, and Kafka on one of them.
+soak-containers:
+	./tests/install-deps soak
+	cargo test --locked --test system containers::dialects -- --ignored --test-threads 1
+
 # The host variants with other versions of OpenSSH. Needs micromamba.
 soak-openssh:
 	./tests/install-deps soak
@@ -90,7 +103,7 @@ soak-releases: deps
 # inputs for each fuzz target, and as many interleavings; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
 # run is written down.
-soak: soak-clients soak-openssh soak-packages soak-releases
+soak: soak-clients soak-containers soak-openssh soak-packages soak-releases
 	FAULT_STRIDE=1 MEMBERSHIP_CASES=$${MEMBERSHIP_CASES:-100000} cargo test --locked -p zkctl-ops
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words

@@ -23,6 +23,7 @@ mod processes {
     mod clickhouse;
     mod corruption;
     mod drop_in_scripts;
+    mod health;
     mod io_threads;
     mod joining;
     mod kills;

@@ -8,6 +8,7 @@
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
 
+mod containers;
 mod differential;
 mod hosts;
 mod mixed;
@@ -47,7 +48,7 @@ mod processes {
     mod pki;
     mod port_scans;
     mod reconnect_storm;
-    mod sasl;
+    pub(crate) mod sasl;
     mod unauthenticated_peers;
     mod unsent_output;
 }

@@ -61,7 +61,7 @@ pub(crate) fn local_server() -> Option<String> {
     (default_inventory().is_none() && listens()).then(|| server.to_string())
 }
 
-fn default_inventory() -> Option<PathBuf> {
+pub(crate) fn default_inventory() -> Option<PathBuf> {
     let environment = std::env::var_os("ZKCTL_INVENTORY").map(PathBuf::from);
     locate(&std::env::current_dir().ok()?, None, environment.as_deref()).ok().map(|(file, _)| file)
 }

@@ -32,10 +32,11 @@ pub async fn mismatch((host, port): &(String, u16), uses_tls: bool) -> Option<&'
         let takes_none = takes_plain(host, *port).await? && !speaks_tls(host, *port).await;
         return takes_none.then_some("the server does not use TLS there: connect without a certificate");
     }
-    takes_only_tls(host, *port).await?.then_some(
+    takes_only_tls(host, *port).await?.then_some(zkctl_proto::container::advice(
         "the server takes only connections with TLS there: name the files for it, as in `--ca ca.pem --cert anna.pem`. \
          `zkctl tls client anna` makes them",
-    )
+        "the server takes only connections with TLS there: name the files for it, as in `--ca ca.pem --cert anna.pem`",
+    ))
 }
 
 /// Whether a server answers without TLS. One that does not serve answers, too. `None` if it cannot be asked.

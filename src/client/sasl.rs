@@ -18,6 +18,12 @@ type Respond = dyn Fn(&[u8]) -> Option<(Vec<u8>, Vec<u8>)> + Send + Sync;
 #[derive(Clone)]
 pub struct Sasl(Arc<Respond>);
 
+impl std::fmt::Debug for Sasl {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Sasl")
+    }
+}
+
 pub(super) enum SaslError {
     /// The connection ended before the server had judged the credentials.
     Lost,
@@ -31,10 +37,14 @@ impl Sasl {
         Sasl(Arc::new(respond))
     }
 
+    pub(super) fn respond(&self, challenge: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+        (self.0)(challenge)
+    }
+
     pub(super) async fn authenticate(&self, stream: &mut Stream) -> Result<(), SaslError> {
         let challenge = exchange(stream, &[]).await.map_err(|_| SaslError::Lost)?;
         let (answer, proof) = challenge
-            .and_then(|challenge| (self.0)(&challenge))
+            .and_then(|challenge| self.respond(&challenge))
             .ok_or(SaslError::Refused("the server has no users with passwords"))?;
         match exchange(stream, &answer).await {
             Ok(Some(shown)) if shown == proof => Ok(()),

@@ -4,6 +4,8 @@
 
 mod compat;
 pub mod config;
+#[doc(hidden)]
+pub mod container;
 pub mod format;
 pub mod ids;
 pub mod jute;

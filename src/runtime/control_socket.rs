@@ -139,6 +139,13 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     if let Some(outcome) = handler.exemptions.answer(&line) {
         return stream.write_all(answer(&outcome).as_bytes());
     }
+    if line.trim_end() == "health" {
+        let mode =
+            handler.inspector.look(|server, _| server.srvr().map_or("no leader", |srvr| srvr.mode.text()));
+        let outcome =
+            mode.map(str::to_owned).map_err(|_| "the server's main loop does not respond".to_owned());
+        return stream.write_all(answer(&outcome).as_bytes());
+    }
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {
         tracing::info!("admin command: {}", line.trim_end());

@@ -6,6 +6,9 @@ mod accounts;
 mod addresses;
 mod alarm;
 mod audit_log;
+mod cgroup;
+#[doc(hidden)]
+pub mod container;
 mod control_socket;
 mod database;
 mod direct_log;
@@ -44,6 +47,8 @@ mod tls;
 
 pub use database::{Database, Until};
 pub use failure::{ServeFailure, exit_code};
+#[doc(hidden)]
+pub use logging::{Severity, log_line, logs_json};
 pub use member_files::Record;
 #[doc(hidden)]
 pub use preflight::{Preflight, preflight};

@@ -2,6 +2,7 @@
 
 mod browser;
 mod large_tree;
+mod sasl_user;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

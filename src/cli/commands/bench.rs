@@ -12,7 +12,7 @@ use signal_hook::iterator::Signals;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
-use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run as run_load};
+use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_as};
 use zkctl_client::{ServerList, Tls, mismatch};
 use zkctl_ops::event::Question;
 use zkctl_ops::verbs::ClientPorts;
@@ -66,11 +66,11 @@ pub(super) struct Bench {
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
     /// Measure a server that does nothing: the cost of the kernel alone
-    #[arg(long)]
+    #[arg(long, conflicts_with = "user")]
     null: bool,
     /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and
     /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
-    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert"])]
+    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
     #[arg(long)]
@@ -80,6 +80,8 @@ pub(super) struct Bench {
     seed: u64,
     #[command(flatten)]
     tls: TlsFiles,
+    #[command(flatten)]
+    sasl: SaslUser,
 }
 
 /// Mixes of operations.
@@ -207,8 +209,9 @@ fn addresses(ports: &ClientPorts) -> Vec<String> {
 
 impl Run for Bench {
     fn run(self, cli: Invocation) -> u8 {
-        let options = self.tls.load().map(|tls| (self.options(tls.as_ref()), tls));
-        let (mut options, given) = match options {
+        let options =
+            self.tls.load().and_then(|tls| Ok((self.options(tls.as_ref()), tls, self.sasl.load()?)));
+        let (mut options, given, sasl) = match options {
             Ok(options) => options,
             Err(text) => return fail(&text, 2),
         };
@@ -223,7 +226,8 @@ impl Run for Bench {
         let mut ports = None;
         if lacks_servers
             && cli.globals.inventory.is_none()
-            && let Some(server) = compat::local_server()
+            && let Some(server) =
+                super::container::own_server(&cli, given.is_some()).or_else(compat::local_server)
         {
             err(&format!("no inventory: loading {server}\n"));
             options.servers.push(server);
@@ -247,7 +251,7 @@ impl Run for Bench {
         {
             return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
         }
-        match run_load(&options) {
+        match run_as(&options, sasl.as_ref()) {
             Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
             Ok(report) => out(&report.to_table()),
             Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),

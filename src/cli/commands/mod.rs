@@ -6,11 +6,13 @@ mod backup;
 mod bench;
 mod check;
 mod completions;
+mod container;
 mod control;
 mod data;
 mod deploy;
 mod destroy;
 mod exec;
+mod health;
 mod import;
 mod init;
 mod lint;
@@ -87,6 +89,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
         "Run and check servers",
         &[
             entry::<serve::Serve>(),
+            entry::<health::Health>(),
             entry::<lint::Lint>(),
             entry::<purge::Purge>(),
             entry::<snapshot::Snapshot>(),
@@ -97,6 +100,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<man::Man>(),
             entry::<agent::Probe>(),
             entry::<agent::Host>(),
+            entry::<container::Container>(),
         ],
     ),
 ];

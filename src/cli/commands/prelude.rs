@@ -9,6 +9,7 @@ pub(super) use crate::cli::compat;
 pub(super) use crate::cli::invocation::flags::{
     Converge, DryRun, EngineName, Nodes, TlsFiles, ignores, ignores_all,
 };
+pub(super) use crate::cli::invocation::sasl::SaslUser;
 pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete};
 pub(super) use crate::cli::output::{Screen, err, failure_json, missing, out, paint, print_json, refuse};
 pub(super) use zkctl_ops::failure::{Failure, exit};

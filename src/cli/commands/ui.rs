@@ -1,7 +1,7 @@
 //! `zkctl ui`: starts the web UI and prints its address.
 
 use super::prelude::*;
-use zkctl_web::serve;
+use zkctl_web::serve_as;
 
 /// Show servers, znodes and sessions in a browser
 #[derive(Parser)]
@@ -15,8 +15,8 @@ Examples
 It prints an address for a browser on this machine, which works once. The web UI
 shows the servers, the tree and the sessions until you press Ctrl-C.
 
-It reads znodes unauthenticated; you can authenticate in it as a user that ACLs
-name. Where the inventory has tls, it issues itself a certificate if it can.
+It reads znodes as --user, else unauthenticated; in it you can add a `digest`
+identity. Where the inventory has tls, it issues itself a certificate if it can.
 Without the key of the cluster's CA, name files with --ca and --cert. Client
 ports that it cannot reach directly, it reaches through ssh.")]
 pub(super) struct Ui {
@@ -31,6 +31,8 @@ pub(super) struct Ui {
     allow_changes: bool,
     #[command(flatten)]
     tls: TlsFiles,
+    #[command(flatten)]
+    sasl: SaslUser,
 }
 
 impl Run for Ui {
@@ -45,7 +47,10 @@ impl Run for Ui {
                 }
             };
             let tls = self.tls.load().map_err(|why| Failure::new(exit::USAGE, why))?;
-            serve(context, self.port, self.allow_changes, tls, opened).await.map(|()| 0)
+            let sasl = self.sasl.load().map_err(|why| Failure::new(exit::USAGE, why))?;
+            serve_as(context, self.port, self.allow_changes, tls, self.sasl.user.zip(sasl), opened)
+                .await
+                .map(|()| 0)
         })
     }
 }

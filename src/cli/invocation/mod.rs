@@ -2,6 +2,7 @@
 
 pub(crate) mod complete;
 pub(crate) mod flags;
+pub(crate) mod sasl;
 pub(crate) mod time;
 
 use std::io::IsTerminal as _;

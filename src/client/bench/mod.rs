@@ -3,6 +3,7 @@
 mod connection;
 mod fan_out;
 mod load;
+mod login;
 mod null_server;
 mod replies;
 mod report;
@@ -16,6 +17,7 @@ mod usage;
 pub use report::{BenchReport, Latency, Opening, ServerUsage};
 pub use usage::thread_seconds;
 
+use crate::Sasl;
 use load::Load;
 use null_server::NullServer;
 use rustix::process::{Resource, getrlimit};
@@ -144,7 +146,11 @@ pub enum BenchError {
     /// Servers grant some sessions and refuse the others.
     #[error(
         "only {open} of {all} sessions are open, and {server} refuses more: {reason}. By default each server accepts 60 connections \
-         from one address. To lift that limit, set `maxClientCnxns: 0` under `config` in the inventory and deploy"
+         from one address. To lift that limit, set {}",
+        zkctl_proto::container::advice(
+            "`maxClientCnxns: 0` under `config` in the inventory and deploy",
+            "maxClientCnxns to 0, as with ZOO_MAX_CLIENT_CNXNS"
+        )
     )]
     TooMany {
         /// A server that refuses one.
@@ -237,17 +243,23 @@ fn resolve(servers: &[String]) -> Result<Vec<SocketAddr>, BenchError> {
 /// # Errors
 /// See `BenchError`. Error codes in answers, and lost connections under load, are not errors: the report counts them.
 pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
+    run_as(options, None)
+}
+
+/// Like `run`. With `sasl`, each session authenticates before its first request.
+#[doc(hidden)]
+pub fn run_as(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
     check(options)?;
     if options.null {
         let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
         let servers = [server.address];
-        let report = Load::new(options, &servers, "/zkctl-bench-null").and_then(Load::run);
+        let report = Load::new(options, &servers, "/zkctl-bench-null", None).and_then(Load::run);
         server.stop();
         return report;
     }
     let servers = resolve(&options.servers)?;
-    let subtree = Subtree::make(options, &servers)?;
-    let report = Load::new(options, &servers, &subtree.root).and_then(Load::run);
+    let subtree = Subtree::make(options, &servers, sasl)?;
+    let report = Load::new(options, &servers, &subtree.root, sasl).and_then(Load::run);
     let removed = if options.keep { Ok(()) } else { subtree.remove() };
     let report = report?;
     removed.map(|()| report)

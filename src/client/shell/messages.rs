@@ -3,6 +3,7 @@
 use super::command::{COMMANDS, Request, Spec, Wrong, find, options_of};
 use super::failure::{Failure, exit};
 use crate::{ClientError, ErrorCode, Event, WatchKind};
+use zkctl_proto::container::advice;
 use zkctl_proto::wire::reply::EventKind;
 
 /// Error of every request after `close`. Apache ZooKeeper prints it on stdout.
@@ -66,10 +67,13 @@ pub(super) fn no_quorum(servers: &[String]) -> Failure {
     let what = format!(
         "the ensemble has no quorum: {servers} {run} no leader, since too few voters reach each other"
     );
-    Failure::new(exit::PARTIAL, what).state("nothing was asked of any server").next(
-        "`zkctl status` shows what is missing, and `zkctl start` starts what is stopped. With readonlymode.enabled=true on the \
-         servers, `zkctl shell --read-only` can still read",
-    )
+    let fix = advice(
+        "`zkctl status` shows what is missing, and `zkctl start` starts what is stopped",
+        "start the containers of the other servers; their logs show what is missing",
+    );
+    Failure::new(exit::PARTIAL, what).state("nothing was asked of any server").next(format!(
+        "{fix}. With readonlymode.enabled=true on the servers, `zkctl shell --read-only` can still read"
+    ))
 }
 
 /// Apache ZooKeeper's name of an error that has no message of its own.
@@ -128,9 +132,10 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
         (ErrorCode::NOTEMPTY, Request::DeleteAll { .. }) => {
             failure.next("other clients are changing this tree; run the command again to delete the rest")
         }
-        (ErrorCode::RECONFIGDISABLED, _) => failure.next(
+        (ErrorCode::RECONFIGDISABLED, _) => failure.next(advice(
             "set reconfigEnabled=true on every server, or change the members with `zkctl add` and `remove`",
-        ),
+            "set reconfigEnabled=true on every server; under the Helm chart, change `replicas` instead",
+        )),
         (ErrorCode::BADARGUMENTS | ErrorCode::MARSHALLINGERROR, Request::Reconfig { list, .. }) => {
             failure.next(list.rules())
         }

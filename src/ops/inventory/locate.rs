@@ -97,6 +97,11 @@ pub fn locate(
     let mut found: Vec<PathBuf> = candidates(project).into_iter().map(from_here).collect();
     match found.len() {
         1 => Ok((found.remove(0), Why::Only)),
+        0 if zkctl_proto::container::run_dir().is_some() => Err(NotLocated(
+            "no inventory: a container has none. Here, `zkctl health` and `zkServer.sh status` show the server's state, and \
+             `zkctl shell` its znodes; start, stop and configure it through its container"
+                .into(),
+        )),
         0 => Err(NotLocated(
             "no inventory: name one with -i FILE, set ZKCTL_INVENTORY, or write one with `zkctl init`".into(),
         )),

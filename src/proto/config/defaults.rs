@@ -213,6 +213,7 @@ pub(super) const KNOWN: &[&str] = &[
     "throttled_op_wait_time",
     "tickTime",
     "txnLogSizeLimitInKb",
+    "zkctl.admin.webUi",
     "zkctl.clientOutputMb",
     "zkctl.disk.hardMb",
     "zkctl.disk.softMb",

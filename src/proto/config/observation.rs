@@ -18,6 +18,8 @@ pub struct Observation {
     pub admin_demands_tls: bool,
     /// `admin.needClientAuth`: its clients must show a certificate then.
     admin_needs_certificate: bool,
+    /// `zkctl.admin.webUi`: whether it serves the web UI beside its commands.
+    pub has_web_ui: bool,
     /// Whether `metricsProvider.className` names Apache ZooKeeper's provider for Prometheus.
     has_metrics: bool,
     metrics: HostPort,
@@ -35,6 +37,7 @@ impl Default for Observation {
             admin_accepts_tls: false,
             admin_demands_tls: false,
             admin_needs_certificate: false,
+            has_web_ui: true,
             has_metrics: false,
             metrics: HostPort { host: "0.0.0.0".into(), port: 7000 },
             has_process_metrics: true,
@@ -82,6 +85,7 @@ pub(super) fn admin_property(o: &mut Observation, s: &mut Setting<'_>) -> bool {
         "admin.portUnification" => s.bool(&mut o.admin_accepts_tls),
         "admin.forceHttps" => s.bool(&mut o.admin_demands_tls),
         "admin.needClientAuth" => s.bool(&mut o.admin_needs_certificate),
+        "zkctl.admin.webUi" => s.bool(&mut o.has_web_ui),
         "admin.commandURL" => o.command_url = Some(s.value.trim_end_matches('/').into()),
         _ => return false,
     }

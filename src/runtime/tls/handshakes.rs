@@ -337,8 +337,9 @@ impl<T> Handshake<T> {
                 check_names(certificate, &[from.to_string()])
             }
             // Neither DNS nor the holder of an address may decide who is a member.
-            Ask::Accept { hosts: Some(hosts), .. } => check_names(certificate, hosts)
-                .map_err(|why| format!("{why}. `zkctl add` lets another server join")),
+            Ask::Accept { hosts: Some(hosts), .. } => check_names(certificate, hosts).map_err(|why| {
+                why + zkctl_proto::container::advice(". `zkctl add` lets another server join", "")
+            }),
             Ask::Dial { hosts } if self.task.keys.settings.checks_names => check_names(certificate, hosts),
             _ => Ok(()),
         }

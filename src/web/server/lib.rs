@@ -69,6 +69,19 @@ pub async fn serve(
     tls: Option<Tls>,
     opened: impl FnOnce(&str),
 ) -> Result<(), Failure> {
+    serve_as(context, port, allow_changes, tls, None, opened).await
+}
+
+/// Like `serve`. With `sasl`, znodes are read and changed as the SASL user of that name.
+#[doc(hidden)]
+pub async fn serve_as(
+    context: &Context,
+    port: u16,
+    allow_changes: bool,
+    tls: Option<Tls>,
+    sasl: Option<(String, zkctl_client::Sasl)>,
+    opened: impl FnOnce(&str),
+) -> Result<(), Failure> {
     let (file, inventory) = context.load()?;
     let ports = ClientPorts::reach(context, &inventory.ensemble).await;
     let tls = if tls.is_some() { Ok(tls) } else { ports.tls(context).await };
@@ -83,7 +96,7 @@ pub async fn serve(
     let port = listener.local_addr().map_err(failed)?.port();
     let guard = Arc::new(Guard::new(port).map_err(failed)?);
     let site = Site {
-        tree: Tree::new(ports.servers(), tls),
+        tree: Tree::new(ports.servers(), tls, sasl),
         sessions: Told::default(),
         observer: Observer::new(context),
         ensemble: inventory.ensemble,

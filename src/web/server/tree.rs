@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{Refusal, Reply, Shared, Site};
 use zkctl_client::{
-    AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, ServerList, Stat, Tls,
+    AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, Sasl, ServerList, Stat, Tls,
 };
 use zkctl_proto::wire::acl::perms;
 use zkctl_web_assets::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
@@ -32,6 +32,8 @@ const PATIENCE: Duration = Duration::from_secs(4);
 pub(super) struct Tree {
     servers: Vec<(String, u16)>,
     tls: Option<Tls>,
+    /// The SASL user of every connection.
+    sasl: Option<(String, Sasl)>,
     identity: Mutex<Identity>,
     names: Mutex<Option<Names>>,
 }
@@ -46,8 +48,8 @@ struct Identity {
 }
 
 impl Tree {
-    pub(super) fn new(servers: Vec<(String, u16)>, tls: Option<Tls>) -> Tree {
-        Tree { servers, tls, identity: Mutex::default(), names: Mutex::default() }
+    pub(super) fn new(servers: Vec<(String, u16)>, tls: Option<Tls>, sasl: Option<(String, Sasl)>) -> Tree {
+        Tree { servers, tls, sasl, identity: Mutex::default(), names: Mutex::default() }
     }
 
     /// The client port of each node.
@@ -61,12 +63,13 @@ impl Tree {
     }
 
     pub(super) async fn user(&self) -> Option<String> {
-        self.identity.lock().await.user.clone()
+        self.identity.lock().await.user.clone().or_else(|| Some(self.sasl.as_ref()?.0.clone()))
     }
 
     fn connect(&self) -> Client {
         let list = ServerList { servers: self.servers.clone(), chroot: String::new() };
-        Client::open(list, Options { open: PATIENCE, tls: self.tls.clone(), ..Options::default() }).0
+        let options = Options { open: PATIENCE, tls: self.tls.clone(), ..Options::default() };
+        Client::open_as(list, options, self.sasl.as_ref().map(|(_, sasl)| sasl.clone())).0
     }
 
     async fn client(&self) -> Client {
@@ -132,9 +135,10 @@ fn explain(error: &ClientError, path: &str) -> Refusal {
         ClientError::Server(ErrorCode::NOCHILDRENFOREPHEMERALS) => {
             (StatusCode::CONFLICT, "Ephemeral znodes cannot have children".into())
         }
-        ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {
-            (StatusCode::FORBIDDEN, "These servers answer only authenticated clients".into())
-        }
+        ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => (
+            StatusCode::FORBIDDEN,
+            "These servers answer only authenticated clients; use `zkctl ui --user`".into(),
+        ),
         ClientError::Path(why) => (StatusCode::BAD_REQUEST, why.clone()),
         ClientError::ConnectionLoss => (
             StatusCode::BAD_GATEWAY,

@@ -41,6 +41,8 @@ pub(super) struct Shell {
     read_only: bool,
     #[command(flatten)]
     tls: TlsFiles,
+    #[command(flatten)]
+    sasl: SaslUser,
     /// One command with its arguments
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -69,12 +71,13 @@ impl Run for Shell {
         let json = trailing_format(&mut command).unwrap_or(cli.screen.json);
         // These two commands need no server, so they work without an inventory.
         let alone = matches!(command.first().map(String::as_str), Some("help" | "version"));
-        let given = match self.tls.load() {
-            Ok(given) => given,
+        let (given, sasl) = match self.tls.load().and_then(|tls| Ok((tls, self.sasl.load()?))) {
+            Ok(loaded) => loaded,
             Err(why) => return refuse(exit::USAGE, &why),
         };
         let mut ports = None;
-        let list = match server {
+        let own = || super::container::own_server(&cli, given.is_some())?.parse().ok();
+        let list = match server.or_else(own) {
             Some(list) => Ok((list, given)),
             None if alone => Ok((ServerList { servers: Vec::new(), chroot: String::new() }, None)),
             None => cli.servers("zkctl shell --server HOST:PORT", given, |_| None).map(|(reached, tls)| {
@@ -87,7 +90,7 @@ impl Run for Shell {
         };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
         let options = Options { tls, ..options(self.timeout, self.read_only) };
-        serve(list, (options, None), style, &command)
+        serve(list, (options, sasl), style, &command)
     }
 }
 

@@ -141,7 +141,7 @@ impl JvmFlags {
     }
 
     /// The properties that matter to a server: its settings, and those to which its JAAS file refers as `${NAME}`.
-    pub(super) fn server_settings(&self, zoo_cfg: &Properties) -> Settings {
+    pub fn server_settings(&self, zoo_cfg: &Properties) -> Settings {
         let named =
             zoo_cfg.get(JAAS).map(|entry| entry.value.as_str()).or(self.get(JAAS)).unwrap_or_default();
         let jaas = self.read_jaas(named).map(|(_, bytes)| text_of(bytes)).unwrap_or_default() + named;
