@@ -11,6 +11,7 @@ use super::certificate::Certificate;
 use super::crls::{self, Crls};
 use super::path_rules::{self, Usage};
 use super::refusal::Refusal;
+use super::revoked_names::{self, RevokedNames};
 use super::signatures::{Algorithms, BadSignature};
 use super::x500::Canonical;
 
@@ -30,6 +31,7 @@ pub(super) struct Validator {
     pub(super) hints: Vec<DistinguishedName>,
     pub(super) algorithms: Algorithms,
     crls: Crls,
+    revoked: RevokedNames,
 }
 
 impl Validator {
@@ -38,8 +40,14 @@ impl Validator {
         algorithms: Algorithms,
         crls: Crls,
     ) -> Result<Validator, &'static str> {
-        let mut all =
-            Validator { anchors: Vec::new(), roots: Default::default(), hints: Vec::new(), algorithms, crls };
+        let mut all = Validator {
+            anchors: Vec::new(),
+            roots: Default::default(),
+            hints: Vec::new(),
+            algorithms,
+            crls,
+            revoked: RevokedNames::new(),
+        };
         for der in trusted {
             let Some(parsed) = Certificate::issuer(der) else { continue };
             all.roots.extend(anchor_from_trusted_cert(der).map(|root| (root.to_owned(), all.anchors.len())));
@@ -52,6 +60,10 @@ impl Validator {
         Ok(all)
     }
 
+    pub(super) fn refusing(self, revoked: RevokedNames) -> Validator {
+        Validator { revoked, ..self }
+    }
+
     /// Checks the certificate `first`. `others` are what the peer has sent with it, in any order.
     pub(super) fn check(
         &self,
@@ -61,6 +73,7 @@ impl Validator {
         now: UnixTime,
     ) -> Result<(), Refusal> {
         let leaf = Certificate::leaf(first)?;
+        revoked_names::check(&self.revoked, &leaf)?;
         if self.anchors.iter().any(|(trusted, _)| trusted == first) {
             return self.check_pinned(&leaf, now.as_secs());
         }
@@ -76,9 +89,12 @@ impl Validator {
         search.extend(&[&leaf])
     }
 
-    /// Whether a chain that was accepted earlier is refused now because of a CRL entry.
+    /// Whether a chain that was accepted earlier is refused now because of its name or a CRL entry.
     pub(super) fn is_revoked(&self, chain: &[CertificateDer<'_>]) -> Option<Refusal> {
         let (first, others) = chain.split_first()?;
+        if let Err(refusal) = revoked_names::check(&self.revoked, &Certificate::leaf(first).ok()?) {
+            return Some(refusal);
+        }
         // This is much quicker than what follows, and true for few chains.
         chain
             .iter()

@@ -13,6 +13,7 @@ mod path_rules;
 mod pem_text;
 mod policies;
 mod refusal;
+mod revoked_names;
 mod signatures;
 mod stores;
 mod trust;
@@ -21,9 +22,10 @@ mod x500;
 #[cfg(test)]
 mod tests;
 
-pub use names::{check_names, subject, validity};
+pub use names::{allows_intermediates, check_names, issuer, subject, validity};
 pub use pem_text::{pem_certificates, plain_pem};
 pub use refusal::{explain, explain_io};
+pub use revoked_names::{RevokedNames, revoked_lines, revoked_names};
 
 use certificate::Certificate;
 use chains::Validator;
@@ -39,7 +41,7 @@ use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use signatures::Algorithms;
 use std::ops::Range;
 use std::sync::Arc;
-use stores::{Identity, Role};
+use stores::{Content, Identity, Role};
 use trust::Trust;
 use zkctl_proto::config::{ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};
 
@@ -55,7 +57,7 @@ pub struct Secrets {
     pub valid: Option<Range<u64>>,
 }
 
-/// The CRLs that a [`Secrets`] was loaded with, for connections that are open already.
+/// The CRLs and revoked names that a [`Secrets`] was loaded with, for connections that are open already.
 #[derive(Clone, Debug)]
 pub struct Revocations(Arc<Trust>);
 
@@ -82,7 +84,7 @@ impl Secrets {
         if identity.is_none() && !key_file.is_empty() {
             return Err(format!("{key_file} holds no private key"));
         }
-        let trusted = stores::open(&settings.trust_store, Role::Trust, read)?.trusted;
+        let Content { trusted, revoked, .. } = stores::open(&settings.trust_store, Role::Trust, read)?;
         // For example a truncated copy. An empty trust store would refuse every peer.
         if trusted.is_empty() && !trust_file.is_empty() {
             return Err(format!("{trust_file} holds no certificate"));
@@ -95,7 +97,7 @@ impl Secrets {
         };
         let validator =
             Validator::new(&trusted, algorithms, crls).map_err(|why| format!("{trust_file}: {why}"))?;
-        let trust = Arc::new(Trust { validator, auth: settings.client_auth });
+        let trust = Arc::new(Trust { validator: validator.refusing(revoked), auth: settings.client_auth });
         let own = identity.map(|identity| certified(identity, &provider, &algorithms)).transpose();
         let own = own.map_err(|why| format!("{key_file}: {why}"))?;
         let secrets = configure(settings, own, &provider, &trust).or(Err(

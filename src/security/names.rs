@@ -15,6 +15,17 @@ pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
     Some(x500::text(parse(certificate)?.subject()))
 }
 
+/// The issuer, written like [`subject`].
+pub fn issuer(certificate: &CertificateDer<'_>) -> Option<String> {
+    Some(x500::text(parse(certificate)?.issuer()))
+}
+
+/// Whether the path length of this CA certificate allows another CA below it.
+pub fn allows_intermediates(certificate: &CertificateDer<'_>) -> bool {
+    let Some(certificate) = parse(certificate) else { return false };
+    matches!(certificate.basic_constraints(), Ok(Some(basic)) if basic.value.path_len_constraint != Some(0))
+}
+
 /// How a message about a peer begins: `its certificate, CN=anna,`.
 pub(super) fn its_certificate(certificate: &CertificateDer<'_>) -> String {
     match subject(certificate).filter(|subject| !subject.is_empty()) {

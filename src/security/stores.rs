@@ -7,6 +7,7 @@ use zkctl_proto::config::{Store, StoreKind};
 use zkctl_proto::text::{Kind, Text, as_meant, has_private_key};
 
 use super::pem_text::{self, Label, pem_certificates};
+use super::revoked_names::{RevokedNames, revoked_names};
 use super::{ReadFile, der, encrypted_keys, jks};
 
 /// A certificate chain, its holder's certificate first, and the key of that one.
@@ -25,6 +26,8 @@ pub(super) struct Content {
     pub(super) identity: Option<Identity>,
     /// What is trusted if this is a trust store. As in Java, that includes the certificates of keys: one store may serve as both.
     pub(super) trusted: Vec<CertificateDer<'static>>,
+    /// Only a PEM trust store has these.
+    pub(super) revoked: RevokedNames,
 }
 
 /// Reads a store; it is empty if the settings name none. An error names the file.
@@ -92,7 +95,8 @@ fn read_pem(bytes: &[u8], password: &str, role: Role) -> Result<Content, String>
         );
     }
     let key = keys.first().map(|der| encrypted_keys::open(der, password)).transpose()?;
-    Ok(Content { identity: key.map(|key| (trusted.clone(), key)), trusted })
+    let revoked = revoked_names(Text::decode(bytes).unwrap_or_default().as_str())?;
+    Ok(Content { identity: key.map(|key| (trusted.clone(), key)), trusted, revoked })
 }
 
 fn read_pkcs12(bytes: &[u8], password: &str) -> Result<Content, String> {

@@ -1,4 +1,4 @@
-//! `zkctl tls`: issues client certificates, and finds clients without TLS.
+//! `zkctl tls`: issues and revokes client certificates, finds clients without TLS, and rotates the CA.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -7,19 +7,24 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use serde::Serialize;
 
 use super::prelude::*;
+use zkctl_ops::certificates::{self, RotateOptions};
+use zkctl_ops::pem::is_update_of;
 
-/// Make certificates for clients, and find clients without TLS
+/// Make and revoke client certificates, and rotate the CA
 #[derive(Parser)]
-#[command(name = "tls", args = ignores(&["yes"]))]
+#[command(name = "tls")]
 #[command(after_help = "\
 Examples
   zkctl tls client anna
   zkctl tls client billing --to /etc/billing
   zkctl tls check
+  zkctl tls revoke anna
+  zkctl tls rotate
 
 The inventory needs `tls: auto`. Certificates are valid for a year.")]
 pub(super) enum Tls {
     /// Make a key and a certificate for a client
+    #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
 Examples
   zkctl tls client anna
@@ -32,17 +37,61 @@ Examples
         to: PathBuf,
     },
     /// List the clients that do not use TLS
+    #[command(args = ignores(&["yes"]))]
     #[command(after_help = "\
 `tls: { clients: required }` in the inventory would shut them out.")]
     Check,
+    /// Shut out a client by revoking its certificates
+    #[command(after_help = "\
+Examples
+  zkctl tls revoke anna
+  zkctl tls revoke anna --dry-run
+
+The servers close its connections, and refuse every certificate that was made
+for that name so far. One that `zkctl tls client` makes afterwards is accepted.")]
+    Revoke {
+        /// The client's name in its certificate
+        name: String,
+        #[command(flatten)]
+        dry: DryRun,
+    },
+    /// Replace the CA while the ensemble serves
+    #[command(after_help = "\
+Examples
+  zkctl tls rotate
+  zkctl tls client anna --to new
+  zkctl tls rotate --finish
+
+It creates a new CA, lets the servers trust both, reissues their certificates,
+and lists the clients that still show an old one. Run it again to resume it, or
+to see that list. When all clients have new files, --finish drops the old CA.")]
+    Rotate {
+        /// Drop the old CA
+        #[arg(long)]
+        finish: bool,
+        /// Finish although clients may need the old CA, or begin although its key is lost
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        dry: DryRun,
+    },
 }
 
 impl Run for Tls {
     fn run(self, cli: Invocation) -> u8 {
-        cli.operate(async |context, screen| match &self {
-            Tls::Client { name, to } => client(context, name, to, screen),
-            Tls::Check => check(context, screen).await,
-        })
+        match self {
+            Tls::Client { name, to } => {
+                cli.operate(async |context, screen| client(context, &name, &to, screen))
+            }
+            Tls::Check => cli.operate(check),
+            Tls::Revoke { name, dry } => {
+                cli.change(&dry, async |context| certificates::revoke(context, &name, dry.dry_run).await)
+            }
+            Tls::Rotate { finish, force, dry } => {
+                let options = RotateOptions { finish, force, dry_run: dry.dry_run };
+                cli.change(&dry, async |context| certificates::rotate(context, options).await)
+            }
+        }
     }
 }
 
@@ -84,21 +133,32 @@ async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
 }
 
 fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8, Failure> {
-    let made = zkctl_ops::certificates::client_certificate(context, name)?;
+    let made = certificates::client_certificate(context, name)?;
     let (own, authority) = (to.join(format!("{name}.pem")), to.join("ca.pem"));
+    // ca.pem is the same for all clients of the cluster. A rotation adds a CA to it, and takes one away.
+    let known = std::fs::read(&authority).ok();
+    if known.as_ref().is_some_and(|known| !is_update_of(&made.authority, known)) {
+        return Err(Failure::new(exit::FAILED, format!("{} is there already, with another CA", authority.display()))
+            .next("if the cluster no longer has that CA, remove the file first; or name another directory with --to"));
+    }
+    std::fs::create_dir_all(to).map_err(|error| unwritten(to, &error))?;
     let is_in_git =
         std::path::absolute(to).is_ok_and(|to| to.ancestors().any(|dir| dir.join(".git").exists()));
     if is_in_git
-        && to.is_dir()
         && !own.exists()
         && let Err(error) = zkctl_ops::git_ignore::add(&own)
     {
         err(&format!("warning: git does not ignore {}: {error}\n", own.display()));
     }
     write(&own, &made.pem, 0o600)?;
-    // It is the same for all clients of the cluster.
-    if std::fs::read_to_string(&authority).ok().as_ref() != Some(&made.authority) {
+    if known.is_none() {
         write(&authority, &made.authority, 0o644)?;
+    } else if known.as_deref() != Some(made.authority.as_bytes()) {
+        // Running clients may read it at any moment.
+        let part = to.join("ca.pem.part");
+        let _ = std::fs::remove_file(&part);
+        write(&part, &made.authority, 0o644)?;
+        std::fs::rename(&part, &authority).map_err(|error| unwritten(&authority, &error))?;
     }
     let (own, authority) = (own.display().to_string(), authority.display().to_string());
     if screen.json {
@@ -123,6 +183,10 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
             Failure::new(exit::FAILED, format!("{} is there already", path.display()))
                 .next("to renew it, remove it first; or name another directory with --to")
         }
-        _ => Failure::new(exit::FAILED, format!("{} could not be written: {error}", path.display())),
+        _ => unwritten(path, &error),
     })
+}
+
+fn unwritten(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(exit::FAILED, format!("{} could not be written: {error}", path.display()))
 }

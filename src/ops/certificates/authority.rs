@@ -12,8 +12,9 @@ use rcgen::{
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::agent::sha256;
 use crate::pem::certificates_in;
-use zkctl_security::{check_identity, check_names, plain_pem, validity};
+use zkctl_security::{check_identity, check_names, plain_pem, subject, validity};
 
 const DAY: u64 = 24 * 60 * 60;
 /// Validity period of server and client certificates.
@@ -40,14 +41,38 @@ impl Authority {
     /// Creates a CA. Also returns its key and certificate as PEM, for the caller to store.
     pub fn create(cluster: &str, now: u64) -> Result<(Authority, String), Error> {
         let key = KeyPair::generate()?;
-        let mut params = params(Some(cluster), &format!("{cluster} authority"), Vec::new())?;
-        valid_for(&mut params, now, AUTHORITY_VALID_DAYS);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let params = authority_params(cluster, &format!("{cluster} authority"), now)?;
         let certificate = params.self_signed(&key)?.pem();
         let text = format!("{}{certificate}", key.serialize_pem());
         let issuer = Issuer::new(params, key);
         Ok((Authority { cluster: cluster.to_owned(), issuer, certificate }, text))
+    }
+
+    /// Creates a CA to replace another, and returns its key and certificate as PEM.
+    pub(super) fn successor(cluster: &str, now: u64) -> Result<String, Error> {
+        let key = KeyPair::generate()?;
+        let certificate =
+            authority_params(cluster, &successor_name(cluster, &key), now)?.self_signed(&key)?;
+        Ok(format!("{}{}", key.serialize_pem(), certificate.pem()))
+    }
+
+    /// A certificate for the name and key of a CA that `successor` has created, signed by this one.
+    pub(super) fn cross_sign(&self, new: &Authority, now: u64) -> Result<String, Error> {
+        let key = new.issuer.key();
+        let mut params = authority_params(&new.cluster, &successor_name(&new.cluster, key), now)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.use_authority_key_identifier_extension = true;
+        Ok(params.signed_by(key, &self.issuer)?.pem())
+    }
+
+    /// False if this CA is known to be younger than every certificate that expires until then.
+    pub(super) fn may_have_issued(&self, expires: u64) -> bool {
+        let created = || {
+            let own = CertificateDer::from_pem_slice(self.certificate.as_bytes()).ok()?;
+            let is_ours = subject(&own)?.contains(&successor_name(&self.cluster, self.issuer.key()));
+            validity(&own).filter(|_| is_ours)?.end.checked_sub(AUTHORITY_VALID_DAYS * DAY)
+        };
+        created().is_none_or(|created| expiry_if_issued(created) <= expires)
     }
 
     /// Loads a CA from the PEM text that `create` returned.
@@ -89,6 +114,25 @@ impl Authority {
     }
 }
 
+/// When a server or client certificate expires that is issued at this time.
+pub(super) fn expiry_if_issued(at: u64) -> u64 {
+    at + VALID_DAYS * DAY
+}
+
+/// Each CA has its own name: Apache ZooKeeper keeps one certificate for each subject of a PEM file.
+fn successor_name(cluster: &str, key: &KeyPair) -> String {
+    format!("{cluster} authority {}", &sha256(key.public_key_raw())[..8])
+}
+
+fn authority_params(cluster: &str, name: &str, now: u64) -> Result<CertificateParams, Error> {
+    let mut params = params(Some(cluster), name, Vec::new())?;
+    valid_for(&mut params, now, AUTHORITY_VALID_DAYS);
+    // The one CA below it is its successor (`cross_sign`).
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params)
+}
+
 fn params(cluster: Option<&str>, name: &str, hosts: Vec<String>) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -127,7 +171,6 @@ pub fn reason_to_renew(pem: &str, hosts: &[String], now: u64) -> Option<String> 
 mod tests {
     use super::*;
     use crate::pem::seconds_left;
-    use zkctl_security::subject;
 
     const NOW: u64 = 1_800_000_000;
 

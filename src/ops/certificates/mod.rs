@@ -1,7 +1,17 @@
 //! Certificates for an inventory's `tls`: storing the CA key, issuing and checking the nodes' certificates, and those of
-//! clients.
+//! clients; CA rotation and revocation.
 
 pub mod authority;
+mod keyring;
+mod revoke;
+mod rollout;
+mod rotate;
+#[cfg(test)]
+mod tests;
+mod trust;
+
+pub use revoke::revoke;
+pub use rotate::{RotateOptions, rotate};
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -14,11 +24,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::authority::{Authority, Holder, reason_to_renew};
+use self::keyring::Keyring;
+use self::trust::{Consensus, Trust};
 use crate::clock::unix_seconds;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::tls::{Certificates, for_node, own_authority};
-use crate::inventory::{self, Ensemble, Node, secrets};
+use crate::inventory::{self, Ensemble, Node};
 use crate::job::Context;
 use crate::pem::certificates_in;
 use crate::plan::converge::Certificate;
@@ -26,7 +38,9 @@ use zkctl_client::{Tls, takes_only_tls};
 use zkctl_proto::config::{ALLOW_WEAK_CERTIFICATES, Store, TlsSettings};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::text::Kind;
-use zkctl_security::{check_chain, check_identity_allowing, check_names, pem_certificates, plain_pem};
+use zkctl_security::{
+    check_chain, check_identity_allowing, check_names, pem_certificates, plain_pem, revoked_lines,
+};
 
 /// The name in the client certificate of zkctl's own commands.
 const OWN_NAME: &str = "zkctl";
@@ -91,16 +105,26 @@ pub(crate) fn issue(
     views: &[NodeView],
 ) -> Result<(BTreeMap<Sid, Certificate>, Option<NewAuthority>), Failure> {
     let nodes = views.iter().filter(|view| view.in_inventory && view.facts.is_ok());
-    match ensemble.tls.as_ref().map(|tls| &tls.certificates) {
-        None => Ok((BTreeMap::new(), None)),
-        Some(Certificates::Given { cert, key, ca }) => {
+    let Some(tls) = &ensemble.tls else { return Ok((BTreeMap::new(), None)) };
+    let revoked = trust::revoked(views, unix_seconds());
+    let apache = ensemble.nodes.iter().find(|node| !node.engine.profile().reads_zkctl_settings);
+    if let (Some(node), Some(subject)) = (apache, revoked.keys().next()) {
+        let what =
+            format!("tls: {subject} is revoked, and Apache ZooKeeper on {} would accept it", node.name);
+        return Err(
+            invalid(what).next("first replace the CA that has signed its certificate: `zkctl tls rotate`")
+        );
+    }
+    match &tls.certificates {
+        Certificates::Given { cert, key, ca } => {
             let new =
                 nodes.clone().map(|view| Ok((view.node.sid, given(ensemble, &view.node, [key, cert, ca])?)));
-            let new: BTreeMap<Sid, Certificate> = new.collect::<Result<_, Failure>>()?;
+            let mut new: BTreeMap<Sid, Certificate> = new.collect::<Result<_, Failure>>()?;
             nodes.clone().try_for_each(|view| check_trust(view, new.values()))?;
+            new.values_mut().for_each(|new| new.authority += &revoked_lines(&revoked));
             Ok((new, None))
         }
-        Some(Certificates::Made { authority }) => made(ensemble, nodes.collect(), views, authority),
+        Certificates::Made { authority } => made(ensemble, nodes.collect(), views, authority),
     }
 }
 
@@ -149,8 +173,8 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
         view.node.name
     );
     Err(invalid(what).next(
-        "first deploy a `ca` file that holds both CAs, then the new certificates. If zkctl has made the present ones, take \
-         `tls` out and deploy; then write it again and deploy",
+        "first deploy a `ca` file that holds both CAs, then the new certificates. If zkctl has made the present ones, name \
+         copies of the nodes' conf/tls/node.pem as `cert` and `key` for the first deploy",
     ))
 }
 
@@ -161,62 +185,73 @@ fn in_use(view: &NodeView) -> Option<(&str, &str)> {
 }
 
 /// Issues certificates from the cluster's own CA. `views` includes leaving servers, which the others must still connect with.
+///
+/// Which CAs the nodes trust stays as it is, so that a deploy neither advances nor undoes a rotation.
 fn made(
     ensemble: &Ensemble,
     nodes: Vec<&NodeView>,
     views: &[NodeView],
     place: &str,
 ) -> Result<(BTreeMap<Sid, Certificate>, Option<NewAuthority>), Failure> {
-    let in_use: Vec<&str> = views.iter().filter_map(|view| Some(in_use(view)?.1)).collect();
-    let used = in_use.first().map(|pem| (*pem).to_owned());
     let now = unix_seconds();
-    let (authority, new) = match read(ensemble, place)? {
-        Some(authority) => (Some(authority), None),
-        None if used.is_some() => (None, None),
-        None => {
-            let (authority, text) = Authority::create(&ensemble.name, now)
-                .map_err(|e| invalid(format!("tls: no CA could be created: {e}")))?;
-            let file = base(ensemble).join(place.trim_start_matches("file:"));
-            (Some(authority), Some(NewAuthority { file, text }))
-        }
-    };
-    let known = authority.as_ref().map(|authority| authority.certificate().to_owned());
-    // If only some nodes trust another CA, their file counts as corrupt and is replaced.
-    if let Some(known) = &known
-        && !in_use.is_empty()
-        && !in_use.contains(&known.as_str())
-    {
-        let what = format!("tls: the nodes trust another certificate authority than the one in `{place}`");
-        return Err(invalid(what).next(
-            "name the CA that issued their certificates. To rotate it, take `tls` out and deploy; then write it again and deploy",
-        ));
+    let (mut keyring, mut new) = (Keyring::read(ensemble, place)?, None);
+    let in_use = Consensus::of(views, keyring.as_ref(), now);
+    if keyring.is_none() && in_use.is_none() {
+        let failed = |why: String| invalid(format!("tls: no CA could be created: {why}"));
+        let (_, text) = Authority::create(&ensemble.name, now).map_err(|e| failed(e.to_string()))?;
+        keyring = Some(Keyring::parse(&ensemble.name, &text).map_err(failed)?);
+        new = keyring::file_of(ensemble, place).map(|file| NewAuthority { file, text });
     }
-    let trusted = known.or(used).unwrap_or_default();
+    let common = in_use.unwrap_or_else(|| {
+        let signer =
+            keyring.as_ref().map(|keyring| keyring.newest.certificate().to_owned()).unwrap_or_default();
+        Consensus { trust: Trust { current: signer.clone(), ..Trust::default() }, signer }
+    });
+    if keyring.as_ref().is_some_and(|keyring| !common.trust.authorities().any(|ca| keyring.knows(ca))) {
+        return Err(outdated(place));
+    }
+    let signer = keyring.as_ref().and_then(|keyring| keyring.signer(&common.signer));
+    // Clients may still trust only the old CA.
+    let is_next = common.trust.next.as_ref() == Some(&common.signer);
+    let bridge = keyring.as_ref().filter(|_| is_next).and_then(Keyring::bridge).unwrap_or_default();
     let mut certificates = BTreeMap::new();
     for view in nodes {
         let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
         let hosts = hosts(node);
-        let present = facts.certificate.as_deref().filter(|_| facts.authority.as_ref() == Some(&trusted));
+        let own = Trust::of(view).filter(|own| common.fits(own));
+        let present = facts.certificate.as_deref().filter(|_| own.is_some());
         let problem =
             facts.certificate_problem.as_ref().map(|why| format!("its certificate cannot be used: {why}"));
         let why = problem.or_else(|| reason_to_renew(present.unwrap_or_default(), &hosts, now));
-        let new = match (why, &authority) {
+        let new = match (why, signer) {
             (None, _) => None,
-            (Some(why), Some(authority)) => {
-                Some((issue_to(authority, Holder::Server(&node.name, &hosts), now)?, why))
+            (Some(why), Some(signer)) => {
+                Some((issue_to(signer, Holder::Server(&node.name, &hosts), now)? + &bridge, why))
             }
             (Some(why), None) => {
                 let what = format!(
                     "{}: {why}, and the key of the cluster's certificate authority is not in `{place}`",
                     node.name
                 );
-                let next = "get that file from the operator who deployed this cluster before, or name its place in `tls: { authority: ... }`";
-                return Err(invalid(what).next(next));
+                return Err(invalid(what).next(
+                    "get the current file from the operator who deployed this cluster or rotated its CA, or name its place in \
+                     `tls: { authority: ... }`. If the key is lost, `zkctl tls rotate --force` replaces the CA",
+                ));
             }
         };
-        certificates.insert(node.sid, Certificate { authority: trusted.clone(), new });
+        let trust =
+            Trust { revoked: common.trust.revoked.clone(), ..own.unwrap_or_else(|| common.trust.clone()) };
+        certificates.insert(node.sid, Certificate { authority: trust.to_text(), new });
     }
     Ok((certificates, new))
+}
+
+/// The refusal of a CA file that has none of the nodes' CAs.
+fn outdated(place: &str) -> Failure {
+    invalid(format!("tls: the nodes trust another certificate authority than the one in `{place}`")).next(
+        "if the CA was rotated, get the current file from the operator who did it. If its key is lost, move this file away and \
+         run `zkctl tls rotate --force`",
+    )
 }
 
 /// A client's key and certificate, and the CA certificate, as PEM.
@@ -230,26 +265,31 @@ pub struct ClientCertificate {
 /// `tls client`: a certificate for a client of the inventory's ensemble.
 pub fn client_certificate(context: &Context, name: &str) -> Result<ClientCertificate, Failure> {
     let (_, inventory) = context.load()?;
-    if name == "ca" {
-        return Err(Failure::new(exit::USAGE, "`ca` names the CA; give the client another name"));
-    }
-    inventory::refuse_name(name).map_err(|why| Failure::new(exit::USAGE, why))?;
+    check_client_name(name)?;
     of_client(&inventory.ensemble, name)
 }
 
-fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failure> {
-    let place = match ensemble.tls.as_ref().map(|tls| &tls.certificates) {
-        Some(Certificates::Made { authority }) => authority,
-        given => {
-            let what = format!("cluster {} has no certificate authority of its own", ensemble.name);
-            return Err(Failure::new(exit::INVALID, what).next(match given {
-                Some(_) => "its certificates come from you: make the client's with the same CA",
-                None => "write `tls: auto` into the inventory, and deploy",
-            }));
-        }
+fn check_client_name(name: &str) -> Result<(), Failure> {
+    if name == "ca" {
+        return Err(Failure::new(exit::USAGE, "`ca` names the CA; give the client another name"));
+    }
+    inventory::refuse_name(name).map_err(|why| Failure::new(exit::USAGE, why))
+}
+
+/// The place of the cluster's own CA. `otherwise` says what to do if the operator provides the certificates.
+fn own_place<'a>(ensemble: &'a Ensemble, otherwise: &str) -> Result<&'a str, Failure> {
+    let next = match ensemble.tls.as_ref().map(|tls| &tls.certificates) {
+        Some(Certificates::Made { authority }) => return Ok(authority),
+        Some(_) => format!("its certificates come from you: {otherwise}"),
+        None => "write `tls: auto` into the inventory, and deploy".to_owned(),
     };
-    let authority = read(ensemble, place)?.ok_or_else(|| no_authority(ensemble, place))?;
-    for_client(&authority, name)
+    let what = format!("cluster {} has no certificate authority of its own", ensemble.name);
+    Err(Failure::new(exit::INVALID, what).next(next))
+}
+
+fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failure> {
+    let place = own_place(ensemble, "make the client's with the same CA")?;
+    for_client(&Keyring::read(ensemble, place)?.ok_or_else(|| no_authority(ensemble, place))?, name)
 }
 
 fn no_authority(ensemble: &Ensemble, place: &str) -> Failure {
@@ -264,10 +304,11 @@ fn issue_to(authority: &Authority, holder: Holder<'_>, now: u64) -> Result<Strin
     authority.issue(holder, now).map_err(failed)
 }
 
-fn for_client(authority: &Authority, name: &str) -> Result<ClientCertificate, Failure> {
-    let pem = issue_to(authority, Holder::Client(name), unix_seconds())?;
-    let subject = format!("CN={name}");
-    Ok(ClientCertificate { pem, authority: authority.certificate().to_owned(), subject })
+/// During a rotation, the files work at each of its stages and after it.
+fn for_client(keyring: &Keyring, name: &str) -> Result<ClientCertificate, Failure> {
+    let pem = issue_to(&keyring.newest, Holder::Client(name), unix_seconds())?;
+    let pem = pem + &keyring.cross_certificate().unwrap_or_default();
+    Ok(ClientCertificate { pem, authority: keyring.certificates(), subject: format!("CN={name}") })
 }
 
 /// The TLS settings for a client on the operator's machine, by what the servers require now. `None` if TLS is not required, or
@@ -313,8 +354,8 @@ pub(crate) fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
             ClientCertificate { pem, authority, subject: String::new() }
         }
         (Some(_), _) => of_client(ensemble, OWN_NAME)?,
-        (None, _) => match read(ensemble, &own_authority(&ensemble.name))? {
-            Some(authority) => for_client(&authority, OWN_NAME)?,
+        (None, _) => match Keyring::read(ensemble, &own_authority(&ensemble.name))? {
+            Some(keyring) => for_client(&keyring, OWN_NAME)?,
             None => return Ok(None),
         },
     };
@@ -330,17 +371,4 @@ pub(crate) fn own_tls(ensemble: &Ensemble) -> Result<Option<Tls>, Failure> {
         Ok(pem.clone().into_bytes())
     };
     Tls::load(&settings, &read).map(Some).map_err(|why| invalid(format!("tls: {why}")))
-}
-
-/// Loads the CA from `place`. `None` if its file does not exist.
-fn read(ensemble: &Ensemble, place: &str) -> Result<Option<Authority>, Failure> {
-    let base = base(ensemble);
-    let file = place.strip_prefix("file:").map(|file| base.join(file));
-    if file.is_some_and(|file| matches!(file.try_exists(), Ok(false))) {
-        return Ok(None);
-    }
-    let failed =
-        |why: String| invalid(format!("tls: the certificate authority in `{place}` cannot be used: {why}"));
-    let text = secrets::text_at(place, &base).map_err(failed)?.unwrap_or_default();
-    Authority::read(&ensemble.name, &text).map(Some).map_err(failed)
 }

@@ -3,7 +3,7 @@
 use super::{CLIENTS, ELECTION, Exit, HotLoop, QUORUM, SECURE, Who};
 use crate::failure::{ServeFailure, exit_code};
 use crate::logging;
-use crate::tls::{Ask, Failed, Handshakes, Keys, Outcome, RevocationWatch, Secured};
+use crate::tls::{Ask, CertificateReporter, Failed, Handshakes, Keys, Outcome, RevocationWatch, Secured};
 use mio::net::TcpStream;
 use mio::{Token, Waker};
 use std::collections::{BTreeSet, HashMap};
@@ -87,7 +87,8 @@ impl Encryption {
             let keys = keys.clone().filter(|_| is_on);
             keys.map(|keys| RevocationWatch::start(keys, Arc::clone(waker))).transpose().map_err(failure)
         };
-        let client_revocations = watch(&clients, tls.clients.checks_crls)?;
+        // Any trust store may come to revoke a client by name.
+        let client_revocations = watch(&clients, true)?;
         let server_revocations = watch(&servers, tls.servers.checks_crls)?;
         Ok(Encryption {
             tls: tls.clone(),
@@ -107,6 +108,14 @@ impl Encryption {
 
     pub(crate) fn client_keys(&self) -> Option<Arc<Keys>> {
         self.clients.clone()
+    }
+
+    pub(crate) fn reporter(&self) -> CertificateReporter {
+        let keys = self.clients.iter().chain(&self.servers).cloned().collect();
+        CertificateReporter {
+            keys,
+            clients: self.client_revocations.as_ref().map(RevocationWatch::connections),
+        }
     }
 
     pub(super) fn follow(&mut self, list: &MemberList) {
@@ -168,7 +177,7 @@ impl Encryption {
         let watch =
             if let Who::Client(_) = open.0 { &self.client_revocations } else { &self.server_revocations };
         if let (Some(watch), Some(session)) = (watch, &mut secured.session) {
-            watch.add(open, session);
+            watch.add(open, open.1, session);
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use zkctl_proto::config::TlsSettings;
@@ -53,14 +54,18 @@ pub(crate) struct Keys {
     loaded: Mutex<Loaded>,
 }
 
+/// Inode, length and time of a file when it was read. Some file systems have times in whole seconds.
+type Stamp = (u64, u64, SystemTime);
+
 #[derive(Debug)]
 struct Loaded {
     secrets: Secrets,
     revocations: Revocations,
     /// How often new files have been taken.
     reloads: u64,
-    /// Length and time of each file when it was read.
-    files: Vec<Option<(u64, SystemTime)>>,
+    files: Vec<Option<Stamp>>,
+    /// Why these files were not taken.
+    problem: Option<String>,
     looked_at: Instant,
 }
 
@@ -76,8 +81,14 @@ impl Keys {
         let (secrets, revocations) = read(settings)
             .map_err(|e| ServeFailure::new(exit_code::CONFIG, format!("{zoo_cfg}: {prefix}*: {e}")))?;
         note_end(of, &secrets);
-        let loaded =
-            Mutex::new(Loaded { secrets, revocations, reloads: 0, files, looked_at: Instant::now() });
+        let loaded = Mutex::new(Loaded {
+            secrets,
+            revocations,
+            reloads: 0,
+            files,
+            problem: None,
+            looked_at: Instant::now(),
+        });
         Ok(Arc::new(Keys { settings: settings.clone(), of, loaded }))
     }
 
@@ -97,33 +108,43 @@ impl Keys {
         self.present().secrets.clone()
     }
 
-    /// The present CRLs, and a number that changes with them.
+    /// The present revocations, and a number that changes with them.
     pub(super) fn revocations(&self) -> (Revocations, u64) {
         let loaded = self.present();
         (loaded.revocations.clone(), loaded.reloads)
     }
 
-    /// What the files hold. If new ones cannot be read, the old ones stay.
+    /// Looks at the files now. Fails if they are not the ones in use.
+    pub(super) fn reload(&self) -> Result<(), String> {
+        self.not_older_than(Duration::ZERO).problem.clone().map_or(Ok(()), Err)
+    }
+
     fn present(&self) -> MutexGuard<'_, Loaded> {
+        self.not_older_than(LOOK_EVERY)
+    }
+
+    /// What the files hold. If new ones cannot be read, the old ones stay.
+    fn not_older_than(&self, age: Duration) -> MutexGuard<'_, Loaded> {
         let mut loaded = self.loaded.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        if loaded.looked_at.elapsed() >= LOOK_EVERY {
-            loaded.looked_at = Instant::now();
-            let files = stamps(&self.settings);
-            if files != loaded.files {
-                loaded.files = files;
-                let new = read(&self.settings)
-                    .and_then(|new| check_time(new.0.valid.as_ref(), now()).map(|()| new));
-                match new {
-                    Ok((secrets, revocations)) => {
-                        tracing::info!("new certificates for {}", self.of);
-                        note_end(self.of, &secrets);
-                        (loaded.secrets, loaded.revocations) = (secrets, revocations);
-                        loaded.reloads += 1;
-                    }
-                    Err(e) => {
-                        logging::warn(&format!("the certificates for {} stay as they were: {e}", self.of))
-                    }
-                }
+        if loaded.looked_at.elapsed() < age {
+            return loaded;
+        }
+        loaded.looked_at = Instant::now();
+        let files = stamps(&self.settings);
+        if files == loaded.files {
+            return loaded;
+        }
+        loaded.files = files;
+        match read(&self.settings).and_then(|new| check_time(new.0.valid.as_ref(), now()).map(|()| new)) {
+            Ok((secrets, revocations)) => {
+                tracing::info!("new certificates for {}", self.of);
+                note_end(self.of, &secrets);
+                (loaded.secrets, loaded.revocations, loaded.problem) = (secrets, revocations, None);
+                loaded.reloads += 1;
+            }
+            Err(e) => {
+                logging::warn(&format!("the certificates for {} stay as they were: {e}", self.of));
+                loaded.problem = Some(e);
             }
         }
         loaded
@@ -149,10 +170,12 @@ fn setting_of(settings: &TlsSettings, path: &str) -> &'static str {
     }
 }
 
-fn stamps(settings: &TlsSettings) -> Vec<Option<(u64, SystemTime)>> {
+fn stamps(settings: &TlsSettings) -> Vec<Option<Stamp>> {
     let stores = [&settings.key_store, &settings.trust_store];
     let paths = stores.into_iter().flat_map(|store| [&store.location, &store.password_path]);
-    let stamp = |path: &String| fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?))).ok();
+    let stamp = |path: &String| {
+        fs::metadata(path).and_then(|file| Ok((file.ino(), file.len(), file.modified()?))).ok()
+    };
     paths.chain(&settings.crl_files).map(stamp).collect()
 }
 

@@ -2,10 +2,12 @@
 
 mod handshakes;
 mod keys;
+mod report;
 mod revocations;
 mod session;
 
 pub(super) use handshakes::{Ask, Failed, HANDSHAKE, Handshakes, Outcome, Secured, pending};
 pub(super) use keys::{Keys, certificate_left_s};
+pub(super) use report::CertificateReporter;
 pub(super) use revocations::RevocationWatch;
 pub(super) use session::{Received, Session};

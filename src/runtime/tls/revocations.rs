@@ -5,40 +5,83 @@ use super::{Keys, Session};
 use mio::Waker;
 use rustls::pki_types::CertificateDer;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
+
+/// A peer's certificates; empty if it has shown none.
+type Chain = [CertificateDer<'static>];
 
 /// The connections that use one set of keys. `T` says whose connection it is.
 #[derive(Debug)]
 pub(crate) struct RevocationWatch<T> {
     opened: Sender<Watched<T>>,
+    /// The hot loop never takes this lock.
+    list: Arc<Mutex<WatchList<T>>>,
     revoked: Receiver<(T, String)>,
     thread: JoinHandle<()>,
 }
 
+#[derive(Debug)]
+struct WatchList<T> {
+    new: Receiver<Watched<T>>,
+    all: Vec<Watched<T>>,
+}
+
+#[derive(Debug)]
 struct Watched<T> {
     whose: T,
+    peer: SocketAddr,
     /// Gone when the connection is closed.
-    chain: Weak<[CertificateDer<'static>]>,
-    /// The reload whose CRLs it has passed. `None` at first: they may have changed during its handshake.
+    chain: Weak<Chain>,
+    /// The reload whose revocations it has passed. `None` at first: they may have changed during its handshake.
     passed: Option<u64>,
+}
+
+/// Lists the connections of a [`RevocationWatch`] for another thread.
+pub(crate) trait OpenConnections: Send + Sync {
+    fn chains(&self) -> Vec<(SocketAddr, Arc<Chain>)>;
+}
+
+impl<T: Send> OpenConnections for Mutex<WatchList<T>> {
+    fn chains(&self) -> Vec<(SocketAddr, Arc<Chain>)> {
+        let mut list = self.lock().unwrap_or_else(PoisonError::into_inner);
+        list.take_new();
+        list.all.iter().filter_map(|watched| Some((watched.peer, watched.chain.upgrade()?))).collect()
+    }
+}
+
+impl<T> WatchList<T> {
+    /// False when the server has ended.
+    fn take_new(&mut self) -> bool {
+        loop {
+            match self.new.try_recv() {
+                Ok(watched) => self.all.push(watched),
+                Err(error) => return error == TryRecvError::Empty,
+            }
+        }
+    }
 }
 
 impl<T: Copy + Send + 'static> RevocationWatch<T> {
     /// Starts the thread, which wakes the main loop through `waker`.
     pub(crate) fn start(keys: Arc<Keys>, waker: Arc<Waker>) -> io::Result<RevocationWatch<T>> {
         let ((opened, new), (found, revoked)) = (channel(), channel());
-        let thread =
-            thread::Builder::new().name("tls-crls".into()).spawn(move || run(&keys, &new, &found, &waker))?;
-        Ok(RevocationWatch { opened, revoked, thread })
+        let list = Arc::new(Mutex::new(WatchList { new, all: Vec::new() }));
+        let shared = Arc::clone(&list);
+        let thread = thread::Builder::new().name("tls-crls".into());
+        let thread = thread.spawn(move || run(&keys, &shared, &found, &waker))?;
+        Ok(RevocationWatch { opened, list, revoked, thread })
     }
 
     /// Watches a connection for as long as its session lives.
-    pub(crate) fn add(&self, whose: T, session: &mut Session) {
-        if let Some(chain) = session.share_chain() {
-            let _ = self.opened.send(Watched { whose, chain, passed: None });
-        }
+    pub(crate) fn add(&self, whose: T, peer: SocketAddr, session: &mut Session) {
+        let _ = self.opened.send(Watched { whose, peer, chain: session.share_chain(), passed: None });
+    }
+
+    pub(crate) fn connections(&self) -> Arc<dyn OpenConnections> {
+        Arc::clone(&self.list) as _
     }
 
     /// The next connection to close, and why.
@@ -52,19 +95,15 @@ impl<T: Copy + Send + 'static> RevocationWatch<T> {
 }
 
 /// Returns when the server has ended.
-fn run<T: Copy>(keys: &Keys, new: &Receiver<Watched<T>>, found: &Sender<(T, String)>, waker: &Waker) {
-    let mut all = Vec::new();
+fn run<T: Copy>(keys: &Keys, list: &Mutex<WatchList<T>>, found: &Sender<(T, String)>, waker: &Waker) {
     loop {
         thread::sleep(LOOK_EVERY);
-        loop {
-            match new.try_recv() {
-                Ok(watched) => all.push(watched),
-                Err(TryRecvError::Empty) => break,
-                Err(TryRecvError::Disconnected) => return,
-            }
-        }
         let (revocations, reloads) = keys.revocations();
-        all.retain_mut(|watched| {
+        let mut list = list.lock().unwrap_or_else(PoisonError::into_inner);
+        if !list.take_new() {
+            return;
+        }
+        list.all.retain_mut(|watched| {
             let Some(chain) = watched.chain.upgrade() else { return false };
             let is_due = watched.passed.replace(reloads) != Some(reloads);
             let Some(Err(why)) = is_due.then(|| revocations.check(&chain)) else { return true };

@@ -36,8 +36,8 @@ impl Session {
     }
 
     /// The peer's certificates, for as long as this session lives.
-    pub(super) fn share_chain(&mut self) -> Option<Weak<[CertificateDer<'static>]>> {
-        Some(Arc::downgrade(self.chain.insert(self.connection.peer_certificates()?.into())))
+    pub(super) fn share_chain(&mut self) -> Weak<[CertificateDer<'static>]> {
+        Arc::downgrade(self.chain.insert(self.connection.peer_certificates().unwrap_or_default().into()))
     }
 
     /// Encrypts `plain`, and appends it to what is to be sent.

@@ -1,0 +1,114 @@
+//! `tls revoke`: shuts out every certificate that a client has got so far. It needs neither the CA's key nor a restart.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::authority::expiry_if_issued;
+use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey, unfinished};
+use super::trust::{self, Trust};
+use super::{check_client_name, own_place};
+use crate::clock::unix_seconds;
+use crate::failure::{Failure, exit};
+use crate::inventory::Node;
+use crate::job::{Context, Job, Outcome};
+
+/// Longest wait for the servers to close the client's connections. They look once a second.
+const CLOSE: Duration = Duration::from_secs(60);
+
+/// Revokes the certificates of the client with this name, on every host that can be reached.
+pub async fn revoke(context: &Context, name: &str, dry_run: bool) -> Result<Outcome, Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    // As ACLs and `tls rotate` write it.
+    let name = name.strip_prefix("x509:").unwrap_or(name);
+    let name = name.strip_prefix("CN=").unwrap_or(name);
+    check_client_name(name)?;
+    own_place(&job.ensemble, "revoke it at your CA, and name the CRL in `zkctl.ssl.crlFiles`")?;
+    let outcome = carry_out(&job, name, dry_run).await;
+    job.end(outcome).await
+}
+
+async fn carry_out(job: &Job<'_>, name: &str, dry_run: bool) -> Result<Outcome, Failure> {
+    let survey = Survey::take(job).await;
+    survey.check(&job.ensemble.name)?;
+    refuse_apache(&survey)?;
+    let (subject, now) = (format!("CN={name}"), unix_seconds());
+    let shown: Vec<u64> = survey.servers.iter().flat_map(|server| expiries(server, &subject)).collect();
+    let mut revoked = trust::revoked(&survey.views, now);
+    // A certificate may come from a machine whose clock is ahead.
+    let known = shown.iter().chain(revoked.get(&subject)).copied();
+    let until = known.fold(expiry_if_issued(now), u64::max);
+    revoked.insert(subject.clone(), until);
+    let files = survey.servers.iter().map(|server| NodeFiles {
+        node: server.node.name.clone(),
+        trust: Trust { revoked: revoked.clone(), ..server.trust.clone() },
+        identity: None,
+    });
+    let stage = Stage::on(&format!("refuse all present certificates of {subject}"), files.collect());
+    let rollout = Rollout { job, stages: stage.into_iter().collect(), restarts: false };
+    let mut plan = rollout.plan(&survey);
+    plan.notes.push(match shown.len() {
+        0 => format!(
+            "no connection of {subject} is known now; check the name, since zkctl keeps no list of clients"
+        ),
+        count => format!("connections of {subject} that this closes: {count}"),
+    });
+    if !survey.servers.iter().all(|server| demands_certificates(&server.node)) {
+        let note = "the servers also accept clients without a certificate, so this one loses only its x509 identity; \
+                    `tls: { clients: required }` shuts it out";
+        plan.notes.push(note.into());
+    }
+    plan.later = unconfirmed(&survey);
+    let question = format!("Revoke the certificates of {name} in cluster {}?", job.ensemble.name);
+    let (mut outcome, mut after) = rollout.run((plan, survey), (&question, dry_run), |_| Ok(())).await?;
+    let begun = Instant::now();
+    let is_open = |server: &Server| expiries(server, &subject).any(|expires| expires <= until);
+    // A certificate that is issued in the second of the revocation would count as revoked.
+    while outcome.done && (unix_seconds() <= now || after.servers.iter().any(is_open)) {
+        if begun.elapsed() > CLOSE {
+            return Err(unfinished(format!("{subject} is still connected after {} s", CLOSE.as_secs())));
+        }
+        sleep(Duration::from_millis(500)).await;
+        after = Survey::take(job).await;
+    }
+    let later = &mut outcome.plan.later;
+    let more: Vec<String> = unconfirmed(&after).into_iter().filter(|line| !later.contains(line)).collect();
+    later.extend(more);
+    Ok(outcome)
+}
+
+fn refuse_apache(survey: &Survey) -> Result<(), Failure> {
+    let apache = survey.views.iter().filter(|view| {
+        view.runs(|engine| !engine.reads_zkctl_settings) || !view.node.engine.profile().reads_zkctl_settings
+    });
+    let names: Vec<&str> = apache.map(|view| view.node.name.as_str()).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let what = format!("{}: Apache ZooKeeper cannot revoke a client by its name", names.join(", "));
+    let next = "replace the CA with `zkctl tls rotate`, and give that client no new certificate";
+    Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").next(next))
+}
+
+/// For each connection of this subject, when its certificate expires.
+fn expiries<'a>(server: &'a Server, subject: &'a str) -> impl Iterator<Item = u64> + 'a {
+    let shown = server.clients().filter_map(|client| client.certificate.as_ref());
+    shown.filter(move |shown| shown.subject == subject).map(|shown| shown.expires)
+}
+
+fn demands_certificates(node: &Node) -> bool {
+    let is_needed = |value: &String| value.is_empty() || value.eq_ignore_ascii_case("need");
+    node.takes_only_tls() && node.config.get("ssl.clientAuth").is_none_or(is_needed)
+}
+
+/// The nodes that are not known to refuse the client, each with the reason.
+fn unconfirmed(survey: &Survey) -> Vec<String> {
+    let silent = survey.servers.iter().filter_map(|server| {
+        let why = match &server.report {
+            None => "its server does not run, and one of release 0.1.0 would ignore the revocation",
+            Some(report) => report.as_ref().err()?,
+        };
+        Some(format!("{}: the revocation is not confirmed: {why}", server.node.name))
+    });
+    survey.unreachable().into_iter().chain(silent).collect()
+}

@@ -1,0 +1,353 @@
+//! `tls rotate`: replaces the CA of `tls: auto` while the ensemble serves.
+//!
+//! | command | stage | nodes trust | servers show a certificate of |
+//! |---|---|---|---|
+//! | `rotate` | trust both | old, new | the old CA |
+//! | | reissue | old, new | the new CA, cross-signed by the old one for the clients that trust only that |
+//! | `--finish` | reissue | old, new | the new CA alone |
+//! | | drop | new | the new CA alone |
+//!
+//! A node at one stage accepts every node at the next, and the reverse. The stages still to do follow from the hosts' files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::authority::{Authority, Holder};
+use super::keyring::{Keyring, file_of};
+use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
+use super::trust::{Consensus, Trust};
+use super::{base, hosts, invalid, issue_to, outdated, own_place};
+use crate::clock::unix_seconds;
+use crate::failure::{Failure, exit};
+use crate::git_ignore;
+use crate::job::{Context, Job, Outcome, changed_since};
+use crate::pem::NEXT_AUTHORITY;
+use crate::plan::Refusal;
+use zkctl_security::{check_chain, pem_certificates, subject};
+
+const RENEW: &str = "give each client new files with `zkctl tls client NAME --to DIR`, and let it reconnect";
+
+/// Options of `tls rotate`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RotateOptions {
+    /// Drop the old CA.
+    pub finish: bool,
+    /// With `finish`, go on although clients may still need the old CA. Without, begin although its key is lost.
+    pub force: bool,
+    /// Only show the plan.
+    pub dry_run: bool,
+}
+
+/// Begins, resumes or finishes a CA rotation.
+pub async fn rotate(context: &Context, options: RotateOptions) -> Result<Outcome, Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let own =
+        "deploy a `ca` file with both CAs, then the new certificates, then a `ca` file with the new CA only";
+    let place = own_place(&job.ensemble, own)?;
+    let keyring = Keyring::read(&job.ensemble, place)?;
+    let outcome = async {
+        let survey = Survey::take(&job).await;
+        let trust = common_trust(&job, &survey, keyring.as_ref())?;
+        let rotation = Rotation { job: &job, place, options, trust };
+        if options.finish {
+            rotation.finish(keyring, survey).await
+        } else {
+            rotation.begin(keyring, survey).await
+        }
+    };
+    job.end(outcome.await).await
+}
+
+/// What the nodes trust. Refuses unless all members can take part: one that is left out could not connect to the others.
+fn common_trust(job: &Job<'_>, survey: &Survey, keyring: Option<&Keyring>) -> Result<Trust, Failure> {
+    let refuse = |code, what: String| Failure::new(code, what).state("nothing was changed");
+    let unreachable = survey.unreachable();
+    if !unreachable.is_empty() {
+        let next = "a CA rotation needs every host; bring it back, or remove its node first";
+        return Err(refuse(exit::PARTIAL, unreachable.join("\n")).next(next));
+    }
+    survey.check(&job.ensemble.name)?;
+    if let Some(view) = survey.views.iter().find(|view| !view.in_inventory) {
+        let what = format!("{} is a member, and the inventory does not name it", view.node.name);
+        return Err(refuse(exit::PREFLIGHT, what).next("use the current inventory, or deploy this one first"));
+    }
+    let fit = |all: &Consensus| survey.servers.iter().all(|server| all.fits(&server.trust));
+    let common = Consensus::of(&survey.views, keyring, unix_seconds()).filter(fit);
+    common.map(|common| common.trust).ok_or_else(|| {
+        refuse(exit::PREFLIGHT, "the nodes trust different CAs".into()).next("run `zkctl deploy` first")
+    })
+}
+
+struct Rotation<'a> {
+    job: &'a Job<'a>,
+    /// The inventory's `tls.authority`.
+    place: &'a str,
+    options: RotateOptions,
+    trust: Trust,
+}
+
+impl Rotation<'_> {
+    async fn begin(&self, stored: Option<Keyring>, survey: Survey) -> Result<Outcome, Failure> {
+        let cluster = &self.job.ensemble.name;
+        let stored_newest = stored.as_ref().map(|keyring| keyring.newest.certificate().to_owned());
+        let (keyring, create) = self.with_new_authority(stored)?;
+        let (new, bridge) = (keyring.newest.certificate(), keyring.bridge());
+        let old: String = self.trust.authorities().filter(|ca| *ca != new).collect();
+        let widened = |server: &Server| match server.trust.has(new) {
+            true => server.trust.clone(),
+            false => Trust { current: old.clone(), next: Some(new.into()), ..server.trust.clone() },
+        };
+        let lacking = survey.servers.iter().filter(|server| !server.trust.has(new));
+        let lacking = lacking.map(|server| files(server, widened(server), None)).collect();
+        let is_old = |server: &&Server| bridge.is_some() && check_chain(&server.certificate, new).is_err();
+        let reissued = survey.servers.iter().filter(is_old).map(|server| {
+            let pem = reissue(&keyring.newest, server)? + bridge.as_deref().unwrap_or_default();
+            Ok(files(server, widened(server), Some(pem)))
+        });
+        let reissued = reissued.collect::<Result<_, Failure>>()?;
+        let is_new = create.is_some();
+        let elsewhere = is_new && file_of(&self.job.ensemble, self.place).is_none();
+        let on_hosts = [Stage::on("trust both CAs", lacking), Stage::on(REISSUE, reissued)];
+        let stages =
+            create.into_iter().chain(on_hosts.into_iter().flatten().filter(|_| !elsewhere)).collect();
+        let rollout = Rollout { job: self.job, stages, restarts: true };
+        let mut plan = rollout.plan(&survey);
+        if bridge.is_none() {
+            let note = "not all clients would accept the new CA on the old one's word, so the servers get their new certificates \
+                        with --finish";
+            plan.notes.push(note.into());
+        }
+        let is_idle = plan.is_empty();
+        if is_idle {
+            plan.notes.extend(remaining(&survey, new));
+        }
+        let question =
+            format!("{} the CA rotation of cluster {cluster}?", if is_new { "Begin" } else { "Resume" });
+        let written = rollout.stages.iter().find_map(|stage| match stage {
+            Stage::Keyring(_, file, _) => Some(file),
+            Stage::Hosts(..) => None,
+        });
+        let prepare =
+            |_: &Survey| written.map_or(Ok(()), |file| self.prepare(file, stored_newest.as_deref()));
+        let (mut outcome, after) =
+            rollout.run((plan, survey), (&question, self.options.dry_run), prepare).await?;
+        if !outcome.done {
+            return Ok(outcome);
+        }
+        let changed = written.map(|file| file.display());
+        if let Some(file) = changed.as_ref().filter(|_| elsewhere) {
+            let what = format!("zkctl cannot write to `{}`, so the new CA is in {file}", self.place);
+            let next = "append that file to the secret, delete it, and run `zkctl tls rotate` again";
+            return Err(Failure::new(exit::PARTIAL, what).state("no host was changed").next(next));
+        }
+        let share =
+            changed.map(|file| format!("{file} has changed: back it up, and give it to the other operators"));
+        self.tell(&mut outcome, share.into_iter().chain(remaining(&after, new)));
+        Ok(outcome)
+    }
+
+    /// The keyring whose newest CA is to replace the present one, and the stage that saves it if that CA was created just now.
+    fn with_new_authority(&self, stored: Option<Keyring>) -> Result<(Keyring, Option<Stage>), Failure> {
+        let (ensemble, trust) = (&self.job.ensemble, &self.trust);
+        let old = match stored {
+            Some(keyring) if self.is_at_rest(&keyring) => keyring.newest_text,
+            stored @ Some(_) => return Ok((self.under_way(stored)?, None)),
+            None if self.options.force => trust.authorities().collect(),
+            None => return Err(self.lacks_key().also(". If it is lost, add --force")),
+        };
+        let failed = |why: String| invalid(format!("tls: no CA could be created: {why}"));
+        let new = Authority::successor(&ensemble.name, unix_seconds()).map_err(|e| failed(e.to_string()))?;
+        let new = format!("{NEXT_AUTHORITY}\n{new}");
+        let both = format!("{old}{new}");
+        let keyring = Keyring::parse(&ensemble.name, &both).map_err(failed)?;
+        let (file, text) = match file_of(ensemble, self.place) {
+            Some(file) => (file, both),
+            None => (base(ensemble).join(format!("{}-next-authority.pem", ensemble.name)), new),
+        };
+        Ok((keyring, Some(Stage::Keyring(format!("create a new CA in {}", file.display()), file, text))))
+    }
+
+    /// Whether the nodes trust the keyring's newest CA and no other.
+    fn is_at_rest(&self, keyring: &Keyring) -> bool {
+        self.trust.next.is_none() && self.trust.current == keyring.newest.certificate()
+    }
+
+    /// The keyring, if its newest CA is the one that the nodes are on their way to.
+    fn under_way(&self, stored: Option<Keyring>) -> Result<Keyring, Failure> {
+        let keyring = stored.ok_or_else(|| self.lacks_key())?;
+        let new = keyring.newest.certificate();
+        match &self.trust.next {
+            Some(next) if next == new => Ok(keyring),
+            Some(_) => {
+                let what = format!("a CA rotation is under way, and its new CA is not in `{}`", self.place);
+                Err(invalid(what).next("get the current file from the operator who began the rotation"))
+            }
+            None if !keyring.knows(&self.trust.current) => Err(outdated(self.place)),
+            // Apache ZooKeeper keeps one certificate for each subject of a PEM file.
+            None if subject_of(new) == subject_of(&self.trust.current) => {
+                let what = format!("the two CAs in `{}` have the same subject", self.place);
+                Err(invalid(what).next("give the new CA another name"))
+            }
+            None => Ok(keyring),
+        }
+    }
+
+    fn lacks_key(&self) -> Failure {
+        invalid(format!("the key of the cluster's certificate authority is not in `{}`", self.place))
+            .next("get that file from the operator who deployed this cluster before")
+    }
+
+    /// Before a CA file is written: refuses if its newest CA is not `expected` any more, and keeps the file out of git.
+    fn prepare(&self, file: &Path, expected: Option<&str>) -> Result<(), Failure> {
+        if file_of(&self.job.ensemble, self.place).is_some() {
+            let stored = Keyring::read(&self.job.ensemble, self.place)?;
+            if stored.as_ref().map(|keyring| keyring.newest.certificate()) != expected {
+                return Err(changed_since());
+            }
+        }
+        if !file.exists()
+            && let Err(error) = git_ignore::add(file)
+        {
+            self.job.context.warning(format!("git does not ignore {}: {error}", file.display()));
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, stored: Option<Keyring>, survey: Survey) -> Result<Outcome, Failure> {
+        let keyring = match stored {
+            Some(keyring) if self.is_at_rest(&keyring) => keyring,
+            stored => self.under_way(stored)?,
+        };
+        let new = keyring.newest.certificate();
+        if let Some(server) = survey.servers.iter().find(|server| !server.trust.has(new)) {
+            let what = format!("{} does not trust the new CA yet", server.node.name);
+            let failure = Failure::new(exit::PREFLIGHT, what).state("nothing was changed");
+            return Err(failure.next("run `zkctl tls rotate` without --finish first"));
+        }
+        let mut stages = Vec::new();
+        let is_due = self.trust.next.is_some();
+        if is_due {
+            stages.extend(last_stages(&keyring.newest, &survey)?);
+        }
+        let file = file_of(&self.job.ensemble, self.place).filter(|_| keyring.previous.is_some());
+        stages.extend(file.iter().map(|file| {
+            let title = format!("remove the old CA from {}", file.display());
+            Stage::Keyring(title, file.clone(), keyring.newest_text.clone())
+        }));
+        let rollout = Rollout { job: self.job, stages, restarts: true };
+        let mut plan = rollout.plan(&survey);
+        let refusal = |survey: &Survey| {
+            let clients = old_clients(survey, new);
+            (is_due && !self.options.force && !clients.is_empty()).then(|| Refusal {
+                exit: exit::PREFLIGHT,
+                message: format!(
+                    "{}\n{RENEW}; or add --force to drop the old CA all the same",
+                    clients.join("\n")
+                ),
+            })
+        };
+        plan.refusals.extend(refusal(&survey));
+        if is_due {
+            plan.notes.extend(old_clients(&survey, new).into_iter().filter(|_| self.options.force));
+            let note = "a client that lacks the new files cannot connect after this, also one that is not connected now";
+            plan.notes.push(note.into());
+        } else if plan.is_empty() {
+            plan.notes.push("no CA rotation is under way".into());
+        }
+        let still_holds = |survey: &Survey| match Failure::refused(refusal(survey).as_slice()) {
+            Some(failure) => Err(failure),
+            None => file.as_ref().map_or(Ok(()), |file| self.prepare(file, Some(new))),
+        };
+        let question = format!("Drop the old CA of cluster {}?", self.job.ensemble.name);
+        let (mut outcome, _) =
+            rollout.run((plan, survey), (&question, self.options.dry_run), still_holds).await?;
+        if outcome.done {
+            let kept = keyring.previous.is_some() && file.is_none();
+            let kept =
+                kept.then(|| format!("remove all before the line `{NEXT_AUTHORITY}` from `{}`", self.place));
+            self.tell(&mut outcome, ["the CA rotation is complete".to_owned()].into_iter().chain(kept));
+        }
+        Ok(outcome)
+    }
+
+    /// Reports notes about the result, and keeps them for the JSON output.
+    fn tell(&self, outcome: &mut Outcome, notes: impl Iterator<Item = String>) {
+        for note in notes {
+            self.job.context.note(note.clone());
+            outcome.plan.notes.push(note);
+        }
+    }
+}
+
+const REISSUE: &str = "reissue the server's certificate";
+
+fn files(server: &Server, trust: Trust, identity: Option<String>) -> NodeFiles {
+    NodeFiles { node: server.node.name.clone(), trust, identity }
+}
+
+fn reissue(authority: &Authority, server: &Server) -> Result<String, Failure> {
+    issue_to(authority, Holder::Server(&server.node.name, &hosts(&server.node)), unix_seconds())
+}
+
+/// The stages of `--finish` on the hosts.
+fn last_stages(authority: &Authority, survey: &Survey) -> Result<Vec<Stage>, Failure> {
+    let new = authority.certificate();
+    let needs_old = |server: &&Server| {
+        let is_alone = pem_certificates(server.certificate.as_bytes()).is_ok_and(|chain| chain.len() == 1);
+        !is_alone || check_chain(&server.certificate, new).is_err()
+    };
+    let reissued = survey.servers.iter().filter(needs_old);
+    let reissued =
+        reissued.map(|server| Ok(files(server, server.trust.clone(), Some(reissue(authority, server)?))));
+    let narrowed = survey.servers.iter().filter(|server| server.trust.next.is_some()).map(|server| {
+        let mut trust = Trust { current: new.into(), next: None, ..server.trust.clone() };
+        trust.revoked.retain(|_, until| authority.may_have_issued(*until));
+        files(server, trust, None)
+    });
+    let stages = [
+        Stage::on(REISSUE, reissued.collect::<Result<_, Failure>>()?),
+        Stage::on("drop the old CA", narrowed.collect()),
+    ];
+    Ok(stages.into_iter().flatten().collect())
+}
+
+fn subject_of(pem: &str) -> Option<String> {
+    subject(pem_certificates(pem.as_bytes()).ok()?.first()?)
+}
+
+/// A line for each connected client that is not known to have files of the `new` CA, and for each server that cannot tell.
+fn old_clients(survey: &Survey, new: &str) -> Vec<String> {
+    let new = subject_of(new);
+    // Agents ask their servers with the server's own certificate.
+    let own: Vec<String> =
+        survey.servers.iter().filter_map(|server| subject_of(&server.certificate)).collect();
+    let mut found: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    for server in &survey.servers {
+        let of_clients = server.clients().filter_map(|client| match &client.certificate {
+            Some(shown) if Some(&shown.issuer) == new.as_ref() || own.contains(&shown.subject) => None,
+            Some(shown) => {
+                let name: String = shown.subject.chars().filter(|c| !c.is_control()).collect();
+                Some(format!("{name} at {} still shows a certificate of the old CA", client.host))
+            }
+            None => Some(format!(
+                "a client at {} shows no certificate, and may trust only the old CA",
+                client.host
+            )),
+        });
+        let unknown = server.silence().map(|why| format!("the clients are not known: {why}"));
+        for line in of_clients.chain(unknown) {
+            found.entry(line).or_default().insert(&server.node.name);
+        }
+    }
+    found.into_iter().map(|(line, nodes)| format!("{line} ({})", Vec::from_iter(nodes).join(", "))).collect()
+}
+
+/// What is left to do once the servers are ready.
+fn remaining(survey: &Survey, new: &str) -> Vec<String> {
+    let mut lines = old_clients(survey, new);
+    if lines.is_empty() {
+        lines.push("no client that is connected now shows a certificate of the old CA".into());
+    }
+    lines.push(format!("next: {RENEW}; then run `zkctl tls rotate --finish`"));
+    lines
+}
