@@ -19,6 +19,7 @@ use super::template::environment;
 use zkctl_proto::config::{
     Draft, Member, MemberList, MyId, Problem, Properties, escaped, names_members, without,
 };
+use zkctl_proto::text::{Kind, latin1};
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,10 +121,13 @@ impl Renderer {
             let own = directory.map(|d| d.join(name)).filter(|p| p.exists());
             let source = match own {
                 None => embedded.to_owned(),
-                Some(path) => std::fs::read_to_string(&path).map_err(|error| RenderError::Template {
-                    name: path.display().to_string(),
-                    reason: error.to_string(),
-                })?,
+                Some(path) => {
+                    let text = std::fs::File::open(&path).and_then(|file| Kind::Other.read(file));
+                    let name = path.display().to_string();
+                    let text =
+                        text.map_err(|error| RenderError::Template { name, reason: error.to_string() })?;
+                    latin1(text.as_str())
+                }
             };
             environment.add_template_owned(name, source).map_err(|e| template(name, &e))?;
         }
@@ -532,6 +536,13 @@ mod tests {
         assert!(error.contains("id 9 is not among the members"), "{error}");
         std::fs::write(dir.join("myid.j2"), "{{ node.id }}").unwrap();
         assert_eq!(render().unwrap().my_id, "1");
+        // As Windows editors save it.
+        let text = "\u{feff}{# \u{e4} #}{{ node.id }}\r\n";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &utf16, b"{# \xe4 #}{{ node.id }}\r\n"] {
+            std::fs::write(dir.join("myid.j2"), bytes).unwrap();
+            assert_eq!(render().unwrap().my_id, "1\n");
+        }
     }
 
     #[test]
