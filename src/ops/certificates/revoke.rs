@@ -1,5 +1,6 @@
 //! `tls revoke`: shuts out every certificate that a client has got so far. It needs neither the CA's key nor a restart.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -12,6 +13,7 @@ use crate::clock::unix_seconds;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
 use crate::job::{Context, Job, Outcome};
+use crate::releases::too_old;
 
 /// Longest wait for the servers to close the client's connections. They look once a second.
 const CLOSE: Duration = Duration::from_secs(60);
@@ -103,12 +105,17 @@ fn demands_certificates(node: &Node) -> bool {
 
 /// The nodes that are not known to refuse the client, each with the reason.
 fn unconfirmed(survey: &Survey) -> Vec<String> {
+    let silent =
+        survey.servers.iter().filter_map(|server| Some((server.node.sid, server.silence()?.clone())));
+    // An earlier release ignores the revocation, also if its server is stopped now.
+    let old = survey.views.iter().filter_map(|view| Some((view.node.sid, too_old(view, "0.2.0")?)));
+    let reasons: BTreeMap<_, _> = silent.chain(old).collect();
     let silent = survey.servers.iter().filter_map(|server| {
-        let why = match &server.report {
-            None => "its server does not run, and one of release 0.1.0 would ignore the revocation",
-            Some(report) => report.as_ref().err()?,
-        };
-        Some(format!("{}: the revocation is not confirmed: {why}", server.node.name))
+        Some(format!(
+            "{}: the revocation is not confirmed: {}",
+            server.node.name,
+            reasons.get(&server.node.sid)?
+        ))
     });
     survey.unreachable().into_iter().chain(silent).collect()
 }
