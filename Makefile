@@ -69,6 +69,7 @@ soak-clients:
 	cargo build --release --locked
 	./tests/soak/kazoo
 	cargo test --locked --test system processes::kafka -- --ignored --nocapture
+	cargo test --locked --test system operate::tls_rotation -- --ignored --nocapture --test-threads 1
 	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 
 # What `make dist` ships: under lintian, on an old Debian, and under qemu in a mixed ensemble; `cargo install --git`; and

@@ -47,6 +47,10 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
              other's; `zkctl deploy` gives all the same list"
         ),
     };
+    let mut trusted = views.iter().filter_map(|view| view.facts.as_ref().ok()?.authority.as_ref());
+    let rotates = trusted.any(|pem| pem.contains(crate::pem::NEXT_AUTHORITY));
+    let summary = summary
+        + if rotates { "\na CA rotation is under way; `zkctl tls rotate` shows what is left" } else { "" };
     Status { schema: 1, cluster: ensemble.name.clone(), health, summary, tls: tls_states(views), nodes }
 }
 

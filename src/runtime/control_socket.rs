@@ -7,6 +7,7 @@ use super::file_system;
 use super::history::History;
 use super::inspector::Inspector;
 use super::logging;
+use super::tls::CertificateReporter;
 use mio::Waker;
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -44,10 +45,12 @@ impl ControlSocket {
         waker: &Arc<Waker>,
         inspector: &Inspector,
         history: History,
+        certificates: CertificateReporter,
     ) -> ControlSocket {
         let (send, orders) = channel();
         let (waker, inspector, exemptions) = (Arc::clone(waker), inspector.clone(), Exemptions::default());
-        let handler = Handler { orders: send, waker, inspector, history, exemptions: exemptions.clone() };
+        let handler =
+            Handler { orders: send, waker, inspector, history, certificates, exemptions: exemptions.clone() };
         if let Some(dir) = dir
             && let Err(e) = bind(dir).and_then(|listener| listen(listener, handler))
         {
@@ -96,6 +99,7 @@ struct Handler {
     inspector: Inspector,
     history: History,
     exemptions: Exemptions,
+    certificates: CertificateReporter,
 }
 
 impl Handler {
@@ -145,6 +149,9 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
         let outcome =
             mode.map(str::to_owned).map_err(|_| "the server's main loop does not respond".to_owned());
         return stream.write_all(answer(&outcome).as_bytes());
+    }
+    if line.trim_end() == zkctl_web_assets::certificates::COMMAND {
+        return stream.write_all(answer(&handler.certificates.answer()).as_bytes());
     }
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {

@@ -100,7 +100,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
     let relocation = Relocation::new(&config, &listeners, ports_left, &waker).map_err(io)?;
     let half_tick = Duration::from_millis(u64::from(config.tick_ms).div_ceil(2));
     let oracle = oracle::ask(config.oracle_path.as_deref(), half_tick, &waker).map_err(io)?;
-    let orders = ControlSocket::start(run_dir.as_deref(), &waker, &inspector, history);
+    let orders = ControlSocket::start(run_dir.as_deref(), &waker, &inspector, history, encryption.reporter());
     let make = |disk| {
         let facts = Facts::start(dirs.clone(), Arc::clone(&waker))?;
         HotLoop::new(Parts {

@@ -12,4 +12,5 @@ mod migrations;
 mod service_user;
 mod systemctl;
 mod tls;
+mod tls_rotation;
 mod writer;

@@ -288,8 +288,8 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
             "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
              `ssl.quorum.keyStore.location`"
         } else {
-            "first give up TLS between servers: take `tls`, `sslQuorum` and the lines `ssl.quorum.` out, and deploy. Then write what \
-             you want, and deploy again. The ensemble serves all the time"
+            "keep the CA for this change, or let both sides trust both CAs first; then replace the CA while TLS stays on \
+             (docs/operating/tls.md, \"CA rotation\")"
         };
         Obstacle::new(&view.node.name, what.into(), fix)
     };

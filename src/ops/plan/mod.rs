@@ -122,7 +122,7 @@ pub struct Step {
     /// The new number of voters in the nodes' list, if it changes.
     #[serde(skip)]
     pub voters: Option<usize>,
-    /// A description of a reconfig.
+    /// A description of a reconfig, or of a change of certificate files.
     #[serde(skip)]
     pub change: String,
     /// The release that the nodes get, if it changes.
@@ -164,6 +164,7 @@ impl Step {
         };
         let what = match self.action {
             Action::Upload => return format!("copy zkctl to {nodes}"),
+            Action::Configure if !self.change.is_empty() => return self.change.clone(),
             Action::Configure if self.release.is_some() => return format!("give {nodes}{}", self.role()),
             Action::Configure => return format!("write the files of {nodes}"),
             Action::Destroy => return format!("remove binaries, configuration and logs of {nodes}"),

@@ -530,7 +530,7 @@ fn certificates_and_their_authority_are_not_exchanged_in_one_restart() {
     for (from, to) in [(&own, &made), (&made, &own)] {
         let text = text(from, to);
         assert!(text.starts_with("8 zk1, zk2, zk3: its server would get other certificates"), "{text}");
-        assert!(text.contains("first give up TLS between servers"), "{text}");
+        assert!(text.contains("keep the CA for this change"), "{text}");
     }
     let other = by_hand("/etc/node-2.pem", "/etc/ca-2.pem");
     assert!(text(&own, &other).contains("first deploy only the new `ssl.quorum.trustStore.location`"));

@@ -3,6 +3,7 @@
 //!
 //! Deliberately absent: gathering the data. `zkctl ui` asks servers and agents, `runtime::http` looks at its own server.
 
+pub mod certificates;
 pub mod changes;
 pub mod ensemble;
 pub mod sessions;
