@@ -39,8 +39,9 @@ impl Line {
         Line { list, open }
     }
 
-    fn client(&self) -> (Client, Events) {
-        let options = Options { retry: Duration::from_millis(10), open: DEADLINE, ..Options::default() };
+    fn client(&self, session: Duration) -> (Client, Events) {
+        let options =
+            Options { session, retry: Duration::from_millis(10), open: DEADLINE, ..Options::default() };
         Client::open(self.list.clone(), options)
     }
 }
@@ -73,7 +74,7 @@ fn watches_and_identities_are_set_up_again_on_the_next_connection() {
     run(async {
         let server = ensemble.servers[0].address();
         let line = Line::to(server).await;
-        let (client, mut events) = line.client();
+        let (client, mut events) = line.client(DEADLINE);
         let (other, _events) = Client::open(server.to_string().parse().unwrap(), Options::default());
         client.add_auth("digest", b"u:p").await.unwrap();
         client.create("/a", b"1", CreateMode::Persistent).await.unwrap();
@@ -101,11 +102,11 @@ fn watches_and_identities_are_set_up_again_on_the_next_connection() {
 
 #[test]
 fn an_expired_session_is_told_and_a_new_one_begins() {
-    let ensemble = Ensemble::standalone("shell-expired", "minSessionTimeout=200\nmaxSessionTimeout=200\n");
+    let ensemble = Ensemble::standalone("shell-expired", "minSessionTimeout=2000\n");
     run(async {
         let server = ensemble.servers[0].address();
         let line = Line::to(server).await;
-        let (client, mut events) = line.client();
+        let (client, mut events) = line.client(Duration::from_secs(2));
         let (other, _events) = Client::open(server.to_string().parse().unwrap(), Options::default());
         client.create("/mine", b"", CreateMode::Ephemeral).await.unwrap();
         client.add_watch("/a", WatchMode::Persistent).await.unwrap();
