@@ -4,8 +4,11 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
+use zkctl_ops::backup::backup_here;
 use zkctl_ops::backup::manifest::Manifest;
 use zkctl_ops::backup::store::{self, Stage, purge};
+use zkctl_ops::event::Event;
+use zkctl_ops::kubernetes::Release;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_runtime::{Database, Until};
 
@@ -22,7 +25,8 @@ Examples
 Every write that was acknowledged before is in it. A backup is read back before
 it gets its name, or goes to standard output. One that fails leaves nothing, and
 the exit code is not 0. Reading back takes as much memory as a server has.
-`tar` opens backups too; version-2 in them is a data directory.")]
+`tar` opens backups too; version-2 in them is a data directory.
+In a server's container or pod, it copies that server and needs no inventory.")]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Backup {
     #[command(subcommand)]
@@ -72,7 +76,14 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
     fs::create_dir_all(&dir).map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", dir.display())))?;
     let stage = Stage::new(&dir)?;
     let read = |dir: &Path| Database::read(dir, Until::End).map(|database| database.contents().clone());
-    let manifest = zkctl_ops::backup::backup(context, wanted.node.as_deref(), &stage.0, read).await?;
+    let manifest = match container(context).filter(|_| wanted.node.is_none()) {
+        Some((zoo_cfg, cluster)) => {
+            let (manifest, doubt) = backup_here(&zoo_cfg, &cluster, &stage.0, read).await?;
+            doubt.into_iter().for_each(|text| context.reporter.report(&Event::Warning(text)));
+            manifest
+        }
+        None => zkctl_ops::backup::backup(context, wanted.node.as_deref(), &stage.0, read).await?,
+    };
     let archive = stage.pack(&manifest).await?;
     if to_stdout {
         store::in_background(move || copy_out(&archive)).await?;
@@ -90,6 +101,15 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         out(&format!("removed {}\n", old.display()));
     }
     Ok(0)
+}
+
+/// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.
+fn container(context: &Context) -> Option<(PathBuf, String)> {
+    let zoo_cfg = PathBuf::from(std::env::var_os("ZKCTL_RUN_DIR")?).join("zoo.cfg");
+    let release = Release::of_this_pod().ok().map(|release| release.name);
+    let has_server = release.is_some() || zoo_cfg.exists();
+    let has_inventory = context.argument.is_some() || context.environment.is_some();
+    (has_server && !has_inventory).then(|| (zoo_cfg, release.unwrap_or_else(|| "zookeeper".into())))
 }
 
 /// Copies the verified archive to stdout. A pipe that closes early fails the backup.

@@ -44,7 +44,7 @@ impl Stage {
 
     /// Packs the database that was copied here into an archive, named for cluster and time. Returns its path.
     pub async fn pack(&self, manifest: &Manifest) -> Result<PathBuf, Failure> {
-        let name = format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""));
+        let name = archive_name(manifest);
         let (stage, manifest, archive) =
             (self.0.clone(), manifest.clone(), self.0.join(format!("{name}.tar.gz")));
         in_background(move || write_archive(&stage, &name, manifest, &archive).map(|()| archive)).await
@@ -63,6 +63,11 @@ impl Drop for Stage {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
+}
+
+/// The name of a backup, without its extension.
+pub(crate) fn archive_name(manifest: &Manifest) -> String {
+    format!("{}-{}", manifest.cluster, manifest.taken.replace([':', '-'], ""))
 }
 
 /// Writes an archive, and reads it back.

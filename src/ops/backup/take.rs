@@ -16,9 +16,9 @@ use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// Attempts to get a complete copy.
-const TRIES: u32 = 8;
+pub(super) const TRIES: u32 = 8;
 /// The first wait between attempts; it doubles. Apache ZooKeeper writes some txns to disk only after clients see them.
-const WAIT: Duration = Duration::from_millis(100);
+pub(super) const WAIT: Duration = Duration::from_millis(100);
 
 /// Reads the database below a directory.
 pub type Read = fn(&Path) -> Result<Contents, String>;
@@ -137,7 +137,7 @@ fn differs(node: &Node, contents: &Contents) -> String {
     )
 }
 
-async fn read_back(stage: &Path, read: Read) -> Result<Contents, String> {
+pub(super) async fn read_back(stage: &Path, read: Read) -> Result<Contents, String> {
     let stage: PathBuf = stage.to_owned();
     tokio::task::spawn_blocking(move || read(&stage)).await.map_err(|e| e.to_string())?
 }

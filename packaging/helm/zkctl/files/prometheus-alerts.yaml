@@ -1,0 +1,72 @@
+# For `rule_files` in prometheus.yml. Each summary says what to do.
+groups:
+  - name: zookeeper-@CLUSTER@
+    rules:
+      - alert: ZooKeeperServerDown
+        expr: up{job="zookeeper-@CLUSTER@"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer. `zkctl status` shows why, `zkctl start` starts what is stopped."
+      - alert: ZooKeeperNoLeader
+        expr: absent(learners{job="zookeeper-@CLUSTER@"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No server of @CLUSTER@ leads, so no client can write. `zkctl check` says why."
+      - alert: ZooKeeperNotServing
+        expr: up{job="zookeeper-@CLUSTER@"} == 1 unless on (instance) uptime{job="zookeeper-@CLUSTER@"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} runs and serves no clients: it has no leader. `zkctl check` says whether the others can be reached, `zkctl logs` what it lacks."
+      - alert: ZooKeeperVoterMissing
+        expr: synced_followers{job="zookeeper-@CLUSTER@"} < quorum_size{job="zookeeper-@CLUSTER@"} - 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} leads, and {{ $value }} followers are synchronised: a voter is missing. `zkctl status` names it; start it, or replace it with `zkctl replace`."
+      - alert: ZooKeeperWritesRefused
+        expr: writes_refused{job="zookeeper-@CLUSTER@"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes, because disks are full. Free some space on its host, where `zkctl purge` deletes old snapshots and logs; then it goes on by itself."
+      - alert: ZooKeeperElections
+        expr: increase(looking_count{job="zookeeper-@CLUSTER@"}[15m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has had repeated leader elections. `zkctl logs` says why it lost the last ones: mostly the network, or a slow disk."
+      - alert: ZooKeeperSlowDisk
+        expr: rate(fsynctime_sum{job="zookeeper-@CLUSTER@"}[5m]) / rate(fsynctime_count{job="zookeeper-@CLUSTER@"}[5m]) > 100
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} takes {{ $value }} ms for a write. See what else writes there, or give the txn log a disk of its own (`dataLogDir`)."
+      - alert: ZooKeeperRequestsWait
+        expr: outstanding_requests{job="zookeeper-@CLUSTER@"} > 100
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} requests wait at {{ $labels.instance }}. The log names slow operations with what they wait for: `zkctl logs`."
+      - alert: ZooKeeperMainLoopBusy
+        expr: rate(main_loop_cpu_seconds_total{job="zookeeper-@CLUSTER@"}[5m]) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The main loop of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of a core, and cannot use a second one. `zkctl ui` shows the busy clients under Sessions. For reads, add observers, or cores (and raise `zkctl.fronts` if it is set); writes need a faster core."
+      - alert: ZooKeeperDatabaseDiffers
+        expr: increase(digest_mismatches_count{job="zookeeper-@CLUSTER@"}[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The database of {{ $labels.instance }} differs from its leader's. Stop it, delete its data, and start it: it then gets the leader's."
+      - alert: ZooKeeperFewFilesLeft
+        expr: open_file_descriptor_count{job="zookeeper-@CLUSTER@"} / max_file_descriptor_count{job="zookeeper-@CLUSTER@"} > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80 % of its file descriptors. `zkctl ui` shows under Sessions which clients have many connections; or raise the limit (`LimitNOFILE` in its unit)."
+      - alert: ZooKeeperCertificateEnds
+        expr: certificate_left_seconds{job="zookeeper-@CLUSTER@"} < @CERTIFICATE_DAYS@ * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. `zkctl deploy` renews those that zkctl makes."

@@ -1,0 +1,189 @@
+{{/* The StatefulSet's name. A longer one would not leave room for the label controller-revision-hash. */}}
+{{- define "zkctl.fullname" -}}
+{{- $name := default .Chart.Name .Values.nameOverride -}}
+{{- $full := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) -}}
+{{- default $full .Values.fullnameOverride | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{/* HOST:PORT of the client service, for a parent chart: include "zkctl.connectString" .Subcharts.zkctl */}}
+{{- define "zkctl.connectString" -}}
+{{ include "zkctl.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ if .Values.tls.secretName }}2281{{ else }}2181{{ end }}
+{{- end }}
+
+{{- define "zkctl.instance" -}}
+app.kubernetes.io/name: {{ default .Chart.Name .Values.nameOverride | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "zkctl.selector" -}}
+{{ include "zkctl.instance" . }}
+app.kubernetes.io/component: server
+{{- end }}
+
+{{- define "zkctl.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "zkctl.instance" . | nindent 2 }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+  helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{- define "zkctl.hasPlaintext" -}}
+{{ if or (not .Values.tls.secretName) .Values.tls.plaintext }}true{{ end }}
+{{- end }}
+
+{{- define "zkctl.hasMetrics" -}}
+{{ with .Values.metrics }}{{ if or .enabled .serviceMonitor.enabled .dashboard.enabled }}true{{ end }}{{ end }}
+{{- end }}
+
+{{- define "zkctl.backupClaim" -}}
+{{ default (printf "%s-backups" (include "zkctl.fullname" .)) .Values.backup.existingClaim }}
+{{- end }}
+
+{{- define "zkctl.clientPorts" -}}
+{{- if include "zkctl.hasPlaintext" . }}
+- {name: tcp-client, port: 2181, targetPort: client}
+{{- end }}
+{{- if .Values.tls.secretName }}
+- {name: tcp-client-tls, port: 2281, targetPort: client-tls}
+{{- end }}
+{{- end }}
+
+{{/* What all pods share. It meets the restricted pod security profile. */}}
+{{- define "zkctl.pod" -}}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+  {{- with .Values.uid }}
+  runAsUser: {{ int64 . }}
+  runAsGroup: {{ int64 . }}
+  fsGroup: {{ int64 . }}
+  {{- end }}
+  fsGroupChangePolicy: OnRootMismatch
+{{- with pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* What all containers share. It ends with the list `env`. src/ops/kubernetes/release.rs reads the variable. */}}
+{{- define "zkctl.container" -}}
+{{- $name := include "zkctl.fullname" . -}}
+{{- $data := printf "/var/lib/zkctl/%s" .Values.persistence.dataPath | clean -}}
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+env:
+  - {name: ZKCTL_RUN_DIR, value: /run/zkctl}
+  - name: ZKCTL_HELM_RELEASE
+    value: {{ dict
+      "name" $name
+      "namespace" .Release.Namespace
+      "domain" (printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain)
+      "firstId" (int .Values.firstId)
+      "claim" .Values.persistence.claimName
+      "volume" "/var/lib/zkctl"
+      "dataDir" $data
+      "logDir" (ternary $data "/var/lib/zkctl-log" (empty .Values.persistence.logClaimName))
+      "mounts" "/etc/zkctl"
+      "runDir" "/run/zkctl" | toJson | quote }}
+{{- end }}
+
+{{/* The settings and Secrets of a server, and of `helm test`. */}}
+{{- define "zkctl.mounts" -}}
+- {name: zkctl-run, mountPath: /run/zkctl}
+- {name: zkctl-tmp, mountPath: /tmp}
+- {name: zkctl-config, mountPath: /etc/zkctl/config, readOnly: true}
+{{- range $kind := list "tls" "sasl" }}
+{{- if (get $.Values $kind).secretName }}
+- {name: zkctl-{{ $kind }}, mountPath: /etc/zkctl/{{ $kind }}, readOnly: true}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "zkctl.volumes" -}}
+- {name: zkctl-run, emptyDir: {medium: Memory}}
+- {name: zkctl-tmp, emptyDir: {}}
+- {name: zkctl-config, configMap: {name: {{ include "zkctl.fullname" . }}-config}}
+{{- range $kind := list "tls" "sasl" }}
+{{- with (get $.Values $kind).secretName }}
+- {name: zkctl-{{ $kind }}, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "zkctl.goal" -}}
+--replicas={{ int .Values.replicas }}, --generation={{ int .Values.generation }}
+{{- end }}
+
+{{/* The pod template of a Job. Takes root, component, account and args, and optionally labels and backups. */}}
+{{- define "zkctl.jobPod" -}}
+metadata:
+  labels:
+    {{- include "zkctl.instance" .root | nindent 4 }}
+    {{- merge (dict "app.kubernetes.io/component" .component) (default dict .labels) | toYaml | nindent 4 }}
+  annotations: {{ toJson .root.Values.jobs.podAnnotations }}
+spec:
+  restartPolicy: Never
+  serviceAccountName: {{ include "zkctl.fullname" .root }}-{{ .account }}
+  {{- include "zkctl.pod" .root | nindent 2 }}
+  containers:
+    - name: {{ .component }}
+      command: [zkctl, kubernetes, {{ .args }}]
+      {{- include "zkctl.container" .root | nindent 6 }}
+      resources: {{ toJson .root.Values.jobs.resources }}
+      volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+        {{- if .backups }}
+        - {name: backups, mountPath: /backups}
+        {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    {{- if .backups }}
+    - {name: backups, persistentVolumeClaim: {claimName: {{ include "zkctl.backupClaim" .root | quote }}}}
+    {{- end }}
+{{- end }}
+
+{{/* zoo.cfg without members and directories, which the pod adds. */}}
+{{- define "zkctl.zooCfg" -}}
+{{- $own := dict "standaloneEnabled" false "reconfigEnabled" false "quorumListenOnAllIPs" false "electionPortBindRetry" 0 -}}
+{{- if include "zkctl.hasPlaintext" . }}{{ $_ := set $own "clientPort" 2181 }}{{ end -}}
+{{- with .Values.tls }}{{ if .secretName -}}
+  {{- $_ := set $own "secureClientPort" 2281 -}}
+  {{- $_ = set $own "ssl.clientAuth" .clientAuth -}}
+  {{- $_ = set $own "sslQuorum" (has .quorum (list "used" "required")) -}}
+  {{- $_ = set $own "portUnification" (has .quorum (list "accepted" "used")) -}}
+  {{- range $prefix := ternary (list "ssl") (list "ssl" "ssl.quorum") (eq .quorum "disabled") -}}
+    {{- $_ = set $own (printf "%s.keyStore.location" $prefix) "/run/zkctl/keystore.pem" -}}
+    {{- $_ = set $own (printf "%s.trustStore.location" $prefix) "/etc/zkctl/tls/ca.crt" -}}
+    {{- $_ = set $own (printf "%s.trustStore.type" $prefix) "PEM" -}}
+  {{- end -}}
+{{- end }}{{ end -}}
+{{- if .Values.sasl.secretName -}}
+  {{- $_ := set $own "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" -}}
+  {{- $_ = set $own "sessionRequireClientSASLAuth" .Values.sasl.required -}}
+{{- end -}}
+{{- if include "zkctl.hasMetrics" . -}}
+  {{- $_ := set $own "metricsProvider.className" "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider" -}}
+  {{- $_ = set $own "metricsProvider.httpPort" 7000 -}}
+{{- end -}}
+{{- $reserved := "(?i)^((server|group|weight)\\..*|dynamicConfigFile|peerType|oraclePath|data(Log)?Dir|db\\.autocreate|skipACL|leaderServes|(secure)?clientPort(Address)?)$" -}}
+{{- $lines := dict "zkctl.admin.webUi" false -}}
+{{- range $key, $value := .Values.config -}}
+  {{- $plain := trimPrefix "zookeeper." $key -}}
+  {{- if or (hasKey $own $plain) (regexMatch $reserved $plain) -}}
+    {{- fail (printf "config: %s belongs to the chart, which keeps the ensemble safe with it; remove it" $key) -}}
+  {{- else if not (kindIs "invalid" $value) -}}
+    {{- $_ := set $lines $key $value -}}
+  {{- end -}}
+{{- end -}}
+{{- $words := get $lines "4lw.commands.whitelist" | toString | nospace | splitList "," | concat (list "srvr" "conf") -}}
+{{- $_ := set $lines "4lw.commands.whitelist" (compact $words | uniq | join ",") -}}
+{{- range $source := list $own $lines }}{{ range $key, $value := $source }}
+{{ $key }}={{ if kindIs "string" $value }}{{ replace "\\" "\\\\" $value }}{{ else }}{{ toJson $value }}{{ end }}
+{{- end }}{{ end }}
+{{- end }}

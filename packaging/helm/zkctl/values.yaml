@@ -1,0 +1,125 @@
+# The number of servers, all of them voters: 1 to 15. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+
+# An ensemble is founded once for each generation. After all its volumes are lost, raise this to start anew.
+# It never deletes data.
+generation: 1
+# The file name of a backup in the backup claim. It is used only when an ensemble is founded.
+restoreFrom: ""
+
+# `make image` builds the image. Push it to a registry that your nodes reach.
+image:
+  repository: localhost/zkctl
+  tag: latest
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Names are RELEASE-zkctl unless one of these is set. The volumes belong to the name, namespace and domain of their founding.
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+# The server id of pod 0; `minServerId` in Bitnami's chart.
+firstId: 1
+# The user and group of all containers, and the group of the volumes. null leaves them to the platform, as on OpenShift.
+uid: 1000
+
+persistence:
+  # The claims are CLAIMNAME-NAME-0, CLAIMNAME-NAME-1 and so on. They stay after a scale-down or an uninstall.
+  claimName: data
+  # The data directory, relative to the volume's root.
+  dataPath: data
+  # If set, the transaction log has claims of its own; `data-log` in Bitnami's chart with `dataLogDir`.
+  logClaimName: ""
+  size: 8Gi
+  # Empty: the cluster's default.
+  storageClass: ""
+
+# Lines of zoo.cfg. Members, directories, ports, skipACL and reconfigEnabled belong to the chart.
+config:
+  tickTime: 2000
+  initLimit: 10
+  syncLimit: 5
+  maxClientCnxns: 60
+  autopurge.purgeInterval: 1
+  autopurge.snapRetainCount: 3
+  # srvr and conf are always added: an empty pod finds the ensemble with them.
+  4lw.commands.whitelist: ruok,mntr
+
+service:
+  type: ClusterIP
+  # Empty: Kubernetes chooses one.
+  clusterIP: ""
+  annotations: {}
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. Clients then use port 2281.
+  secretName: ""
+  # Whether clients must present a certificate: none, want or need.
+  clientAuth: none
+  # Whether port 2181 stays open without TLS.
+  plaintext: false
+  # TLS between the servers. A running ensemble takes one stage for each upgrade: disabled, accepted, used, required.
+  quorum: required
+
+sasl:
+  # A Secret whose keys are user names, and whose values are their passwords (DIGEST-MD5).
+  secretName: ""
+  # Whether clients that do not authenticate are rejected.
+  required: true
+
+backup:
+  # A CronJob that writes backups into the claim NAME-backups, which stays after an uninstall.
+  enabled: false
+  schedule: "0 4 * * *"
+  keep: 14
+  size: 8Gi
+  storageClass: ""
+  # Use this claim instead, also for restoreFrom.
+  existingClaim: ""
+
+metrics:
+  # Port 7000 of each pod. The objects below open it too.
+  enabled: false
+  # A ServiceMonitor, and a PrometheusRule with zkctl's alerts. They need the Prometheus Operator.
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    alerts: true
+    labels: {}
+  # A ConfigMap with the Grafana dashboard.
+  dashboard:
+    enabled: false
+    labels:
+      grafana_dashboard: "1"
+
+podDisruptionBudget:
+  enabled: true
+
+# How long a restarted pod must be ready before a rolling upgrade takes the next one.
+minReadySeconds: 0
+
+# The hooks, the founding, backups and `helm test`.
+jobs:
+  # How long a hook waits for pods. Keep it below helm's --timeout.
+  timeoutSeconds: 240
+  # A service mesh's sidecar would keep a Job from completing.
+  podAnnotations:
+    sidecar.istio.io/inject: "false"
+    linkerd.io/inject: disabled
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+# A backup in a pod takes as much memory again as its server.
+resources:
+  requests: {cpu: 100m, memory: 128Mi}
+# For example ZKCTL_LOG or ZKCTL_LOG_FORMAT.
+env: []
+podLabels: {}
+podAnnotations: {}
+# Empty: servers prefer different nodes.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""

@@ -1,0 +1,115 @@
+//! `zkctl backup` in a container: copies the database of the server there, without an inventory.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use super::manifest::{Manifest, VERSION};
+use super::source::{Listed, needed};
+use super::take::{Read, TRIES, WAIT, read_back};
+use crate::agent::{ClientPort, configuration, read_config};
+use crate::clock::utc_now;
+use crate::failure::{Failure, exit};
+use zkctl_proto::config::{names_members, without};
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::zxid::Epoch;
+
+/// How long the server may take for the write that brings it up to date. An election fits into it.
+const WRITE: Duration = Duration::from_secs(10);
+
+/// Copies the database of the server with this zoo.cfg into `stage`, and verifies it with `read`. Also returns why the copy
+/// may lack acknowledged writes, if it may.
+pub async fn backup_here(
+    zoo_cfg: &Path,
+    cluster: &str,
+    stage: &Path,
+    read: Read,
+) -> Result<(Manifest, Option<String>), Failure> {
+    let failed = |why: String| Failure::new(exit::FAILED, format!("the database could not be copied: {why}"));
+    let text = read_config(zoo_cfg).map_err(|e| {
+        failed(format!("{}: {e}; no server has started in this container", zoo_cfg.display()))
+    })?;
+    let config = configuration(Some(&text)).or_else(|| {
+        // The members are in a dynamic file, and do not matter here.
+        configuration(Some(&without(&text, |key| names_members(key) || key == "standaloneEnabled")))
+    });
+    let config = config.ok_or_else(|| failed(format!("{} is not valid", zoo_cfg.display())))?;
+    let (taken, node) = (utc_now(), rustix::system::uname().nodename().to_string_lossy().into_owned());
+    // After a write through this server, its log has every txn that was acknowledged earlier.
+    let bound =
+        config.client.as_ref().or(config.secure_client.as_ref()).and_then(|port| port.address.clone());
+    let written = match ClientPort::at(bound.unwrap_or_else(|| "127.0.0.1".into()), &config) {
+        Some(port) => port.open_session(WRITE).await.map(drop),
+        None => Err("zoo.cfg names no client port".into()),
+    };
+    let doubt = written.err().map(|why| {
+        format!("the backup has what is on this server's disk, perhaps not the newest data: {why}")
+    });
+    let dirs = [&config.data_dir, &config.data_log_dir].map(|dir| Path::new(dir).join("version-2"));
+    let (mut skipped, mut problem) = (0, String::new());
+    for tried in 0..TRIES {
+        // A purge may delete a file meanwhile, and the newest snapshot may be unreadable.
+        problem = match copy(&dirs[0], &dirs[1], &stage.join("version-2"), skipped) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error.to_string())),
+            Err(error) if std::mem::take(&mut skipped) == 0 => error.to_string(),
+            Err(_) => problem,
+            Ok(epoch) => match read_back(stage, read).await {
+                Ok(contents) => {
+                    let (cluster, files) = (cluster.to_owned(), Default::default());
+                    return Ok((
+                        Manifest { version: VERSION, cluster, node, taken, epoch, contents, files },
+                        doubt,
+                    ));
+                }
+                Err(why) => {
+                    skipped += 1;
+                    why
+                }
+            },
+        };
+        tokio::time::sleep(WAIT * (1 << tried)).await;
+    }
+    Err(failed(problem))
+}
+
+/// The files in `dir` whose names begin with `prefix`.
+fn list(dir: &Path, prefix: &str) -> io::Result<Vec<Listed>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(prefix) {
+            let file = File::open(entry.path())?;
+            let bytes = file.metadata()?.len();
+            let mut end = vec![0; bytes.min(SnapshotName::COMPLETE_LEN as u64) as usize];
+            let from = bytes - end.len() as u64;
+            let read = file.read_at(&mut end, from)?;
+            end.truncate(read);
+            files.push(Listed { path: entry.path().to_string_lossy().into_owned(), bytes, end });
+        }
+    }
+    Ok(files)
+}
+
+/// Copies a snapshot, the logs after it and the epoch files. Returns the last epoch that the server has accepted.
+fn copy(data: &Path, log: &Path, to: &Path, skipped: usize) -> io::Result<Epoch> {
+    let files = [list(data, "snapshot.")?, list(log, "log.")?].concat();
+    let wanted = needed(&files, skipped);
+    if wanted.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::NotFound, "there is no complete snapshot"));
+    }
+    let _ = fs::remove_dir_all(to);
+    fs::create_dir(to)?;
+    for file in wanted {
+        fs::copy(&file.path, to.join(file.name()))?;
+    }
+    let mut last = Epoch(0);
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        if let Ok(text) = fs::read_to_string(data.join(name)) {
+            fs::write(to.join(name), text.trim())?;
+            last = last.max(Epoch(text.trim().parse().unwrap_or(0)));
+        }
+    }
+    Ok(last)
+}

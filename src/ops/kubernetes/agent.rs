@@ -1,0 +1,92 @@
+//! `zkctl kubernetes agent`: what Jobs run in a server's pod. It reads one request, a line of JSON, from stdin.
+//!
+//! The hook before an upgrade has the new image and the pods the old one, so requests and answers may only gain optional fields.
+
+use std::fs;
+use std::io::{self, BufRead, Read as _};
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::release::Release;
+use super::volume::{Content, Snapshot, Ticket, Volume, stage};
+use crate::agent::{Mode, State, give_in};
+use zkctl_proto::config::MemberList;
+use zkctl_proto::wire::order::{LINE_MAX, Order};
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum PodRequest {
+    /// The answer is a `PodStatus`.
+    Status,
+    /// The snapshot's bytes follow the request.
+    Prepare { ticket: Ticket, snapshot: Option<Snapshot> },
+    /// The founding with this id is decided.
+    Begin(String),
+    /// Has the leader propose this member list.
+    Reconfigure(String),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct PodStatus {
+    pub(super) content: Content,
+    /// The id of the founding for which the volume is prepared.
+    pub(super) ticket: Option<String>,
+    /// What `srvr` calls the server, if it serves.
+    pub(super) mode: Option<String>,
+    /// The last decided list that the running server knows.
+    pub(super) members: Option<String>,
+}
+
+impl PodStatus {
+    pub(super) fn leads(&self) -> bool {
+        self.mode.as_deref() == Some(Mode::Leader.text())
+    }
+
+    pub(super) fn serves(&self) -> bool {
+        self.mode.as_deref().and_then(Mode::parse).is_some_and(|mode| mode != Mode::ReadOnly)
+    }
+
+    pub(super) fn members(&self) -> Option<MemberList> {
+        MemberList::from_dynamic_text("members", self.members.as_deref()?).ok()
+    }
+}
+
+/// Runs a future on this thread.
+pub(super) fn block_on<T>(future: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|e| e.to_string())?.block_on(future)
+}
+
+pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
+    let (content, ticket) =
+        Volume::lock(release).and_then(|volume| Ok((volume.content()?, volume.ticket()?)))?;
+    let ask = |line: &str| block_on(give_in(&release.run_dir, line));
+    let mode = ask("health").ok().filter(|mode| Mode::parse(mode).is_some());
+    // Until the server has read its database, its state file has the first members. The control socket opens after that.
+    let is_loaded = mode.is_some() || ask(&Order::History(u64::MAX).to_string()).is_ok();
+    let state =
+        fs::read(release.state_file()).ok().and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
+    let members = state.filter(|_| is_loaded).map(|state| state.members);
+    Ok(PodStatus { content, ticket: ticket.map(|ticket| ticket.id), mode, members })
+}
+
+/// Reads a request and executes it. Returns the answer.
+pub fn answer(release: &Release, input: &mut dyn BufRead) -> Result<String, String> {
+    let mut line = String::new();
+    input.take(LINE_MAX).read_line(&mut line).map_err(|e| format!("reading the request: {e}"))?;
+    let request = serde_json::from_str(&line).map_err(|_| "this zkctl does not know the request")?;
+    let answer = match request {
+        PodRequest::Status => status(release).map(|status| json!(status).to_string()),
+        PodRequest::Prepare { ticket, snapshot } => stage(release, &ticket, snapshot.as_ref(), input)
+            .and_then(|stage| Volume::lock(release)?.prepare(&ticket, &stage))
+            .map(|()| "prepared".into()),
+        PodRequest::Begin(id) => {
+            Volume::lock(release).and_then(|volume| volume.decide(&id)).map(|()| "begun".into())
+        }
+        PodRequest::Reconfigure(list) => {
+            return block_on(give_in(&release.run_dir, &Order::Members(list).to_string()));
+        }
+    };
+    answer.map_err(|e| format!("{}: {e}", release.data_dir.display()))
+}

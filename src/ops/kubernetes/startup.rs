@@ -1,0 +1,206 @@
+//! The start of a server's pod. A member starts at once. Any other pod waits until the ensemble is founded, or until it finds
+//! a leader, whose members it joins.
+
+use std::io;
+use std::net::ToSocketAddrs as _;
+use std::path::PathBuf;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::agent::{block_on, status};
+use super::release::{Release, own_pod};
+use super::settings;
+use super::steps::Log;
+use super::volume::{Content, Volume};
+use crate::agent::{ClientPort, Mode, configuration};
+use zkctl_proto::config::{MemberList, Role};
+use zkctl_proto::wire::words::ServerReport;
+
+/// How long another pod may take to answer.
+const ANSWER: Duration = Duration::from_secs(2);
+/// How long a pod is without a leader before its log says what to do, and how often that is repeated.
+const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
+
+/// What `serve` needs.
+pub struct ServerFiles {
+    pub zoo_cfg: PathBuf,
+    /// The control socket belongs beside it.
+    pub state_file: PathBuf,
+}
+
+/// Waits until this pod's server may start, and writes its files. A thread goes on to renew the key store, and to advise
+/// while there is no leader.
+pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String> {
+    let pod = own_pod();
+    let ordinal = pod.strip_prefix(&format!("{}-", release.name)).and_then(|ordinal| ordinal.parse().ok());
+    let ordinal = ordinal.ok_or_else(|| format!("{pod} is no pod of StatefulSet {}", release.name))?;
+    let settings = settings::prepare(release)?;
+    open_volume(release, ordinal)?;
+    let watched = release.clone();
+    thread::spawn(move || watch(&watched, log));
+    let on_volume = |e: io::Error| format!("{}: {e}", release.data_dir.display());
+    let mut search: Option<thread::JoinHandle<Option<MemberList>>> = None;
+    let members = loop {
+        let volume = Volume::lock(release).map_err(on_volume)?;
+        if let Some(list) =
+            search.take_if(|search| search.is_finished()).and_then(|search| search.join().ok()?)
+        {
+            volume.join(&joining(release, ordinal, list)).map_err(on_volume)?;
+        }
+        if let Some(members) = volume.members().map_err(on_volume)? {
+            break members;
+        }
+        drop(volume);
+        // A slow name server must not delay a founding.
+        search.get_or_insert_with(|| {
+            let (release, settings) = (release.clone(), settings.clone());
+            thread::spawn(move || find_leader(&release, &settings).or_else(|| pause(ANSWER / 4)))
+        });
+        thread::sleep(Duration::from_millis(50));
+    };
+    if let Some(member) = release.foreign_member(&members) {
+        return Err(format!(
+            "this volume belongs to an ensemble whose server {} is {}. Install with the name, namespace, clusterDomain and \
+             firstId that it had; to move its data elsewhere, use a backup and the value restoreFrom",
+            member.sid,
+            member.address().host
+        ));
+    }
+    let zoo_cfg = settings::write_zoo_cfg(release, &settings, &members)?;
+    Ok(ServerFiles { zoo_cfg, state_file: release.state_file() })
+}
+
+fn pause<T>(time: Duration) -> Option<T> {
+    thread::sleep(time);
+    None
+}
+
+/// Refuses a volume that the values do not describe, and writes `myid`.
+pub(super) fn open_volume(release: &Release, ordinal: usize) -> Result<(), String> {
+    let on_volume = |e: io::Error| match e.kind() {
+        io::ErrorKind::PermissionDenied => {
+            format!("{}: {e}; set the value uid to the owner of the volume", release.data_dir.display())
+        }
+        _ => format!("{}: {e}", release.data_dir.display()),
+    };
+    let volume = Volume::lock(release).map_err(on_volume)?;
+    volume.open().map_err(on_volume)?;
+    let is_empty = volume.content().map_err(on_volume)? == Content::Empty;
+    if let Some(dir) = volume.database_elsewhere().filter(|_| is_empty) {
+        let path = dir.strip_prefix(&release.volume).unwrap_or(&dir).display();
+        return Err(format!(
+            "{} is empty, but the volume holds a database in {}; set persistence.dataPath to \"{path}\"",
+            release.data_dir.display(),
+            dir.display()
+        ));
+    }
+    let id = release.sid(ordinal).to_string();
+    match volume.my_id().map_err(on_volume)? {
+        Some(found) if found == id => Ok(()),
+        Some(found) if !is_empty => Err(format!(
+            "the volume is that of server {}, and this pod would be server {id}; set the value firstId to the id of pod 0",
+            found.escape_debug()
+        )),
+        _ => volume.write_my_id(&id).map_err(on_volume),
+    }
+}
+
+/// The list with which an empty pod joins: the leader's, in which it observes unless it is a member already. A voter with an
+/// empty database does not vote before it has the leader's.
+pub(super) fn joining(release: &Release, ordinal: usize, mut list: MemberList) -> MemberList {
+    if list.get(release.sid(ordinal)).is_none() {
+        list.members.push(release.member(ordinal, Role::Observer));
+        list.members.sort_by_key(|member| member.sid);
+    }
+    MemberList { version: 0, ..list }
+}
+
+/// The client port at `host`, with this release's TLS settings.
+fn client_port(release: &Release, settings: &str, host: String) -> Result<ClientPort, String> {
+    let config = configuration(Some(&settings::with_members(settings, &release.voters(1))));
+    config
+        .and_then(|config| ClientPort::at(host, &config))
+        .ok_or_else(|| "the value config is not valid".into())
+}
+
+async fn members_at(port: &ClientPort) -> Result<MemberList, String> {
+    let conf = port.word("conf", ANSWER).await.map_err(|e| e.to_string())?;
+    let list = conf
+        .split_once("membership: \n")
+        .and_then(|(_, list)| MemberList::from_dynamic_text("conf", list).ok());
+    list.ok_or_else(|| "its answer to `conf` has no members".into())
+}
+
+/// The members of the pod that leads. A follower does not count: this pod may be the leader that it has not missed yet, and
+/// the only voter.
+fn find_leader(release: &Release, settings: &str) -> Option<MemberList> {
+    let ask = |host: String| async move {
+        let port = client_port(release, settings, host).ok()?;
+        let srvr = port.word("srvr", ANSWER).await.ok()?;
+        ServerReport::parse(&srvr).ok().filter(|report| report.mode == Mode::Leader)?;
+        // A cached address may belong to another release by now.
+        members_at(&port).await.ok().filter(|list| release.foreign_member(list).is_none())
+    };
+    let mut pods = (release.domain.as_str(), 0).to_socket_addrs().ok()?;
+    pods.find_map(|pod| block_on(async { Ok(ask(pod.ip().to_string()).await) }).ok()?)
+}
+
+fn watch(release: &Release, log: Log) {
+    let (mut advise_at, mut problem) = (Instant::now() + ADVICE.0, None);
+    loop {
+        thread::sleep(Duration::from_secs(2));
+        let now = settings::write_key_store(release).err();
+        if now != problem {
+            now.iter().for_each(|why| log(&format!("the certificate stays as it was: {why}")));
+            problem = now;
+        }
+        let Ok(status) = status(release) else { continue };
+        if status.serves() {
+            advise_at = Instant::now() + ADVICE.0;
+        } else if Instant::now() >= advise_at {
+            advise_at = Instant::now() + ADVICE.1;
+            advice(release, status.content, status.members()).iter().for_each(|text| log(text));
+        }
+    }
+}
+
+/// What the log says while this pod does not serve.
+fn advice(release: &Release, content: Content, members: Option<MemberList>) -> Option<String> {
+    let job = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
+    Some(match content {
+        Content::Empty => format!(
+            "the volume is empty and no pod leads, so this pod waits. An ensemble is founded only once: if its data are \
+             permanently lost, delete its remaining claims and raise the Helm value `generation` to start anew, with \
+             `restoreFrom` for a backup. On a first install, `{job}` says what is missing"
+        ),
+        Content::Foreign { .. } => format!(
+            "the volume holds a database that this chart did not make, so this pod waits; `{job}` says for what. If the \
+             ensemble serves without it, delete this pod's claims and the pod, and it gets the leader's data"
+        ),
+        Content::Member => {
+            let members = members?;
+            format!(
+                "this server has no leader; an election needs {} of the ensemble's {} voters. If the StatefulSet has fewer \
+                 pods than voters, run `{}`, and change `replicas` only with helm upgrade",
+                members.majority(),
+                members.voters().count(),
+                release.scale_back(&members)
+            )
+        }
+    })
+}
+
+/// `helm test`: writes through the client service, and counts the voters. Returns what it found.
+pub fn test_service(release: &Release, replicas: usize) -> Result<String, String> {
+    let port = client_port(release, &settings::prepare(release)?, release.name.clone())?;
+    let tested = block_on(async {
+        port.open_session(ANSWER * 15).await?;
+        members_at(&port).await
+    });
+    match tested.map_err(|why| format!("service {}: {why}", release.name))?.voters().count() {
+        voters if voters == replicas => Ok(format!("a write was acknowledged; voters: {voters}")),
+        voters => Err(format!(
+            "the ensemble has {voters} voters, and replicas is {replicas}; run helm upgrade again"
+        )),
+    }
+}
