@@ -11,6 +11,7 @@
 mod containers;
 mod differential;
 mod hosts;
+mod kubernetes;
 mod mixed;
 mod operate;
 mod packaging;

@@ -2,7 +2,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | commands | `verbs` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `data`, `files`, `migration` |
+//! | commands | `verbs` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `data`, `files`, `kubernetes`, `migration` |
 //! | one run of a command | `job`: context, connections, locks, audit log |
 //! | execution | `execute`: runs the steps, each verified by a write; `status`, `audit`, `event` |
 //! | planning (pure) | `plan`: from facts and a goal to steps; `render` and `monitoring`: the files to write |
@@ -32,6 +32,7 @@ pub mod import;
 pub mod inventory;
 mod job;
 mod jvm_settings;
+pub mod kubernetes;
 mod migration;
 mod monitoring;
 mod operator;

@@ -15,6 +15,7 @@ mod exec;
 mod health;
 mod import;
 mod init;
+mod kubernetes;
 mod lint;
 mod log_level;
 mod logs;
@@ -101,6 +102,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<agent::Probe>(),
             entry::<agent::Host>(),
             entry::<container::Container>(),
+            entry::<kubernetes::Kubernetes>(),
         ],
     ),
 ];

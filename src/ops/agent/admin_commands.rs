@@ -59,6 +59,17 @@ async fn send(dir: &Path, order: &str) -> std::io::Result<Option<Outcome>> {
     Ok(order::outcome(&line))
 }
 
+/// Sends an admin command to the server whose control socket is in `dir`, where there is no node.
+pub(crate) async fn give_in(dir: &Path, order: &str) -> Result<String, String> {
+    let within = Order::parse(order).map_or(REPLY_TIMEOUT, |order| time_for(&order));
+    match tokio::time::timeout(within, send(dir, order)).await {
+        Err(_) => Err(format!("it gave no answer within {} s", within.as_secs())),
+        Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => Err("the server does not run".into()),
+        Ok(Err(e)) => Err(format!("{}: {e}", dir.join(SOCKET).display())),
+        Ok(Ok(outcome)) => outcome.unwrap_or_else(|| Err("the server ended before it had answered".into())),
+    }
+}
+
 /// Sets the member list, and waits until this server's state file has the new version, so that the next probe sees it.
 pub(super) async fn reconfigure(node: &NodeSpec, members: String) -> Result<String, String> {
     let said = give(node, &Order::Members(members).to_string()).await?;

@@ -12,13 +12,14 @@ use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
-use zkctl_proto::config::TlsSettings;
+use zkctl_proto::config::{ServerConfig, TlsSettings};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
 /// Address and TLS settings of a server's client port.
-pub(super) struct ClientPort {
-    node: NodeSpec,
+pub(crate) struct ClientPort {
+    /// Needed for a relay; a server in a container has none.
+    node: Option<NodeSpec>,
     pub(super) host: String,
     pub(super) port: u16,
     /// `None` if the port accepts plaintext; an error if the server's certificate cannot be read.
@@ -45,13 +46,20 @@ impl ClientPort {
             let text = zoo_cfg.map(str::to_owned).or_else(|| read_config(node.zoo_cfg()).ok());
             as_server(apache::configuration(text.as_deref()).map(|config| config.tls.clients))
         });
-        ClientPort { node: node.clone(), host: local(bind), port, tls, relay: OnceLock::new() }
+        ClientPort { node: Some(node.clone()), host: local(bind), port, tls, relay: OnceLock::new() }
     }
 
     /// Like `of`, reading the server's state and zoo.cfg from disk.
     pub(super) fn now(node: &NodeSpec) -> ClientPort {
         let zoo_cfg = read_config(node.zoo_cfg()).ok();
         ClientPort::of(node, state::running(node).as_ref(), zoo_cfg.as_deref())
+    }
+
+    /// The port that `config` names, at `host`.
+    pub(crate) fn at(host: String, config: &ServerConfig) -> Option<ClientPort> {
+        let port = config.client.as_ref().or(config.secure_client.as_ref())?.port;
+        let tls = config.client.is_none().then(|| as_server(Some(config.tls.clients.clone())));
+        Some(ClientPort { node: None, host, port, tls, relay: OnceLock::new() })
     }
 
     pub(super) fn only_tls(&self) -> bool {
@@ -63,13 +71,14 @@ impl ClientPort {
     }
 
     /// Sends a four-letter word and returns the response.
-    pub(super) async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
+    pub(crate) async fn word(&self, word: &str, within: Duration) -> Result<String, WordError> {
         let tls = self.tls().map_err(|why| WordError::Other(std::io::Error::other(why)))?;
         let (host, port) = self.address();
         let direct = four_letter_word(&host, port, tls, word, within).await;
         if was_closed(&direct)
             && self.relay.get().is_none()
-            && let Ok(relay) = Relay::to(&self.node, &host, port).await
+            && let Some(node) = &self.node
+            && let Ok(relay) = Relay::to(node, &host, port).await
         {
             let (host, port) = (relay.address.ip().to_string(), relay.address.port());
             let relayed = four_letter_word(&host, port, tls, word, within).await;
@@ -103,7 +112,7 @@ impl ClientPort {
 
     /// Opens a session and commits an empty write, since opening a local session needs no quorum. Returns the time, in
     /// ms.
-    pub(super) async fn open_session(&self, within: Duration) -> Result<u64, String> {
+    pub(crate) async fn open_session(&self, within: Duration) -> Result<u64, String> {
         let begun = Instant::now();
         let options =
             Options { open: within, connect: within, retry: Duration::from_millis(20), ..self.options()? };

@@ -25,9 +25,10 @@ mod state;
 mod units;
 
 pub use crate::engine::ARCHIVE;
-pub(crate) use admin_commands::time_for;
+pub(crate) use admin_commands::{give_in, time_for};
 pub use apache::{allows_reconfig, client, configuration, members_in, process_facts as apache_process_facts};
 pub use changes::Change;
+pub(crate) use client_port::ClientPort;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
 pub use drop_in::{DropIn, client_address_of, drop_in};

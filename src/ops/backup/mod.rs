@@ -5,6 +5,7 @@
 pub mod archive;
 pub mod fetch;
 pub mod history;
+mod local;
 pub mod manifest;
 pub mod replace;
 mod restore;
@@ -14,5 +15,6 @@ mod take;
 #[cfg(test)]
 mod tests;
 
+pub use local::backup_here;
 pub use restore::{Write, restore};
 pub use take::{Read, backup};
