@@ -243,8 +243,7 @@ fn a_concurrent_change_is_never_overwritten(s: &Setup) {
         s.delete(path);
         create(path);
     };
-    let changes: [(&str, &dyn Fn(&str)); 4] =
-        [("set", &set), ("old", &set), ("set", &replace), ("new", &create)];
+    let changes = [("set", &set as &dyn Fn(&str)), ("old", &set), ("set", &replace), ("new", &create)];
     for (number, (name, change)) in changes.into_iter().enumerate() {
         let top = format!("/to-{number}");
         s.create(&[&top, &format!("{top}/set"), &format!("{top}/old")]);
@@ -276,6 +275,7 @@ fn what_a_client_cannot_see_is_named(s: &Setup) {
         .says("skipped /seen/masked")
         .says("skipped /seen/secret");
     s.data(&format!("import seen.zk --to ZK --prune -y {SUPER}"), 1).says("/seen/masked was unreadable");
+    s.data("diff ZK seen.zk --skip-unreadable", 0);
     s.data("import seen.zk --to ZK/seen-2 -y", 0).says("2 created");
     s.project.write("alice", "\u{feff}digest:alice:a\r\n");
     s.data("copy ZK/seen ZK/seen-2 -y --auth @alice", 0);

@@ -233,6 +233,12 @@ impl<'a> History<'a> {
             // One later log shows which txn follows.
             count = count.min(2 + files[1..].partition_point(|log| first_zxid(log) <= Some(zxid)));
         }
+        if let (Some(Moment::Time(ms)), Some(log), Some(zxid)) =
+            (moment, files.get(1), snapshot_zxid(files[0]))
+            && self.ends(log, zxid).await.is_some_and(|(first, _)| first.time > ms)
+        {
+            return Ok(None);
+        }
         let mut copies = Vec::new();
         for file in &files[..count] {
             copies.push((self.local(file).await?, file.name().to_owned()));

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::cli::commands::container::own_server;
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::restore::{end_of_second, local_time, zxid};
 use crate::cli::commands::snapshot::rebuild;
 use crate::cli::invocation::time;
+use zkctl_client::ServerList;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail};
 use zkctl_ops::backup::history::Moment;
 use zkctl_ops::data::{Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path};
@@ -49,6 +51,8 @@ struct Connect {
     auth: Vec<String>,
     #[command(flatten)]
     tls: TlsFiles,
+    #[command(flatten)]
+    sasl: SaslUser,
     /// Leave out subtrees that this client cannot read completely, instead of failing
     #[arg(long)]
     skip_unreadable: bool,
@@ -120,18 +124,25 @@ impl Sides {
         second_auth: &[String],
     ) -> Result<Sides, Failure> {
         select.check(locations)?;
-        let given = Access { tls: connect.tls.load().map_err(usage)?, ..Access::default() };
+        let (tls, sasl) = (connect.tls.load().map_err(usage)?, connect.sasl.load().map_err(usage)?);
+        let own = own_server(cli, tls.is_some()).and_then(|address| address.parse::<ServerList>().ok());
+        let first = Access { servers: Vec::new(), tls, sasl, credentials: credentials(&connect.auth)? };
         let mut inventory = None;
         let mut sides = Vec::new();
         for (at, location) in locations.iter().enumerate() {
             let moment = (at == 0).then(|| select.moment()).flatten();
-            let auth = if at == 1 && !second_auth.is_empty() { second_auth } else { &connect.auth };
-            let given = Access { credentials: credentials(auth)?, ..given.clone() };
+            let given = match at == 1 && !second_auth.is_empty() {
+                true => Access { sasl: None, credentials: credentials(second_auth)?, ..first.clone() },
+                false => first.clone(),
+            };
             let access = match location {
                 Location::Ensemble { servers: Some(servers), .. } => {
                     Some(Access { servers: servers.clone(), ..given })
                 }
-                Location::Ensemble { .. } if moment.is_none() => {
+                Location::File(_) => None,
+                _ if moment.is_some() => None,
+                _ if own.is_some() => own.clone().map(|own| Access { servers: own.servers, ..given }),
+                _ => {
                     if inventory.is_none() {
                         let tls =
                             given.tls.clone().filter(|_| !locations.iter().any(Location::names_servers));
@@ -143,7 +154,6 @@ impl Sides {
                         ..given
                     })
                 }
-                _ => None,
             };
             let default_path = locations.iter().find_map(Location::path).map(str::to_owned);
             let selection = Selection {
@@ -211,13 +221,17 @@ impl Opener<'_> {
 
     /// A source, which must have its subtree.
     pub(super) async fn source(&mut self, at: usize) -> Result<Source, Failure> {
-        let mut source = self.open(at).await?;
+        let mut source = self.open(at, None).await?;
         source.missing().await?.map_or(Ok(source), Err)
     }
 
     /// Two sources, of which one may lack its subtree.
     pub(super) async fn pair(&mut self) -> Result<[Source; 2], Failure> {
-        let (mut first, mut second) = (self.open(0).await?, self.open(1).await?);
+        // An export knows its own path, so a file is opened before servers.
+        let at = usize::from(self.sides[0].access.is_some());
+        let one = self.open(at, None).await?;
+        let other = self.open(1 - at, Some(&one.top)).await?;
+        let (mut first, mut second) = if at == 0 { (one, other) } else { (other, one) };
         match (first.missing().await?, second.missing().await?) {
             (Some(failure), Some(_)) => return Err(failure),
             (Some(failure), None) | (None, Some(failure)) => {
@@ -228,8 +242,11 @@ impl Opener<'_> {
         Ok([first, second])
     }
 
-    async fn open(&mut self, at: usize) -> Result<Source, Failure> {
+    /// `other` is the path of the other side.
+    async fn open(&mut self, at: usize, other: Option<&str>) -> Result<Source, Failure> {
         let (Side { location, selection, .. }, reading) = (&self.sides[at], self.reading);
+        let default_path = selection.default_path.clone().or(other.map(str::to_owned));
+        let selection = &Selection { default_path, ..selection.clone() };
         let top = location
             .path()
             .or(selection.path.as_deref())
