@@ -15,6 +15,11 @@ mod cli {
     mod screens;
 }
 
+mod data {
+    mod recovery;
+    mod scenarios;
+}
+
 mod docs;
 
 mod processes {

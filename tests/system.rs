@@ -24,6 +24,11 @@ mod cli {
     mod lint_certificates;
 }
 
+mod data {
+    mod apache;
+    mod scenarios;
+}
+
 mod processes {
     mod advisories;
     mod alerts;

@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 
 /// Pages whose `console` blocks need three hosts. The tests in tests/hosts run them.
 const ON_HOSTS: &[&str] = &["docs/start.md", "docs/start.zh.md", "docs/operating/import-and-migrate.md"];
+/// tests/data runs this page.
+const RECOVERY: &str = "docs/operating/recover-a-subtree.md";
 /// The page that deploys the local ensemble, so its blocks run first.
 const DEPLOY: &str = "docs/operating/deploy.md";
 
@@ -17,6 +19,7 @@ fn console_blocks_are_true_of_a_local_ensemble() {
     let project = Project::new("docs-examples");
     let path = format!("{}:{}", paths::zkctl().parent().unwrap().display(), std::env::var("PATH").unwrap());
     let mut pages: Vec<Page> = pages().into_iter().filter(|page| !ON_HOSTS.contains(&&*page.path)).collect();
+    pages.retain(|page| page.path != RECOVERY);
     pages.sort_by_key(|page| page.path != DEPLOY);
     let mut count = 0;
     for page in pages {
