@@ -324,7 +324,7 @@ fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
         let inventory = format!(
             "cluster: local\nconnection: local\nservice: {{ manager: process }}\npaths: {{ base: ../.zkctl/local }}\n\
              config: {{ {setting}: 2, nio.sessionlessCnxnTimeout: 600000 }}\n\
-             nodes: [{{ name: zk1, id: 1, host: '{host}', bind: '{host}', {ports} }}]\n"
+             nodes: [{{ name: zk1, id: 1, host: 127.0.0.1, bind: '{host}', {ports} }}]\n"
         );
         project.write("inventories/local.yaml", &inventory);
         project.expect("deploy inventories/local.yaml --yes", 0);

@@ -17,9 +17,10 @@ use crate::session::{Answer, WebUi};
 
 const NEEDS: &str = "needs release 0.2.0 or later";
 
-/// Commands that deal with no server or agent.
-const OFFLINE: [&str; 10] =
-    ["init", "serve", "lint", "purge", "txnlog", "schema", "completions", "man", "import", "health"];
+/// Commands that need ssh, which `hosts::releases` tries.
+const OVER_SSH: [&str; 2] = ["import", "replace"];
+/// Commands that deal with no deployed server.
+const OFFLINE: [&str; 8] = ["init", "serve", "lint", "purge", "schema", "completions", "man", "health"];
 
 /// The last release that cannot serve a command, and the exit code with which the command says so.
 #[derive(Clone, Copy, PartialEq)]
@@ -44,8 +45,16 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("tls client anna", "x509:", Never),
     ("exec -- uname", "Linux", Never),
     ("shell create /kept value", "Created /kept", Never),
-    ("bench --mix set -n 50 -c 1 --warm-up 0", "set", Never),
+    ("bench --mix set -n 50 -c 1 --warm-up 0 --yes", "set", Never),
     ("backup --to backups", "znodes", Never),
+    ("data du /", "/kept", Never),
+    ("data du / --to-time now", "/kept", Never),
+    ("txnlog dump --path /kept", "/kept", Never),
+    ("data find / --open-acl", "/kept", Never),
+    ("data export /kept --to kept.zk", "kept", Never),
+    ("data import kept.zk --to /copied --yes", "/copied", Never),
+    ("data copy /kept /again --yes", "/again", Never),
+    ("data diff /kept /again", "", Never),
     ("lead zk1", "leads", First(8)),
     ("stop zk2 --yes", "stopped", Never),
     ("start", "healthy", Never),
@@ -59,7 +68,6 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("promote zk3 --yes", "3 of 3 voters", Never),
     ("add zk4 --host 127.0.0.1 {ports} --yes", "4 of 4 voters", Never),
     ("remove zk4 --yes", "3 of 3 voters", Never),
-    ("replace zk3 --host 127.0.0.2 --dry-run", "dry run", Never),
     ("migrate --to zkctl --dry-run", "", Never),
     ("audit", "restart", Never),
     ("upgrade --yes", "3.9.5-zkctl.0.2.0", Never),
@@ -129,7 +137,7 @@ fn prepare(project: &Project, line: &str) -> String {
 fn try_web_ui(project: &Project) {
     let port = project.ports[0] + 100;
     let ui = WebUi::start(project, port);
-    let sessions = if is_first() { NEEDS } else { "zk3" };
+    let sessions = if is_first() { NEEDS } else { "\"problems\":[]" };
     for (path, part) in [
         ("/api/ensemble", "healthy"),
         ("/api/children?path=/", "zookeeper"),
@@ -164,7 +172,10 @@ fn every_command_works_or_names_the_release_that_it_needs() {
     let listed = help.split_once("\nOptions").unwrap().0.lines().filter_map(|line| line.strip_prefix("  "));
     for name in listed.filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty()) {
         let is_tried = name == "ui" || COMMANDS.iter().any(|(line, ..)| line.split(' ').next() == Some(name));
-        assert!(is_tried || OFFLINE.contains(&name), "`zkctl {name}` needs a line in COMMANDS");
+        assert!(
+            is_tried || OVER_SSH.contains(&name) || OFFLINE.contains(&name),
+            "`zkctl {name}` needs a line in COMMANDS"
+        );
     }
     try_every_command(&project, false);
 }

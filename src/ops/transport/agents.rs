@@ -14,8 +14,8 @@ use super::fleet::{Fleet, NoFacts};
 use super::ssh::Target;
 use super::upload::Program;
 use crate::agent::protocol::{HostFacts, NodeFacts, Request, Response};
+use crate::agent::server_release::{not_known, without_control_socket};
 use crate::inventory::{Ensemble, Node};
-use crate::releases;
 
 /// What the agents of all releases say of a request that they do not know.
 const NOT_UNDERSTOOD: &str = "the request is not understood";
@@ -74,7 +74,7 @@ impl Fleet {
         let host = self.agents.host(&target)?;
         let facts = host.nodes.iter().find(|facts| facts.name == node.name).cloned().unwrap_or_default();
         if matches!(request, Request::Order { .. })
-            && let Some(why) = releases::without_control_socket(&facts)
+            && let Some(why) = without_control_socket(&facts)
         {
             return Err(why);
         }
@@ -90,8 +90,8 @@ impl Fleet {
             _ => connected.ask(&self.bring_agent(ensemble, node).await?, request, within).await?,
         };
         match response {
-            Response::Failed { message } => Err(releases::not_known(&facts, &message).unwrap_or(message)),
-            Response::Word(text) => releases::not_known(&facts, &text).map_or(Ok(Response::Word(text)), Err),
+            Response::Failed { message } => Err(not_known(&facts, &message).unwrap_or(message)),
+            Response::Word(text) => not_known(&facts, &text).map_or(Ok(Response::Word(text)), Err),
             response => Ok(response),
         }
     }

@@ -97,6 +97,7 @@ while [ $# -gt 0 ]; do
   [ -f "$2/conf/zkctl-cluster.json" ] && echo "cluster_file $(encode "$2/conf/zkctl-cluster.json")"
   [ -f "$3/myid" ] && echo "my_id $(encode "$3/myid")"
   release=$(readlink "$2/bin") && release=${release%/bin} && echo "release ${release##*/}"
+  previous=$(readlink "$2/previous") && previous=${previous%/bin} && echo "previous ${previous##*/}"
   ls "$3/version-2" "$4/version-2" 2>/dev/null | grep -E '^(log|snapshot)\.' | grep -qv '^snapshot\.0$' && echo "data yes"
   for place in "$2" "$3" "$4"; do
     while [ ! -e "$place" ]; do place=$(dirname "$place"); done
@@ -251,6 +252,7 @@ impl NodeReader {
             "cluster_file" => node.cluster_file = decode(value),
             "my_id" => node.my_id = decode(value),
             "release" => node.release = Some(value.into()),
+            "previous" => node.previous = Some(value.into()),
             "data" => node.has_data = true,
             "retired" => node.retired = true,
             "free" => {
