@@ -94,7 +94,7 @@ soak-openssh:
 soak-releases: deps
 	set -e; for record in tests/releases/*/commands.txt; do \
 		binary=$$(tests/releases/build "$$(basename "$$(dirname "$$record")")"); \
-		ZKCTL_BEFORE=$$binary cargo test --locked --test system mixed::releases -- --ignored --nocapture; \
+		ZKCTL_BEFORE=$$binary cargo test --locked --test system -- --ignored --nocapture mixed::releases hosts::releases; \
 		ZKCTL_BEFORE=$$binary cargo test --locked --test releases operated -- --ignored; \
 	done
 

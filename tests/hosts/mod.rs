@@ -9,6 +9,7 @@ mod doc_examples;
 mod import;
 pub(crate) mod load;
 mod manual_apache;
+mod releases;
 mod ssh_hosts;
 mod variants;
 mod web_ui;

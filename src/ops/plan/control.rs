@@ -9,11 +9,11 @@ use super::model::{Effect, Set, bit, each};
 use super::{Action, Observation, Obstacle, Plan, Refusal, Step, first_on_each_host};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
+use crate::agent::server_release::without_control_socket;
 use crate::engine::Installation;
 use crate::facts::{NodeView, Service};
 use crate::failure::exit;
 use crate::inventory::{Ensemble, Node};
-use crate::releases::without_control_socket;
 
 /// The operation on the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -386,7 +386,7 @@ fn unfit(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
     let (name, host) = (&view.node.name, &view.node.host);
     let of_file = |(what, fix): &(String, String)| Obstacle::new(name, what.clone(), fix.as_str());
     let mut out: Vec<Obstacle> = facts.named_files.iter().map(of_file).collect();
-    out.extend(crate::releases::unknown_settings(view));
+    out.extend(crate::releases::unknown_settings(view).map(|(what, fix)| Obstacle::new(name, what, fix)));
     let mut refuse = |what: String, fix: &str| out.push(Obstacle::new(name, what, fix));
     if let Some((what, fix)) = needs_root(view) {
         refuse(what, &fix);

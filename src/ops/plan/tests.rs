@@ -34,7 +34,7 @@ pub(crate) fn goal(text: &str) -> Goal {
 fn view(node: &Node, facts: NodeFacts) -> NodeView {
     let host = HostFacts {
         agent: Some("agent".into()),
-        programs: vec!["0.1.0-a".into()],
+        programs: vec!["0.2.0-a".into()],
         arch: "x86_64".into(),
         ..HostFacts::default()
     };

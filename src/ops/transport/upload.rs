@@ -94,7 +94,7 @@ impl Program {
     #[cfg(test)]
     pub(crate) fn example() -> Program {
         Program {
-            release: "0.1.0-a".into(),
+            release: "0.2.0-a".into(),
             file: "/zkctl".into(),
             sha256: String::new(),
             bytes: 1,
