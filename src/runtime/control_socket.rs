@@ -8,6 +8,7 @@ use super::history::History;
 use super::inspector::Inspector;
 use super::logging;
 use super::tls::CertificateReporter;
+use super::top::Top;
 use mio::Waker;
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -21,6 +22,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
 use zkctl_core::server::{Listing, OrderId};
+use zkctl_proto::top::TopCommand;
 use zkctl_proto::wire::order::{LINE_MAX, Order, Outcome, SOCKET, answer, socket_in};
 use zkctl_proto::wire::words::{NOT_SERVING, Word};
 
@@ -48,9 +50,17 @@ impl ControlSocket {
         certificates: CertificateReporter,
     ) -> ControlSocket {
         let (send, orders) = channel();
+        let top = Top::new(inspector);
         let (waker, inspector, exemptions) = (Arc::clone(waker), inspector.clone(), Exemptions::default());
-        let handler =
-            Handler { orders: send, waker, inspector, history, certificates, exemptions: exemptions.clone() };
+        let handler = Handler {
+            orders: send,
+            waker,
+            inspector,
+            history,
+            certificates,
+            top,
+            exemptions: exemptions.clone(),
+        };
         if let Some(dir) = dir
             && let Err(e) = bind(dir).and_then(|listener| listen(listener, handler))
         {
@@ -100,6 +110,7 @@ struct Handler {
     history: History,
     exemptions: Exemptions,
     certificates: CertificateReporter,
+    top: Top,
 }
 
 impl Handler {
@@ -152,6 +163,9 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     }
     if line.trim_end() == zkctl_web_assets::certificates::COMMAND {
         return stream.write_all(answer(&handler.certificates.answer()).as_bytes());
+    }
+    if let Some(command) = TopCommand::parse(&line) {
+        return stream.write_all(answer(&handler.top.answer(command)).as_bytes());
     }
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {

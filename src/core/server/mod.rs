@@ -60,6 +60,7 @@ mod queries;
 mod replica;
 mod replication;
 mod sessions;
+mod top;
 mod writes;
 
 pub use admin::{Listing, Load, VERSION};
@@ -71,14 +72,14 @@ pub use common::{
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;
 pub use front::{Front, FrontClient, FrontOutput};
-pub use metrics::Stats;
+pub use metrics::{LoadSample, LoadSamples, Stats};
 
 use crate::storage::{DiskSpaceMarks, Storage};
 use crate::zab::{Input, Service, Zab};
 use admin::Admin;
 use connections::{Client, Connections};
 use database::Database;
-use metrics::{Metrics, Sample};
+use metrics::{Meter, Metrics, Sample};
 use peers::Peers;
 use replica::Replica;
 use sessions::Sessions;
@@ -137,6 +138,13 @@ impl Server {
         self
     }
 
+    /// Turns on the metrics of up to `most` top-level znodes. Must be called before `add_front`.
+    #[must_use]
+    pub fn with_namespace_metrics(mut self, most: usize) -> Server {
+        self.metrics.count_namespaces(most);
+        self
+    }
+
     /// Records how long it took to load the database, in milliseconds, and how many txns were read from the log.
     #[must_use]
     pub fn loaded_in(mut self, ms: u64, txns: u64) -> Server {
@@ -167,7 +175,7 @@ impl Server {
 
     /// A new front, which can answer reads in another thread.
     pub fn add_front(&mut self) -> Front {
-        self.db.add_front(&self.settings)
+        self.db.add_front(&self.settings, Meter::new(self.metrics.namespaces().is_some()))
     }
 
     /// Starts the election, or standalone service. Must be called once, before `handle`.

@@ -9,7 +9,7 @@ use crate::tree::Tree;
 use crate::zab::{Service, Zab};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
 use zkctl_proto::time::{Millis, Now};
-use zkctl_proto::wire::measure::Measure;
+use zkctl_proto::wire::measure::{KeyedMeasure, Measure};
 use zkctl_proto::wire::words::{ClientLine, ServerReport, Word};
 use zkctl_proto::zxid::Zxid;
 
@@ -75,6 +75,11 @@ impl Server {
     /// All metrics, in the order in which `mntr` shows them.
     pub fn measures(&self, now: Now, facts: &ProcessFacts) -> Vec<Measure> {
         self.view().measures(now, facts)
+    }
+
+    /// The metrics of top-level znodes, if they are turned on. `mntr` shows them after the others.
+    pub fn namespace_measures(&self, now: Now) -> Vec<KeyedMeasure> {
+        self.metrics.namespace_measures(now.micros)
     }
 
     /// The answer to a four-letter word that is not a list.

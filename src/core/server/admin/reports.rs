@@ -64,7 +64,10 @@ impl View<'_> {
             (_, None) => words::NOT_SERVING.to_owned(),
             (Word::Srvr, Some(mode)) => self.report(mode).text(),
             (Word::Conf, Some(_)) => self.conf(facts),
-            (Word::Mntr, Some(_)) => measure::mntr(&self.measures(now, facts)),
+            (Word::Mntr, Some(_)) => {
+                let namespaces = self.metrics.namespace_measures(now.micros);
+                measure::mntr(&self.measures(now, facts)) + &measure::keyed_mntr(&namespaces)
+            }
             (Word::Dirs, Some(_)) => {
                 format!("datadir_size: {}\nlogdir_size: {}\n", facts.data_bytes, facts.log_bytes)
             }

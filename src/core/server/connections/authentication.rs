@@ -9,11 +9,13 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::ReplyHeader;
 use zkctl_proto::wire::request::AuthPacket;
 
 impl Client {
-    pub(super) fn on_auth(&mut self, ctx: &mut Ctx<'_>, xid: i32, body: &[u8]) -> AfterFrame {
+    pub(super) fn on_auth(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, xid: i32, body: &[u8]) -> AfterFrame {
+        self.sample(ctx, conn, OpCode::Auth, body);
         let Ok(packet) = AuthPacket::decode(body) else {
             return self.refuse(ctx, "its addauth request cannot be decoded");
         };
@@ -50,6 +52,7 @@ impl Client {
 
     /// Handles one step of SASL authentication. On a server without SASL users the answer is empty, and nothing changes.
     pub(super) fn on_sasl(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, xid: i32, body: &[u8]) -> AfterFrame {
+        self.sample(ctx, conn, OpCode::Sasl, body);
         let Ok(token) = Reader::new(body).buffer() else {
             return self.refuse(ctx, "its SASL request cannot be decoded");
         };

@@ -5,7 +5,7 @@ use crate::auth::digest_md5::Login;
 use crate::pipeline::After;
 use crate::server::common::{Permit, SessionScope};
 use crate::server::front::AtFront;
-use crate::server::metrics::{Operation, Stats, Traffic};
+use crate::server::metrics::{Draws, Operation, Stats, Traffic};
 use crate::server::writes::Ctx;
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -16,6 +16,7 @@ use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::{Millis, Now, WallMillis};
+use zkctl_proto::top::ClientName;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::{self, AuthInfo};
@@ -28,6 +29,9 @@ use zkctl_proto::zxid::Zxid;
 const WAITING_READS_MAX: usize = 64;
 /// A multiRead counts as one more of them for so many bytes, which its shortest operation about has.
 const MULTI_READ_PART: usize = 16;
+/// `zkctl top` shows so many identities of a client, and so many characters of each.
+const SHOWN_IDENTITIES: usize = 4;
+const SHOWN_CHARS: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientStage {
@@ -116,6 +120,7 @@ pub(crate) struct Client {
     /// When the session was created or resumed, by the wall clock.
     pub(super) established: WallMillis,
     pub(super) traffic: Traffic,
+    pub(super) draws: Draws,
 }
 
 impl fmt::Display for Client {
@@ -160,6 +165,7 @@ impl Client {
             counted: 0,
             established: WallMillis(0),
             traffic: Traffic::default(),
+            draws: Draws::default(),
         };
         client.encode_identities();
         client
@@ -172,6 +178,27 @@ impl Client {
     /// `SessionId(0)` before the handshake.
     pub(crate) fn session(&self) -> SessionId {
         self.session
+    }
+
+    pub(crate) fn name(&self, rules: &AuthRules) -> ClientName {
+        let users = self.identities.iter().filter(|identity| identity.scheme != "ip").take(SHOWN_IDENTITIES);
+        let users = users.map(|identity| {
+            let user = if identity.scheme == "sasl" { &identity.id } else { rules.user_of(identity) };
+            format!("{}:{user:.SHOWN_CHARS$}", identity.scheme).trim_end_matches(':').to_owned()
+        });
+        ClientName {
+            address: self.address().to_string(),
+            session: if self.session.0 == 0 { String::new() } else { self.session.to_string() },
+            identity: users.collect::<Vec<_>>().join(", "),
+        }
+    }
+
+    /// Counts a request that is no read, for `zkctl top`.
+    #[inline]
+    pub(super) fn sample(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, op: OpCode, body: &[u8]) {
+        if let Some(sampler) = ctx.metrics.meter().sampler() {
+            sampler.on_unanswered(conn, &mut self.draws, op, body);
+        }
     }
 
     pub(crate) fn is_secure(&self) -> bool {

@@ -200,6 +200,9 @@ impl Connections {
     fn forget(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
         let Some(client) = self.clients.remove(&conn) else { return };
         mutant!(client.revoke_permit(), PermitOutlivesConnection => ());
+        if let Some(sampler) = ctx.metrics.meter().sampler() {
+            sampler.on_closed(conn, || client.name(&ctx.settings.rules));
+        }
         self.front_clients -= usize::from(client.at_front.is_some());
         if let Some((cxid, is_submitted)) = client.undecided_close() {
             ctx.sessions.keep_close(client.session, cxid, is_submitted && ctx.replica.has_leader());

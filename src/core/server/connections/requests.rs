@@ -147,7 +147,12 @@ impl Connections {
         self.budget.add_request(payload.len());
         match self.clients.get(&conn).map(|c| c.stage) {
             Some(ClientStage::AwaitingHandshake) => match ConnectRequest::decode(payload) {
-                Ok(request) => self.on_connect(ctx, writes, conn, &request),
+                Ok(request) => {
+                    if let Some(client) = self.clients.get_mut(&conn) {
+                        client.sample(ctx, conn, OpCode::CreateSession, payload);
+                    }
+                    self.on_connect(ctx, writes, conn, &request)
+                }
                 Err(_) => AfterFrame::Close("its first packet is not a ConnectRequest"),
             },
             Some(ClientStage::Open) => self.on_request(ctx, writes, conn, payload),
@@ -184,7 +189,7 @@ impl Connections {
         };
         let pending = |state, body| PendingRequest { xid, op, since, state, large, body };
         match op {
-            OpCode::Auth => return client.on_auth(ctx, xid, body),
+            OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
             OpCode::Sasl => return client.on_sasl(ctx, conn, xid, body),
             _ if !settings.rules.admits(&client.identities) => {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
@@ -278,6 +283,9 @@ impl Connections {
         if after.is_some() {
             client.traffic.answered(op, xid, ctx.last_zxid(), since);
             ctx.metrics.tally().reply.record_frame(len);
+            if let Some(meter) = ctx.metrics.meter().if_on() {
+                meter.on_read(&mut client.draws, &request, &client.out[before..]);
+            }
         }
         after
     }
@@ -303,6 +311,7 @@ impl Connections {
         body: &[u8],
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
+        client.sample(ctx, conn, op, body);
         if ctx.replica.leads() && ctx.refuses_writes() {
             client.refuse_write(ctx, xid, ErrorCode::OPERATIONTIMEOUT);
             return AfterFrame::KeepOpen;

@@ -9,7 +9,7 @@ use super::shared_events::{COMPARISON_WORK, Recorder, SharedEvents};
 use crate::auth::{Access, AuthRules, SharedAcl};
 use crate::server::common::{Action, Settings};
 use crate::server::database::Database;
-use crate::server::metrics::{Counter, Sample, Stats};
+use crate::server::metrics::{Counter, Metrics, Sample, Stats};
 use crate::server::writes::Ctx;
 use crate::tree::{Outcome, Trigger};
 use std::collections::VecDeque;
@@ -29,6 +29,8 @@ const WATCHER_WORK: usize = 64;
 /// Sharing costs each watcher about as much as so many short events, or as one event of so many bytes.
 const SHARING_EVENTS: usize = 16;
 const SHARING_BYTES: usize = 1 << 10;
+/// An event's length, header, kind, state and the path's length.
+const BESIDE_PATH: usize = 32;
 
 /// The state of sharing events among watchers (`shared_events`).
 #[derive(Default)]
@@ -68,24 +70,28 @@ impl Connections {
     /// Has the database apply a txn, and sends each watch event to the watchers that may READ its znode.
     pub(crate) fn apply_with_events(&mut self, ctx: &mut Ctx<'_>, record: &TxnRecord<'_>) -> Outcome {
         mutant!(self.collect_watches(ctx.db), NotedWatchMissesChange => ());
-        let (rules, stats, mut firing) = (&ctx.settings.rules, ctx.metrics.tally(), Firing::default());
+        let (rules, metrics, mut firing) = (&ctx.settings.rules, &mut *ctx.metrics, Firing::default());
         let ends_session = matches!(record.txn, Txn::CloseSession { .. });
         let outcome = ctx.db.apply(record, &mut |trigger, acl| {
             if ends_session && trigger.kind == EventKind::Deleted {
                 self.audit.ephemeral_deleted(record.header.session, trigger.path);
+                metrics.namespaces().into_iter().for_each(|all| all.on_deleted(trigger.path));
             }
             let watchers = match &mut firing.recorder {
                 Some(recorder) => {
                     let watchers = recorder.fire(&mut self.watches, &trigger, acl);
-                    count_sent(stats, &trigger, watchers);
+                    count_shared(metrics, &trigger, watchers);
                     watchers
                 }
-                None => self.fire(&mut firing, rules, stats, &trigger, acl),
+                None => self.fire(&mut firing, rules, metrics, &trigger, acl),
             };
             if watchers > 0 {
-                stats.record(watchers_of(trigger.kind), watchers as u64);
+                metrics.tally().record(watchers_of(trigger.kind), watchers as u64);
             }
         });
+        if let Some(namespaces) = ctx.metrics.namespaces().filter(|_| outcome.err.is_ok()) {
+            namespaces.on_txn(&record.txn);
+        }
         firing.cut_off.into_iter().for_each(|conn| self.cut_off(ctx, conn));
         if let Some(recorder) = firing.recorder {
             self.hand_out(ctx, *recorder);
@@ -98,7 +104,7 @@ impl Connections {
         &mut self,
         firing: &mut Firing,
         rules: &AuthRules,
-        stats: &mut Stats,
+        metrics: &mut Metrics,
         trigger: &Trigger<'_>,
         acl: Option<&SharedAcl>,
     ) -> usize {
@@ -120,7 +126,7 @@ impl Connections {
                 self.sharing.txns += 1;
                 let recorder = Box::new(Recorder::new(self.sharing.txns, Arc::clone(rules)));
                 firing.recorder.insert(recorder).add(trigger, acl, &firing.watchers[at..]);
-                count_sent(stats, trigger, firing.watchers.len() - at);
+                count_shared(metrics, trigger, firing.watchers.len() - at);
                 break;
             }
             self.sharing.work += WATCHER_WORK + event.len();
@@ -143,7 +149,10 @@ impl Connections {
             client.events += event.len();
             client.traffic.sent += 1;
             self.budget.add_output(event.len());
-            count_sent(stats, trigger, 1);
+            count_sent(metrics.tally(), trigger, 1);
+            if let Some(sampler) = metrics.meter().sampler() {
+                sampler.on_event(conn, &mut client.draws, trigger.path, event.len());
+            }
             if !std::mem::replace(&mut client.dirty, true) {
                 self.dirty.push(conn);
             }
@@ -193,7 +202,11 @@ impl Connections {
     pub(crate) fn collect_notes(&mut self, ctx: &mut Ctx<'_>) {
         self.collect_watches(ctx.db);
         let mut activities = Vec::new();
-        ctx.db.visit_notes(|notes| notes.take_activities(ctx.now.mono, &mut activities));
+        ctx.db.visit_notes(|notes| {
+            notes.take_activities(ctx.now.mono, &mut activities);
+            ctx.metrics.collect_reads(Some(&mut notes.meter));
+        });
+        ctx.metrics.collect_reads(None);
         for activity in activities {
             let Some((holder, last)) = activity.last() else { continue };
             // Also if the connection has ended since.
@@ -212,9 +225,14 @@ impl Connections {
 }
 
 /// Shared events count when they are recorded, also for watchers that turn out to lack READ.
+fn count_shared(metrics: &mut Metrics, trigger: &Trigger<'_>, watchers: usize) {
+    count_sent(metrics.tally(), trigger, watchers);
+    if let Some(sampler) = metrics.meter().sampler() {
+        sampler.on_shared_event(trigger.path, watchers, BESIDE_PATH + trigger.path.len());
+    }
+}
+
 fn count_sent(stats: &mut Stats, trigger: &Trigger<'_>, watchers: usize) {
-    /// Length, header, kind, state and the path's length.
-    const BESIDE_PATH: usize = 32;
     stats.sent += watchers as u64;
     stats.count(Counter::WatchBytes, (watchers * (BESIDE_PATH + trigger.path.len())) as u64);
 }

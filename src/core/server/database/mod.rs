@@ -6,7 +6,7 @@ pub(crate) use snapshots::{IncomingSnapshot, Received, SAVED_BYTES_MAX};
 
 use crate::server::common::{Action, Level, OrderId, RareWarning, Settings};
 use crate::server::front::{Front, Notes};
-use crate::server::metrics::{Metrics, Stats};
+use crate::server::metrics::{Meter, Metrics, Stats};
 use crate::session::SessionTable;
 use crate::storage::{
     Batch, BatchDone, DiskSpaceMarks, Lane, LogItem, LogPosition, Space, Spaces, Storage, StorageEvent,
@@ -83,8 +83,8 @@ impl Database {
         self.spaces.as_ref()
     }
 
-    pub(crate) fn add_front(&mut self, settings: &Settings) -> Front {
-        Front::new(self.tree.add_reader(Notes::default()), settings)
+    pub(crate) fn add_front(&mut self, settings: &Settings, meter: Meter) -> Front {
+        Front::new(self.tree.add_reader(Notes::new(meter)), settings)
     }
 
     /// Lets the fronts read the tree until its next change.

@@ -133,7 +133,7 @@ impl Front {
         else {
             return false;
         };
-        let (watches, activity) = notes.of(permit, &mut client.note);
+        let (watches, activity, mut meter) = notes.of(permit, &mut client.note);
         let mut reads = Reads {
             multi_max: limits::FRONT_ANSWERS_MAX,
             acl_cost_max: limits::FRONT_ACL_COST_MAX,
@@ -146,13 +146,16 @@ impl Front {
             let Some(read) = self.next_read(rest) else { break };
             let NextRead { xid, op, body, len } = read;
             let before = output.answers.len();
-            reads
-                .answer_plain(&ReadRequest { xid, op, body, session, conn, identities }, &mut output.answers);
+            let request = ReadRequest { xid, op, body, session, conn, identities };
+            reads.answer_plain(&request, &mut output.answers);
             if reads.discarded > 0 {
                 output.answers.truncate(before);
                 return false;
             }
             activity.count(now, &read, tree.last_zxid(), output.answers.len() - before);
+            if let Some(meter) = &mut meter {
+                meter.on_read(&mut client.draws, &request, &output.answers[before..]);
+            }
             *rest = &rest[len..];
             if reads.are_acls_too_costly() {
                 return false;

@@ -6,7 +6,7 @@
 use super::NextRead;
 use crate::pipeline::AddWatch;
 use crate::server::common::{Holder, Permit};
-use crate::server::metrics::{LastAnswer, Sizes, Stats, Traffic};
+use crate::server::metrics::{LastAnswer, Meter, Sizes, Stats, Traffic};
 use crate::tree::WatchMode;
 use std::sync::Arc;
 use zkctl_proto::ids::ConnId;
@@ -20,6 +20,7 @@ pub(crate) struct Notes {
     activities: Vec<Activity>,
     /// When the core last collected them.
     collected: Millis,
+    pub(crate) meter: Meter,
 }
 
 /// Watches that are not in the core's table yet.
@@ -44,6 +45,10 @@ pub(crate) struct Activity {
 }
 
 impl Notes {
+    pub(crate) fn new(meter: Meter) -> Notes {
+        Notes { meter, ..Notes::default() }
+    }
+
     pub(super) fn are_many(&self) -> bool {
         self.watches.bytes() > limits::FRONT_WATCH_BYTES_MAX / 4
     }
@@ -55,14 +60,18 @@ impl Notes {
     }
 
     /// Where the reads under this permit are noted. `index` remembers the connection's place.
-    pub(super) fn of(&mut self, permit: &Permit, index: &mut usize) -> (&mut NewWatches, &mut Activity) {
+    pub(super) fn of(
+        &mut self,
+        permit: &Permit,
+        index: &mut usize,
+    ) -> (&mut NewWatches, &mut Activity, Option<&mut Meter>) {
         if !self.activities.get(*index).is_some_and(|known| Arc::ptr_eq(&known.holder, &permit.holder)) {
             *index = self.activities.len();
             self.activities.push(Activity::new(Arc::clone(&permit.holder)));
         }
         let activity = &mut self.activities[*index];
         activity.received = permit.received;
-        (&mut self.watches, activity)
+        (&mut self.watches, activity, self.meter.if_on())
     }
 
     /// Removes the noted watches, and passes each to `add`.

@@ -26,7 +26,7 @@ impl Default for Distribution {
     }
 }
 
-fn bucket(value: u64) -> usize {
+pub(super) fn bucket(value: u64) -> usize {
     if value < STEPS {
         return value as usize;
     }

@@ -3,22 +3,32 @@
 //! The other parts report to it. Which of it an operator sees, and under what name, is up to `admin`.
 
 mod distribution;
+mod meter;
+mod namespaces;
 mod series;
 mod slow_operations;
 mod stats;
 mod timings;
 
+pub(crate) use meter::{Draws, Meter};
+pub use meter::{LoadSample, LoadSamples};
 pub(crate) use series::{Counter, Sample};
 pub(crate) use slow_operations::Operation;
 pub use stats::Stats;
 pub(crate) use stats::{LastAnswer, Sizes, Traffic};
 
 use crate::server::common::{Action, Level};
+use namespaces::Namespaces;
 use slow_operations::SlowOperations;
 use timings::Timings;
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::top::ClientName;
+use zkctl_proto::wire::measure::KeyedMeasure;
 
 pub(crate) struct Metrics {
     stats: Stats,
+    meter: Meter,
+    namespaces: Option<Namespaces>,
     timings: Timings,
     slow_operations: SlowOperations,
     /// Whether debug lines are composed (`zkctl log-level debug`). They are about connections, sessions, snapshots and slow
@@ -31,6 +41,8 @@ impl Metrics {
     pub(crate) fn new(slow_operation_ms: u64) -> Metrics {
         Metrics {
             stats: Stats::default(),
+            meter: Meter::default(),
+            namespaces: None,
             timings: Timings::default(),
             slow_operations: SlowOperations::new(slow_operation_ms),
             logs_debug: true,
@@ -47,6 +59,41 @@ impl Metrics {
         &mut self.stats
     }
 
+    #[inline]
+    pub(crate) fn meter(&mut self) -> &mut Meter {
+        &mut self.meter
+    }
+
+    /// Connections that were closed since the samples were taken.
+    pub(crate) fn closed(&self) -> &[(ConnId, ClientName)] {
+        self.meter.closed()
+    }
+
+    /// Turns on the metrics of up to `most` namespaces, unless that is 0.
+    pub(crate) fn count_namespaces(&mut self, most: usize) {
+        (self.meter, self.namespaces) = (Meter::new(most > 0), (most > 0).then(|| Namespaces::new(most)));
+    }
+
+    /// `None` unless these metrics are turned on.
+    pub(crate) fn namespaces(&mut self) -> Option<&mut Namespaces> {
+        let namespaces = self.namespaces.as_mut()?;
+        namespaces.now = self.stats.now;
+        Some(namespaces)
+    }
+
+    /// Adds the reads of a front's meter, or else those of the core's, to the metrics of their namespaces.
+    pub(crate) fn collect_reads(&mut self, of_front: Option<&mut Meter>) {
+        if let Some(reads) = of_front.unwrap_or(&mut self.meter).take_reads()
+            && let Some(namespaces) = self.namespaces()
+        {
+            namespaces.add_reads(reads);
+        }
+    }
+
+    pub(crate) fn namespace_measures(&self, now: u64) -> Vec<KeyedMeasure> {
+        self.namespaces.as_ref().map_or_else(Vec::new, |namespaces| namespaces.measures(now))
+    }
+
     /// Sets the time of the event that is being handled, in microseconds.
     pub(crate) fn set_time(&mut self, micros: u64) {
         self.stats.now = micros;
@@ -55,6 +102,7 @@ impl Metrics {
     /// Resets all counters, for `srst`.
     pub(crate) fn reset(&mut self) {
         self.stats = Stats { now: self.stats.now, ..Stats::default() };
+        self.namespaces.iter_mut().for_each(Namespaces::reset);
     }
 
     pub(crate) fn set_logs_debug(&mut self, logs_debug: bool) {

@@ -31,6 +31,10 @@ impl Latencies {
         self.sum
     }
 
+    pub(super) fn min(&self) -> u64 {
+        self.min
+    }
+
     pub(super) fn max(&self) -> u64 {
         self.max
     }

@@ -14,6 +14,7 @@ use crate::server::metrics::Metrics;
 use crate::server::peers::Peers;
 use crate::server::replica::Replica;
 use crate::server::sessions::Sessions;
+use crate::tree::ExceededLimit;
 use crate::zab::{Message, Proposal, Service};
 use bytes::Bytes;
 use expiry::Expiry;
@@ -112,6 +113,8 @@ struct Leader {
     began: Millis,
     /// Exceeded quotas are not reported before this time.
     next_quota_report: Millis,
+    /// The last limit that a write has exceeded, until it is reported.
+    exceeded: Option<ExceededLimit>,
     /// By leadership check (`Zab::check_leadership`): the replies that are sent once it has succeeded.
     pending_replies: BTreeMap<u64, PendingReply>,
 }
@@ -135,6 +138,7 @@ impl WritePath {
             prepare: Prepare::new(settings.rules.clone(), settings.seed, db.tree())
                 .with_txn_max(settings.txn_max)
                 .with_quotas(settings.enforce_quota),
+            exceeded: None,
             expiry: Expiry::new(now.mono, &settings.expiry),
             began: now.mono,
             next_quota_report: now.mono,
@@ -167,7 +171,8 @@ impl WritePath {
         };
         let members =
             (request.op == OpCode::Reconfig).then(|| reconfig::requested_members(ctx, request, zxid));
-        let (Some(Leader { prepare, .. }), Some(tracker)) = (&mut self.leader, ctx.sessions.global_mut())
+        let (Some(Leader { prepare, exceeded, .. }), Some(tracker)) =
+            (&mut self.leader, ctx.sessions.global_mut())
         else {
             return AfterFrame::Close("this server does not lead");
         };
@@ -178,6 +183,12 @@ impl WritePath {
                 prepare.prepare_reconfig(ctx.db.tree(), tracker, request, zxid, ctx.now, members)
             }
         };
+        if let Some(limit) = prepare.take_exceeded_limit() {
+            if let Some(namespaces) = ctx.metrics.namespaces().filter(|_| limit.limit.is_hard()) {
+                namespaces.on_quota_error(&limit.path);
+            }
+            *exceeded = Some(limit);
+        }
         ctx.broadcast(zxid, bytes);
         AfterFrame::KeepOpen
     }
@@ -281,7 +292,7 @@ impl WritePath {
         let Some(leader) = &mut self.leader else { return };
         leader.prepare.committed(zxid);
         if ctx.now.mono >= leader.next_quota_report
-            && let Some(exceeded) = leader.prepare.take_exceeded_limit()
+            && let Some(exceeded) = leader.exceeded.take()
         {
             leader.next_quota_report = ctx.now.mono + QUOTA_REPORT_MS;
             ctx.out.push(Action::Log(Level::Warn, exceeded.to_string()));
