@@ -1,0 +1,170 @@
+//! `zkctl top`: its flags, its keys, and when it asks.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::prelude::*;
+use crate::cli::invocation::time;
+use crate::cli::output::full_screen::FullScreen;
+use crate::cli::output::top::{Column, Layout, List};
+use zkctl_ops::inventory::locate;
+use zkctl_ops::top::Top as Viewer;
+use zkctl_proto::container;
+
+/// How often keys and the terminal's size are read.
+const POLL: Duration = Duration::from_millis(50);
+const KEYS: &str = "q quit  < > sort  r reverse  p c o s one list  a all  - + depth";
+/// `-` begins at this depth, and `+` leads from it to whole paths.
+const DEEPEST: usize = 4;
+const CTRL_C: u8 = 3;
+
+/// Show the busiest paths, clients and operations, live
+#[derive(Parser)]
+#[command(name = "top", args = ignores(&["yes"]))]
+#[command(after_help = "\
+Examples
+  zkctl top
+  zkctl top -n 1 --sort bytes --depth 2
+  zkctl top -d 10 -o json | jq '.clients[0]'
+  docker exec -it zk1 zkctl top
+
+Keys: q quits; < and > choose the column to sort by, and r reverses it; p, c, o
+and s show only paths, clients, operations or sessions, and a all; - and + change
+the depth. Without a terminal, or with -o json, it prints once.
+
+Servers count only while it runs. /app/* stands for the paths below /app that
+have no row of their own, and lock-* for sequential znodes. In a container it
+needs no inventory, and shows the container's server. Exit code 4: some servers
+could not be asked.")]
+pub(super) struct Top {
+    #[command(flatten)]
+    nodes: Nodes,
+    /// Print so many times, and exit
+    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// Count for so long each time: seconds, or a duration such as 1m
+    #[arg(short, long, value_name = "SECONDS", default_value = "2", value_parser = delay)]
+    delay: Duration,
+    /// Sort the lists that have this column by it
+    #[arg(short, long, value_name = "COLUMN", value_enum, default_value_t = Column::Requests)]
+    sort: Column,
+    /// Reverse the order
+    #[arg(short, long)]
+    reverse: bool,
+    /// Show only this list, with all its rows
+    #[arg(long, value_name = "LIST", value_enum)]
+    only: Option<List>,
+    /// Group paths by their first N names; 0: by their share of the load
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    depth: usize,
+    /// Ask the server whose control socket is in this directory
+    #[arg(long, value_name = "DIR", conflicts_with = "nodes")]
+    run_dir: Option<PathBuf>,
+}
+
+fn delay(text: &str) -> Result<Duration, String> {
+    let delay = time::seconds(text)?;
+    let is_possible = (Duration::from_millis(100)..=Duration::from_secs(3600)).contains(&delay);
+    if is_possible { Ok(delay) } else { Err("write a time from 0.1 seconds to 1 hour".into()) }
+}
+
+impl Run for Top {
+    fn run(self, cli: Invocation) -> u8 {
+        let (inventory, names) = self.nodes.split();
+        cli.on(inventory).operate(async |context, screen| {
+            let Context { directory, argument, environment, .. } = context;
+            let is_alone = || {
+                names.is_empty() && locate(directory, argument.as_deref(), environment.as_deref()).is_err()
+            };
+            let mut viewer =
+                match self.run_dir.clone().or_else(|| container::run_dir().filter(|_| is_alone())) {
+                    Some(dir) => Viewer::of_socket(dir, self.delay),
+                    None => Viewer::of_inventory(context, &names, self.delay).await?,
+                };
+            let layout = Layout { sort: self.sort, is_reversed: self.reverse, only: self.only };
+            let result = if self.count.is_none() && !screen.json && FullScreen::is_possible() {
+                self.show_live(&mut viewer, layout, screen).await
+            } else {
+                self.print(&mut viewer, layout, screen).await
+            };
+            viewer.end().await;
+            result
+        })
+    }
+}
+
+impl Top {
+    async fn print(&self, viewer: &mut Viewer, layout: Layout, screen: Screen) -> Result<u8, Failure> {
+        let (count, mut code) = (self.count.unwrap_or(1), 0);
+        viewer.next(self.depth).await?;
+        for round in 0..count {
+            sleep(self.delay).await;
+            let view = viewer.next(self.depth).await?;
+            code = if view.is_whole() { code } else { exit::PARTIAL };
+            let view = json!(view);
+            match (screen.json, count) {
+                (true, 1) => print_json(&layout.sorted(view)),
+                (true, _) => out(&format!("{}\n", layout.sorted(view))),
+                (false, _) => {
+                    let lines = layout.lines(&view, None, screen.colour_out);
+                    out(&format!("{}{}\n", if round > 0 { "\n" } else { "" }, lines.join("\n")));
+                }
+            }
+        }
+        Ok(code)
+    }
+
+    async fn show_live(
+        &self,
+        viewer: &mut Viewer,
+        mut layout: Layout,
+        screen: Screen,
+    ) -> Result<u8, Failure> {
+        let (mut view, mut depth): (Value, _) = (json!(viewer.next(self.depth).await?), self.depth);
+        let terminal = FullScreen::enter();
+        loop {
+            let asked_depth = depth;
+            let mut next = std::pin::pin!(async {
+                sleep(self.delay).await;
+                viewer.next(asked_depth).await
+            });
+            let mut drawn = None;
+            view = loop {
+                for key in terminal.keys() {
+                    if matches!(key, b'q' | CTRL_C) {
+                        return Ok(0);
+                    }
+                    press(key, &mut layout, &mut depth);
+                }
+                let (width, height) = terminal.size();
+                if drawn.replace((layout, depth, width, height)) != Some((layout, depth, width, height)) {
+                    let footer = if depth > 0 { format!("{KEYS} {depth}") } else { KEYS.to_owned() };
+                    let lines = layout.lines(&view, Some((width, height - 1)), screen.colour_out);
+                    terminal.draw(&lines, &paint(screen.colour_out, "2", &footer));
+                }
+                tokio::select! {
+                    next = &mut next => break json!(next?),
+                    () = sleep(POLL) => {}
+                }
+            };
+        }
+    }
+}
+
+fn press(key: u8, layout: &mut Layout, depth: &mut usize) {
+    match key {
+        b'<' | b',' => layout.step(false),
+        b'>' | b'.' => layout.step(true),
+        b'r' => layout.is_reversed ^= true,
+        b'p' => layout.only = Some(List::Paths),
+        b'c' => layout.only = Some(List::Clients),
+        b'o' => layout.only = Some(List::Operations),
+        b's' => layout.only = Some(List::Sessions),
+        b'a' => layout.only = None,
+        b'-' => *depth = if *depth == 0 { DEEPEST } else { (*depth - 1).max(1) },
+        b'+' | b'=' => *depth = if (1..DEEPEST).contains(depth) { *depth + 1 } else { 0 },
+        _ => {}
+    }
+}

@@ -1,0 +1,126 @@
+//! The load of a server that does not count for `top`, from two listings of its connections: `cons`, or `stat` without sessions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Remote;
+use super::view::{NodeLoad, Source};
+use crate::agent::protocol::Request;
+use zkctl_proto::top::{ClientLoad, ClientName, Counts, Holdings, ROWS_MAX, Report, largest};
+use zkctl_proto::wire::order::Order;
+use zkctl_proto::wire::words::{NOT_SERVING, Word, refusal};
+use zkctl_web_assets::sessions::{Connection, Sessions};
+
+/// Watches and ephemerals are listed again after this time, or after `REST` times as long as it took: the lists can be long.
+const HOLDINGS_EVERY: Duration = Duration::from_secs(10);
+const REST: u32 = 20;
+
+/// What a server has listed.
+pub(super) struct Listed {
+    at: Instant,
+    /// By address: the requests and events since the client connected.
+    totals: BTreeMap<String, Counts>,
+    pub(super) sessions: Vec<String>,
+    held: Held,
+}
+
+#[derive(Clone)]
+struct Held {
+    until: Instant,
+    rows: Vec<Holdings>,
+    known: [bool; 2],
+}
+
+/// The answer to a word; `None` if the whitelist lacks it.
+async fn list(remote: &Remote, word: Word) -> Result<Option<String>, String> {
+    if remote.has_control_socket()
+        && let Ok(text) =
+            remote.text(|node| Request::Order { node, order: Order::List(word).to_string() }).await
+    {
+        return Ok(serde_json::from_str(&text).ok());
+    }
+    match remote.text(|node| Request::Word { node, word: word.text().into() }).await? {
+        text if text == NOT_SERVING => Err("it does not serve clients".into()),
+        text => Ok((text != refusal(word)).then_some(text)),
+    }
+}
+
+fn name(connection: &Connection) -> ClientName {
+    let session = connection.session.clone().unwrap_or_default();
+    ClientName { address: connection.address.clone(), session, identity: String::new() }
+}
+
+fn connections(cons: &str, watches: &str, ephemerals: &str) -> Vec<Connection> {
+    let mut all = Sessions::default();
+    all.add("", cons, watches, ephemerals);
+    all.connections
+}
+
+/// Without `cons` no session can be matched with its connection, so nothing is listed.
+async fn held(remote: &Remote, cons: Option<&str>) -> Result<Held, String> {
+    let begun = Instant::now();
+    let Some(cons) = cons else { return Ok(Held { until: begun, rows: Vec::new(), known: [false; 2] }) };
+    let (watches, dump) = tokio::try_join!(list(remote, Word::Wchc), list(remote, Word::Dump))?;
+    let known = [watches.is_some(), dump.is_some()];
+    let all = connections(cons, &watches.unwrap_or_default(), &dump.unwrap_or_default());
+    let row = |of: &Connection| Holdings {
+        name: name(of),
+        watches: of.watches.count as u64,
+        ephemerals: of.ephemerals.count as u64,
+    };
+    let rows = largest(all.iter().map(row).collect(), ROWS_MAX, |row| [row.watches, row.ephemerals]);
+    Ok(Held { until: Instant::now() + HOLDINGS_EVERY.max(begun.elapsed() * REST), rows, known })
+}
+
+/// A connection's totals, and what it has done since `before`. Whatever it was sent beyond its answers is events.
+fn progress(connection: &Connection, before: Option<Counts>) -> (Counts, Counts) {
+    // `crst` resets the counters.
+    let before = before.filter(|before| before.requests <= connection.received).unwrap_or_default();
+    let events = (connection.sent + connection.queued).saturating_sub(connection.received).max(before.events);
+    let totals = Counts { requests: connection.received, bytes: 0, events };
+    (totals, Counts { requests: totals.requests - before.requests, bytes: 0, events: events - before.events })
+}
+
+pub(super) async fn load(remote: &Remote, before: Option<&Listed>) -> Result<(NodeLoad, Listed), String> {
+    let cons = list(remote, Word::Cons).await?;
+    let lines = match &cons {
+        Some(cons) => cons.clone(),
+        None => list(remote, Word::Stat)
+            .await?
+            .ok_or("its `4lw.commands.whitelist` has neither `cons` nor `stat`")?,
+    };
+    let at = Instant::now();
+    let held = match before.filter(|before| at < before.held.until) {
+        Some(before) => before.held.clone(),
+        None => held(remote, cons.as_deref()).await?,
+    };
+    let mut report = Report { sessions: held.rows.clone(), ..Report::default() };
+    let mut listed = Listed { at, totals: BTreeMap::new(), sessions: Vec::new(), held };
+    for connection in connections(&lines, "", "") {
+        let (totals, counts) =
+            progress(&connection, before.and_then(|all| all.totals.get(&connection.address).copied()));
+        if before.is_some() {
+            report.total += counts;
+            report.clients.push(ClientLoad { name: name(&connection), path: String::new(), counts });
+        }
+        listed.sessions.extend(connection.session);
+        listed.totals.insert(connection.address, totals);
+    }
+    report.ms = before.map_or(0, |before| (at.duration_since(before.at).as_millis() as u64).max(1));
+    report.clients = largest(report.clients, ROWS_MAX, |client| client.counts.numbers());
+    let mut notes =
+        vec!["four-letter words and the txn log tell no bytes, and paths only of writes".to_owned()];
+    let known = listed.held.known;
+    let words = [("cons", cons.is_some()), ("wchc", known[0]), ("dump", known[1])];
+    let refused: Vec<&str> = words.iter().filter(|(_, is_known)| !is_known).map(|(word, _)| *word).collect();
+    if !refused.is_empty() {
+        notes.push(format!(
+            "for sessions, watches and ephemerals, `4lw.commands.whitelist` needs {}",
+            refused.join(", ")
+        ));
+    }
+    let node = remote.node.name.clone();
+    Ok((NodeLoad { node, source: Ok(Source::Words), report, holdings_known: known, notes }, listed))
+}
