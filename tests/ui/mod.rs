@@ -2,6 +2,7 @@
 
 mod browser;
 mod large_tree;
+mod load;
 mod sasl_user;
 
 use std::fs;

@@ -38,6 +38,8 @@ pub const FILES: &[File] = &[
     file!("/znode.js", "znode.js", SCRIPT),
     file!("/sessions.js", "sessions.js", SCRIPT),
     file!("/changes.js", "changes.js", SCRIPT),
+    file!("/top.js", "top.js", SCRIPT),
+    file!("/sizes.js", "sizes.js", SCRIPT),
 ];
 
 /// Sent with every answer. Nothing but the web UI's own files is loaded, and no other page can show it in a frame.

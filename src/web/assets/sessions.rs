@@ -31,18 +31,18 @@ pub struct Connection {
     /// Absent where the server does not tell.
     pub tls: Option<bool>,
     /// Absent where the server tells only the connections (`stat`).
-    session: Option<String>,
-    queued: u64,
-    received: u64,
-    sent: u64,
+    pub session: Option<String>,
+    pub queued: u64,
+    pub received: u64,
+    pub sent: u64,
     /// Session timeout in milliseconds.
     timeout: Option<u64>,
     /// When this server took over the session, in milliseconds since 1970.
     since: Option<u64>,
     /// Mean latency in milliseconds.
     latency: Option<u64>,
-    watches: Paths,
-    ephemerals: Paths,
+    pub watches: Paths,
+    pub ephemerals: Paths,
 }
 
 impl Connection {

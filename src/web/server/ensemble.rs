@@ -82,9 +82,13 @@ impl Observer {
         Ok((status, fleet))
     }
 
+    /// The connections to the hosts. Where the agents are does not change while servers run.
+    pub(super) async fn fleet(&self) -> Result<Arc<Fleet>, Refusal> {
+        Ok(self.look(RECENT).await?.1)
+    }
+
     async fn ask(&self, ensemble: &Ensemble, node: &Node, request: &Request) -> Result<Response, String> {
-        // Where the agents are does not change while servers run.
-        let (_, fleet) = self.look(RECENT).await.map_err(|refusal| refusal.1)?;
+        let fleet = self.fleet().await.map_err(|refusal| refusal.1)?;
         fleet.ask(ensemble, node, request, ANSWER).await
     }
 

@@ -5,6 +5,8 @@
 mod ensemble;
 mod guard;
 mod sessions;
+mod sizes;
+mod top;
 mod tree;
 
 use std::io;
@@ -19,6 +21,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router, middleware};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 
 use ensemble::Observer;
 use guard::Guard;
@@ -36,6 +39,7 @@ struct Site {
     observer: Observer,
     tree: Tree,
     sessions: Told,
+    load: Mutex<top::Load>,
     /// Whether the web UI may change znodes.
     allow_changes: bool,
 }
@@ -98,6 +102,7 @@ pub async fn serve_as(
     let site = Site {
         tree: Tree::new(ports.servers(), tls, sasl),
         sessions: Told::default(),
+        load: Mutex::default(),
         observer: Observer::new(context),
         ensemble: inventory.ensemble,
         allow_changes,
@@ -122,6 +127,8 @@ fn routes() -> Router<Arc<Site>> {
         .route("/api/history", get(ensemble::history))
         .route("/api/changes", get(ensemble::changes))
         .route("/api/sessions", get(sessions::sessions))
+        .route("/api/top", get(top::top))
+        .route("/api/sizes", post(sizes::sizes))
         .route("/api/children", get(tree::children))
         .route("/api/find", get(tree::find))
         .route("/api/znode", get(tree::znode))
@@ -138,5 +145,7 @@ async fn about(State(site): Shared) -> Json<Value> {
         "changes": site.allow_changes,
         "user": site.tree.user().await,
         "can_log_in": true,
+        "top": true,
+        "sizes": true,
     }))
 }

@@ -1,6 +1,6 @@
 //! Znodes, read and changed by an ordinary client with the permissions of the authenticated user.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::Json;
@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Refusal, Reply, Shared, Site};
+use zkctl_client::subtree::Size;
 use zkctl_client::{
     AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, Sasl, ServerList, Stat, Tls,
 };
@@ -45,6 +46,16 @@ struct Identity {
     user: Option<String>,
     /// Opened when it is first needed.
     client: Option<Client>,
+    /// What this user's last walk of the tree has counted.
+    sizes: Arc<Mutex<Option<Sizes>>>,
+}
+
+/// The sizes of all subtrees.
+pub(super) struct Sizes {
+    /// When the walk began, in milliseconds since 1970.
+    pub(super) at: u64,
+    pub(super) unreadable: usize,
+    pub(super) all: BTreeMap<String, Size>,
 }
 
 impl Tree {
@@ -73,12 +84,17 @@ impl Tree {
     }
 
     async fn client(&self) -> Client {
+        self.client_and_sizes().await.0
+    }
+
+    /// Both are of the same user.
+    pub(super) async fn client_and_sizes(&self) -> (Client, Arc<Mutex<Option<Sizes>>>) {
         let mut identity = self.identity.lock().await;
         // A client that was given up, for example because the servers refuse its authentication, does not come back.
         if identity.client.as_ref().is_some_and(|client| client.link() == Link::Closed) {
             *identity = Identity::default();
         }
-        identity.client.get_or_insert_with(|| self.connect()).clone()
+        (identity.client.get_or_insert_with(|| self.connect()).clone(), Arc::clone(&identity.sizes))
     }
 
     /// The paths that the authenticated user may see: those whose parent it may read.
@@ -115,7 +131,7 @@ impl Tree {
 }
 
 /// Says for people why a request failed.
-fn explain(error: &ClientError, path: &str) -> Refusal {
+pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
     let (status, what) = match error {
         ClientError::Server(ErrorCode::NONODE) => (StatusCode::NOT_FOUND, format!("{path} does not exist")),
         ClientError::Server(ErrorCode::NOAUTH) => (
@@ -263,7 +279,7 @@ pub(super) async fn log_in(State(site): Shared, Json(Login { user, password }): 
     let client = site.tree.connect();
     let identity = format!("{user}:{password}");
     client.add_auth("digest", identity.as_bytes()).await.map_err(|e| explain(&e, "/"))?;
-    site.tree.become_user(Identity { user: Some(user), client: Some(client) }).await;
+    site.tree.become_user(Identity { user: Some(user), client: Some(client), ..Identity::default() }).await;
     Ok(Json(json!({})))
 }
 

@@ -4,9 +4,10 @@ import { ask, decide, el, field, notice, order, prose } from "./parts.js";
 import { changes } from "./changes.js";
 import { ensemble } from "./ensemble.js";
 import { sessions } from "./sessions.js";
+import { top } from "./top.js";
 import { tree } from "./tree.js";
 
-const VIEWS = { ensemble, tree, sessions, changes };
+const VIEWS = { ensemble, top, tree, sessions, changes };
 const view = document.getElementById("view");
 const identity = document.getElementById("identity");
 let shown = { name: "", ended: new AbortController(), go: undefined };
@@ -15,7 +16,7 @@ let about = {};
 /// Shows what the address names: `#/ensemble`, `#/tree/app/config`, `#/sessions/0x1000`.
 function show() {
   const [, name = "", rest = ""] = location.hash.match(/^#\/(\w+)(.*)$/) ?? [];
-  if (!VIEWS[name]) return location.replace("#/ensemble");
+  if (!VIEWS[name] || (name === "top" && !about.top)) return location.replace("#/ensemble");
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash.startsWith(`#/${name}`)) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -36,6 +37,7 @@ function show() {
 async function restart() {
   about = await ask("about");
   document.getElementById("cluster").textContent = about.cluster;
+  document.getElementById("top").hidden = !about.top;
   identity.hidden = !about.can_log_in;
   identity.textContent = about.user ? `${about.user} – sign out` : "Authenticate";
   shown.ended.abort();

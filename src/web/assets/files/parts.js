@@ -115,7 +115,7 @@ export const plural = (count, one, more = `${one}s`) => `${number(count)} ${coun
 
 export function bytes(count) {
   if (count < 1024) return plural(count, "byte");
-  const [unit, size] = count < 1 << 20 ? ["KB", 1024] : ["MB", 1 << 20];
+  const [unit, size] = count < 1 << 20 ? ["KB", 1024] : count < 1 << 30 ? ["MB", 1 << 20] : ["GB", 1 << 30];
   return `${(count / size).toFixed(count / size < 10 ? 1 : 0)} ${unit}`;
 }
 

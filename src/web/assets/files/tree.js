@@ -1,6 +1,7 @@
 // The tree of znodes. Children are read when a znode is opened, a page at a time, so it does not matter how many there are.
 
 import { ask, el, link, number, repeat } from "./parts.js";
+import { subtree_sizes } from "./sizes.js";
 import { znode } from "./znode.js";
 
 /// As many names as one search finds.
@@ -22,7 +23,8 @@ export function tree(view, about, signal) {
   });
   const list = el("div.list", { role: "tree", "aria-label": "Znodes", onkeydown: (event) => moved(event) });
   const pane = el("section.znode");
-  view.append(el("section.browse", {}, el("div.bar", {}, find), list), pane);
+  const sizes = subtree_sizes(about, signal);
+  view.append(el("section.browse", {}, el("div.bar", {}, find), list, sizes.status), pane);
   const show_znode = znode(pane, about, signal, refresh);
 
   /// Reads children of a znode: again from the first, or those after the last that are known.
@@ -101,7 +103,8 @@ export function tree(view, about, signal) {
     el("span.twist", { "aria-hidden": "true" }, opens ? (node.open ? "▾" : "▸") : ""),
     el("span.name", {}, node.name),
     node.ephemeral && el("small", {}, "ephemeral"),
-    opens && node !== root && el("small", {}, number(node.count)));
+    opens && node !== root && el("small", {}, number(node.count)),
+    sizes.label(node.path));
   }
 
   function rows(node) {

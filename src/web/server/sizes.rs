@@ -1,0 +1,55 @@
+//! The sizes of subtrees, as `zkctl data du` counts them: one walk of the tree as the authenticated user, kept until the next.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use axum::Json;
+use axum::extract::State;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::tree::{Sizes, explain};
+use super::{Reply, Shared};
+use zkctl_client::subtree::{DEFAULT_RATE, measure};
+
+/// A tree with more znodes is walked only when the user asks for that.
+const SMALL: i32 = 5000;
+/// Deeper znodes count for their ancestors, and have no size of their own.
+const DEPTH: usize = 64;
+
+/// Whether the tree is walked again.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Count {
+    Never,
+    Small,
+    Always,
+}
+
+#[derive(Deserialize)]
+pub(super) struct SizesWanted {
+    paths: Vec<String>,
+    count: Count,
+}
+
+pub(super) async fn sizes(State(site): Shared, Json(wanted): Json<SizesWanted>) -> Reply {
+    let (client, kept) = site.tree.client_and_sizes().await;
+    let mut kept = kept.lock().await;
+    let failed = |error| explain(&error, "/");
+    let znodes = match (wanted.count, &*kept) {
+        (Count::Always, _) | (Count::Never, Some(_)) => 0,
+        _ => client.all_children_number("/").await.map_err(failed)?,
+    };
+    if wanted.count != Count::Never && znodes <= SMALL {
+        let at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
+        let usage = measure(&client, "/", DEPTH, DEFAULT_RATE).await.map_err(failed)?;
+        *kept =
+            Some(Sizes { at, unreadable: usage.unreadable.len(), all: usage.subtrees.into_iter().collect() });
+    }
+    let Some(Sizes { at, unreadable, all }) = &*kept else { return Ok(Json(json!({ "too_many": znodes }))) };
+    let size = |path: String| {
+        let size = all.get(&path)?;
+        Some((path, json!({ "znodes": size.znodes, "bytes": size.bytes })))
+    };
+    let sizes: Map<String, Value> = wanted.paths.into_iter().filter_map(size).collect();
+    Ok(Json(json!({ "at": at, "unreadable": unreadable, "sizes": sizes })))
+}

@@ -1,0 +1,47 @@
+//! The view of `zkctl top`. All open pages share one viewer; servers stop counting soon after the last page stops asking.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{Refusal, Reply, Shared};
+use zkctl_ops::top::{Top, View};
+
+/// How often a page asks.
+const EVERY: Duration = Duration::from_secs(2);
+/// Pages that ask within this time get the same answer.
+const FRESH: Duration = Duration::from_millis(1500);
+
+#[derive(Default)]
+pub(super) struct Load {
+    top: Option<Top>,
+    last: Option<(Instant, View)>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct TopWanted {
+    /// Paths are cut after so many names; 0: not at all.
+    #[serde(default)]
+    depth: usize,
+}
+
+pub(super) async fn top(State(site): Shared, Query(wanted): Query<TopWanted>) -> Reply {
+    let Load { top, last } = &mut *site.load.lock().await;
+    if let Some((_, view)) = last.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
+        return Ok(Json(json!(view)));
+    }
+    let fleet = site.observer.fleet().await?;
+    let ensemble = &site.ensemble;
+    let top =
+        top.get_or_insert_with(|| Top::of_nodes(&fleet, &Arc::new(ensemble.clone()), &ensemble.nodes, EVERY));
+    top.use_fleet(&fleet);
+    let view = top.next(wanted.depth).await;
+    let view = view.map_err(|failure| Refusal(StatusCode::BAD_GATEWAY, failure.to_string()))?;
+    Ok(Json(json!(last.insert((Instant::now(), view)).1)))
+}
