@@ -42,6 +42,7 @@ mod processes {
     mod shutdown;
     mod startup_errors;
     mod throttles;
+    mod top;
 }
 
 mod shell {

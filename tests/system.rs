@@ -49,6 +49,7 @@ mod processes {
     mod kazoo;
     mod local_sessions;
     mod monitoring;
+    mod namespace_metrics;
     mod pem_files;
     mod pid_1;
     mod pki;

@@ -47,5 +47,6 @@ mod service_user;
 mod simulated;
 pub mod status;
 mod template;
+pub mod top;
 pub mod transport;
 pub mod verbs;

@@ -16,5 +16,6 @@ pub mod optional_calls;
 pub mod prng;
 pub mod text;
 pub mod time;
+pub mod top;
 pub mod wire;
 pub mod zxid;

@@ -411,7 +411,8 @@ impl HotLoop {
         }
         while let Ok(look) = self.looks.try_recv() {
             self.server.handle(self.now(), Event::CollectNotes, actions);
-            look(&self.server, self.now());
+            let now = self.now();
+            look(&mut self.server, now);
         }
         while let Some((id, order)) = self.orders.take() {
             if let Order::Expect(hosts) = order {

@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const REST: u32 = 9;
 
 /// A function that looks at the server, and keeps what it has seen.
-pub(super) type Look = Box<dyn FnOnce(&Server, Now) + Send>;
+pub(super) type Look = Box<dyn FnOnce(&mut Server, Now) + Send>;
 
 /// The other threads' end.
 #[derive(Clone, Debug)]
@@ -38,10 +38,18 @@ impl Inspector {
         &self,
         look: impl FnOnce(&Server, Now) -> T + Send + 'static,
     ) -> io::Result<T> {
+        self.look_mut(move |server, now| look(server, now))
+    }
+
+    /// Like `look`, for what changes how the server measures itself.
+    pub(super) fn look_mut<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut Server, Now) -> T + Send + 'static,
+    ) -> io::Result<T> {
         let looks = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
         let (send, seen) = sync_channel(1);
         let is_busy = |_| io::Error::from(io::ErrorKind::TimedOut);
-        let timed = move |server: &Server, now| {
+        let timed = move |server: &mut Server, now| {
             let from = Instant::now();
             let result = look(server, now);
             // Fails if the asking thread no longer waits.

@@ -44,6 +44,7 @@ mod streams;
 mod sync;
 mod threads;
 mod tls;
+mod top;
 
 pub use database::{Database, Until};
 pub use failure::{ServeFailure, exit_code};

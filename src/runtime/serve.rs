@@ -90,7 +90,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
         [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
     let server = Server::new(parts).with_disk_space_marks(startup::disk_space_marks(&config));
-    let server = server.loaded_in(loaded_in, txns);
+    let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
     let (inspector, looks) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();
     let history = History::start(&inspector, is_asked).map_err(io)?;

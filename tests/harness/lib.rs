@@ -39,6 +39,7 @@ pub mod run_dir;
 pub mod script;
 pub mod server;
 pub mod strace;
+pub mod top;
 pub mod trees;
 pub mod wait;
 pub mod write_latency;

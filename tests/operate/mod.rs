@@ -5,6 +5,7 @@ mod apache_adoption;
 mod apache_install;
 mod apache_reconfig;
 mod apache_settings;
+mod apache_top;
 mod backup;
 mod lifecycle;
 mod membership;

@@ -46,7 +46,7 @@ fn request(port: u16, head: &str) -> Option<(u16, String)> {
     Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
 }
 
-fn metrics(server: &Server) -> String {
+pub(crate) fn metrics(server: &Server) -> String {
     let port = port_of(server, "metricsProvider.httpPort");
     until("the page with the metrics", || get(port, "/metrics").filter(|(status, _)| *status == 200)).1
 }
@@ -154,6 +154,8 @@ fn compare_metrics(ours: &Server, theirs: &Server, mode: Mode) {
             Some((own_kind, own)) if own_kind != kind || own != samples => {
                 wrong.push(format!("{name}: {own_kind} {own:?} instead of {kind} {samples:?}"));
             }
+            // `namespace_metrics` compares these.
+            None if answer.contains("zkctl.metrics.namespaces") => {}
             None if !answer.starts_with("absent") && !answer.starts_with("planned") => {
                 wrong.push(format!("{name}: {answer}, and zkctl lacks it"));
             }

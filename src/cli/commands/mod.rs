@@ -33,6 +33,7 @@ mod shell;
 mod snapshot;
 mod status;
 mod tls;
+mod top;
 mod txnlog;
 mod ui;
 mod upgrade;
@@ -69,6 +70,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
         &[
             entry::<check::Check>(),
             entry::<status::Status>(),
+            entry::<top::Top>(),
             entry::<control::Start>(),
             entry::<control::Stop>(),
             entry::<control::Restart>(),

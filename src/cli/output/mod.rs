@@ -1,11 +1,13 @@
 //! Printing: results go to stdout; progress, questions and errors to stderr.
 
+pub(crate) mod full_screen;
 pub(crate) mod plan;
 pub(crate) mod progress;
 pub(crate) mod prompt;
 pub(crate) mod status;
 mod streams;
 pub(crate) mod terminal;
+pub(crate) mod top;
 
 use serde_json::{Value, json};
 

@@ -202,11 +202,12 @@ impl Watchers {
         }
     }
 
-    fn append_recursive(&self, out: &mut Vec<ConnId>) {
+    /// Appends the connections that have one of the `wanted` modes.
+    fn append_with(&self, wanted: u8, out: &mut Vec<ConnId>) {
         match self {
-            Watchers::One(conn, modes) if modes & RECURSIVE != 0 => out.push(*conn),
+            Watchers::One(conn, modes) if modes & wanted != 0 => out.push(*conn),
             Watchers::Many(map) => {
-                out.extend(map.iter().filter(|(_, modes)| *modes & RECURSIVE != 0).map(|(conn, _)| conn));
+                out.extend(map.iter().filter(|(_, modes)| *modes & wanted != 0).map(|(conn, _)| conn));
             }
             _ => {}
         }
@@ -269,6 +270,20 @@ impl WatchTable {
         let some = self.entries[from.min(to)..to].iter().filter(|entry| !entry.data.is_empty());
         let some = some.map(|entry| (&*entry.path, entry.data.connections())).collect();
         (some, (to < self.entries.len()).then_some(to))
+    }
+
+    /// The connection of each watch in the slots from `from` on, until there are `enough`; and the next slot, if there is one.
+    pub(crate) fn holders(&self, from: usize, enough: usize) -> (Vec<ConnId>, Option<usize>) {
+        let mut conns = Vec::new();
+        for (slot, entry) in self.entries.iter().enumerate().skip(from) {
+            if conns.len().max(slot - from) >= enough {
+                return (conns, Some(slot));
+            }
+            // A persistent watch is in both sets.
+            entry.data.append_with(u8::MAX, &mut conns);
+            entry.child.append_with(ONE_SHOT, &mut conns);
+        }
+        (conns, None)
     }
 
     /// The slots of the paths on which a connection has data watches; with `or_child`, also of those with child watches.
@@ -436,7 +451,9 @@ impl WatchTable {
             self.watches -= before - entry.data.len() - entry.child.len();
             self.drop_if_unwatched(index);
         }
-        self.visit_ancestors(kind, path, |index| self.entries[index as usize].data.append_recursive(out));
+        self.visit_ancestors(kind, path, |index| {
+            self.entries[index as usize].data.append_with(RECURSIVE, out)
+        });
         if out.len() - from > 1 {
             out[from..].sort_unstable();
             let mut kept = from + 1;
@@ -497,7 +514,7 @@ impl WatchTable {
             Audience::Children(index) => self.entries[index as usize].child.connections(),
             Audience::Below(index) => {
                 let mut members = Vec::new();
-                self.entries[index as usize].data.append_recursive(&mut members);
+                self.entries[index as usize].data.append_with(RECURSIVE, &mut members);
                 members
             }
         }

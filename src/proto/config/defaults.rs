@@ -219,6 +219,7 @@ pub(super) const KNOWN: &[&str] = &[
     "zkctl.disk.softMb",
     "zkctl.fronts",
     "zkctl.leader.silenceMs",
+    "zkctl.metrics.namespaces",
     "zkctl.session.key",
     "zkctl.session.keyFile",
     "zkctl.session.keyFrom",

@@ -25,6 +25,7 @@ pub struct Observation {
     metrics: HostPort,
     /// `metricsProvider.exportJvmInfo`: here, whether there are metrics of the process.
     pub has_process_metrics: bool,
+    namespaces: usize,
 }
 
 impl Default for Observation {
@@ -41,6 +42,7 @@ impl Default for Observation {
             has_metrics: false,
             metrics: HostPort { host: "0.0.0.0".into(), port: 7000 },
             has_process_metrics: true,
+            namespaces: 0,
         }
     }
 }
@@ -66,6 +68,11 @@ impl Observation {
     /// The path below which the admin server has its commands.
     pub fn command_url(&self) -> &str {
         self.command_url.as_deref().unwrap_or("/commands")
+    }
+
+    /// `zkctl.metrics.namespaces`: how many top-level znodes have metrics of their own.
+    pub fn namespaces(&self) -> usize {
+        self.namespaces
     }
 
     /// Where Prometheus reads the metrics; `None` if it cannot.
@@ -102,6 +109,9 @@ pub(super) fn metrics_key(o: &mut Observation, s: &mut Setting<'_>) -> bool {
                 let fix = "write org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
                 s.warn("zkctl does not load Java classes, so only `mntr` has the metrics", Some(fix.into()));
             }
+        }
+        "zkctl.metrics.namespaces" => {
+            s.int(&mut o.namespaces, 0..=1000, "how many top-level znodes, 0 to 1000")
         }
         "metricsProvider.httpHost" => o.metrics.host = s.value.into(),
         "metricsProvider.httpPort" => s.int(&mut o.metrics.port, 1..=65535, PORT),

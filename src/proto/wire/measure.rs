@@ -46,6 +46,15 @@ impl Measure {
     }
 }
 
+/// A metric with a counter or a summary for each key, such as a top-level znode.
+#[derive(Clone, Debug, PartialEq)]
+pub struct KeyedMeasure {
+    pub name: &'static str,
+    /// Its type for Prometheus.
+    pub kind: &'static str,
+    pub values: Vec<(String, Value)>,
+}
+
 // Writing to a String cannot fail.
 fn put(out: &mut String, line: std::fmt::Arguments<'_>) {
     let _ = out.write_fmt(line);
@@ -54,31 +63,41 @@ fn put(out: &mut String, line: std::fmt::Arguments<'_>) {
 /// The answer to `mntr`: one line for each number.
 pub fn mntr(measures: &[Measure]) -> String {
     let mut out = String::new();
-    for Measure { name, value } in measures {
-        let mut line =
-            |prefix: &str, value: &dyn Display| put(&mut out, format_args!("zk_{prefix}{name}\t{value}\n"));
-        match value {
-            Value::Text(text) => line("", text),
-            Value::Gauge(n) => line("", n),
-            Value::Fraction(x) | Value::Seconds(x) => line("", &format_args!("{x:?}")),
-            Value::Counter(n) => line("", n),
-            Value::Gauges(all) => all.iter().for_each(|(key, n)| line(&format!("{key}_"), n)),
-            Value::Summary(summary) => {
-                line("avg_", &format_args!("{:?}", summary.avg));
-                line("min_", &summary.min);
-                line("max_", &summary.max);
-                line("cnt_", &summary.count);
-                line("sum_", &(summary.sum as i64));
-                if summary.is_detailed {
-                    let [median, _, p95, p99, p999] = summary.quantiles;
-                    for (prefix, value) in [("p50_", median), ("p95_", p95), ("p99_", p99), ("p999_", p999)] {
-                        line(prefix, &(value as i64));
-                    }
+    measures.iter().for_each(|Measure { name, value }| put_mntr(&mut out, name, value));
+    out
+}
+
+/// Like `mntr`. Each key is part of a name.
+pub fn keyed_mntr(measures: &[KeyedMeasure]) -> String {
+    let mut out = String::new();
+    for KeyedMeasure { name, values, .. } in measures {
+        values.iter().for_each(|(key, value)| put_mntr(&mut out, &format!("{key}_{name}"), value));
+    }
+    out
+}
+
+fn put_mntr(out: &mut String, name: &str, value: &Value) {
+    let mut line = |prefix: &str, value: &dyn Display| put(out, format_args!("zk_{prefix}{name}\t{value}\n"));
+    match value {
+        Value::Text(text) => line("", text),
+        Value::Gauge(n) => line("", n),
+        Value::Fraction(x) | Value::Seconds(x) => line("", &format_args!("{x:?}")),
+        Value::Counter(n) => line("", n),
+        Value::Gauges(all) => all.iter().for_each(|(key, n)| line(&format!("{key}_"), n)),
+        Value::Summary(summary) => {
+            line("avg_", &format_args!("{:?}", summary.avg));
+            line("min_", &summary.min);
+            line("max_", &summary.max);
+            line("cnt_", &summary.count);
+            line("sum_", &(summary.sum as i64));
+            if summary.is_detailed {
+                let [median, _, p95, p99, p999] = summary.quantiles;
+                for (prefix, value) in [("p50_", median), ("p95_", p95), ("p99_", p99), ("p999_", p999)] {
+                    line(prefix, &(value as i64));
                 }
             }
         }
     }
-    out
 }
 
 /// The `Content-Type` of what `prometheus` returns.
@@ -103,6 +122,22 @@ pub fn prometheus(measures: &[Measure]) -> String {
         put(&mut out, format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", help(name)));
         for (sample, value) in samples(name, value) {
             put(&mut out, format_args!("{sample} {value:?}\n"));
+        }
+    }
+    out
+}
+
+/// Like `prometheus`. Each key is the label `key`.
+pub fn keyed_prometheus(measures: &[KeyedMeasure]) -> String {
+    let mut out = String::new();
+    for KeyedMeasure { name, kind, values } in measures {
+        put(&mut out, format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", help(name)));
+        for (key, value) in values {
+            for (sample, value) in samples(name, value) {
+                let (name, labels) = sample.split_once('{').unwrap_or((&sample, "}"));
+                let comma = if labels == "}" { "" } else { "," };
+                put(&mut out, format_args!("{name}{{key=\"{}\"{comma}{labels} {value:?}\n", escape(key)));
+            }
         }
     }
     out

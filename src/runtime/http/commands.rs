@@ -251,7 +251,8 @@ impl AdminServer {
     }
 
     fn monitor(&self) -> Reply {
-        let text = measure::mntr(&self.measures()?.0);
+        let namespaces = self.inspector.look(|server, now| server.namespace_measures(now))?;
+        let text = measure::mntr(&self.measures()?.0) + &measure::keyed_mntr(&namespaces);
         let pairs = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split_once('\t'));
         Ok(pairs.map(|(key, value)| (key.to_owned(), Json::guess(value))).collect())
     }

@@ -8,7 +8,7 @@ use crate::fs_disk::Directories;
 use crate::inspector::Inspector;
 use std::io::{self, Write as _};
 use zkctl_proto::config::Observation;
-use zkctl_proto::wire::measure::{Measure, PROMETHEUS_TYPE, Value, prometheus};
+use zkctl_proto::wire::measure::{Measure, PROMETHEUS_TYPE, Value, keyed_prometheus, prometheus};
 
 pub(crate) struct MetricsPage {
     inspector: Inspector,
@@ -55,6 +55,7 @@ impl Site for MetricsPage {
             ]);
         }
         answer.kind = PROMETHEUS_TYPE;
-        answer.write_all(prometheus(&measures).as_bytes())
+        let namespaces = self.inspector.look(|server, now| server.namespace_measures(now))?;
+        answer.write_all((prometheus(&measures) + &keyed_prometheus(&namespaces)).as_bytes())
     }
 }

@@ -4,8 +4,10 @@ use std::io::{self, Read};
 
 /// The longest request line with all header fields, in bytes.
 const HEAD_MAX: usize = 8 << 10;
-/// A request with more header fields is refused.
-const FIELDS_MAX: usize = 128;
+/// Bytes that are read at a time.
+const CHUNK: usize = 1024;
+/// As many header fields as fit into the bytes that are read: the shortest is `a:` and a line feed.
+const FIELDS_MAX: usize = (HEAD_MAX + CHUNK) / 3;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Request {
@@ -22,13 +24,13 @@ impl Request {
     /// `None` if the head is malformed or too long.
     pub(super) fn read(stream: &mut impl Read) -> io::Result<Option<Request>> {
         let mut head = Vec::new();
-        let mut buffer = [0; 1024];
+        let mut buffer = [0; CHUNK];
         while head.len() <= HEAD_MAX {
             match stream.read(&mut buffer)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 n => head.extend_from_slice(&buffer[..n]),
             }
-            let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
+            let mut fields = vec![httparse::EMPTY_HEADER; FIELDS_MAX];
             let mut parsed = httparse::Request::new(&mut fields);
             match parsed.parse(&head) {
                 Ok(httparse::Status::Complete(_)) => return Ok(Request::of(&parsed)),
@@ -91,6 +93,12 @@ mod tests {
             assert!(request.method == "GET" && !request.is_old, "{head}");
         }
         assert!(read("HEAD / HTTP/1.0\r\n\r\n").is_some_and(|old| old.is_old && old.host.is_none()));
+    }
+
+    #[test]
+    fn only_its_bytes_limit_the_fields_of_a_head() {
+        let head = format!("GET / HTTP/1.1\n{}Host: zk1\n\n", "a:\n".repeat(HEAD_MAX / 3 - 10));
+        assert_eq!(read(&head).unwrap().host.as_deref(), Some("zk1"));
     }
 
     #[test]
