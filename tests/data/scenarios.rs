@@ -225,6 +225,7 @@ fn a_copy_changes_only_what_it_showed(s: &Setup) {
     assert!(s.tree("/b").keys().eq(["", "/new", "/set", "/used", "/used/lock"]));
     s.data("copy ZK/a ZK/b", 0).says("/b: nothing to do");
     s.data("copy ZK/a ZK/a/inner -y", 0).says("3 created");
+    s.data("copy ZK/a/inner ZK/a -y --prune", 2).says("would delete the source");
     let all = s.data(&format!("copy ZK/ ZK/all --dry-run {SUPER}"), 0);
     assert!(all.stdout.contains("create /all/a/set\n") && !all.stdout.contains("/all/zookeeper"));
     s.create_as("/a/large", Some(&vec![7; 1_048_000]), None, CreateMode::Persistent);

@@ -106,7 +106,8 @@ impl<'a> History<'a> {
     /// common images have beside it.
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
-            let none = || format!("{} has no version-2, snapshots or txn logs", dir.display());
+            let none = if dir == data { "it is no dataDir" } else { "--log-dir is no dataLogDir" };
+            let none = || format!("{none}: it has no version-2, snapshots or txn logs");
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };
         let mut history = History { files: listed(data)?, host: None, stage: stage()? };

@@ -211,6 +211,12 @@ pub(super) struct Opener<'a> {
 }
 
 impl Opener<'_> {
+    /// Whether both sides are running servers, and have one in common.
+    pub(super) fn has_one_ensemble(&self) -> bool {
+        let [Side { access: Some(a), .. }, Side { access: Some(b), .. }] = self.sides else { return false };
+        a.servers.iter().any(|server| b.servers.contains(server))
+    }
+
     pub(super) async fn connect(&mut self, at: usize) -> Result<&mut Servers, Failure> {
         let access =
             self.sides[at].access.as_ref().ok_or_else(|| usage("a target must be running servers"))?;

@@ -7,6 +7,7 @@ use super::sources::{Common, Sides};
 use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
+use zkctl_client::subtree::path::is_below;
 use zkctl_ops::data::{self, Action, Location, Plan, PlanOptions, counted};
 use zkctl_ops::event::Event;
 
@@ -34,6 +35,11 @@ pub(super) fn copy(
     Ok(Sides::new(cli, common, &locations, target_auth)?.run(cli, EVERYTHING, async |opener| {
         let (reading, mut source) = (opener.reading, opener.source(0).await?);
         let (context, top) = (reading.context, locations[1].path().unwrap_or(&source.top).to_owned());
+        if options.prunes && opener.has_one_ensemble() && is_below(&top, &source.top) {
+            // After an interruption the source would be gone, with its copy incomplete.
+            let what = format!("--prune would delete the source {}, which is below the target", source.top);
+            return Err(Failure::new(exit::USAGE, what).next("export the source to a file, and import that"));
+        }
         let servers = opener.connect(1).await?;
         let plan = data::plan(&reading, &mut source, (servers, &top), options).await?;
         drop(source);
