@@ -122,7 +122,7 @@ fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value))
         let mut service = json!({
             "image": "localhost/zkctl:latest",
             "environment": variables.map(|text| text.replace('#', &id.to_string())).collect::<Vec<_>>(),
-            "volumes": [format!("data{id}:{}", image.data.0)].into_iter().chain(log).collect::<Vec<_>>(),
+            "volumes": ([format!("data{id}:{}", image.data.0)].into_iter().chain(log).collect::<Vec<_>>()),
             // The clients of the test keep their addresses when a server restarts.
             "networks": { "default": { "ipv4_address": format!("10.89.0.1{id}") } },
             "mac_address": format!("02:00:00:00:00:1{id}"),
