@@ -282,6 +282,10 @@ impl Disk for FsDisk {
     }
 
     fn reserve(&mut self, file: &FileRef, offset: u64, len: u64) -> Result<(), DiskError> {
+        // On macOS each call would reserve the file's whole length once more.
+        if !cfg!(target_os = "linux") {
+            return self.zero(file, offset, len);
+        }
         let reserved = self.with(file, "reserve", true, |f| {
             let reserve = || rustix::fs::fallocate(f, FallocateFlags::empty(), offset, len);
             match rustix::io::retry_on_intr(reserve).map_err(io::Error::from) {

@@ -1,6 +1,6 @@
 //! Where a server listens: for clients, for elections, and for learners while it leads.
 
-use super::{addresses, logging};
+use super::addresses;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -136,7 +136,7 @@ pub(super) fn is_out_of_files(error: &io::Error) -> bool {
 }
 
 /// Opens a listening socket. SO_REUSEADDR lets a restarted server bind the port immediately. With `is_one_of_several` the
-/// machine may get the address later: one of its networks may be down.
+/// machine may get the address later: one of its networks may be down. Only Linux allows that.
 pub(super) fn listen(address: SocketAddr, backlog: i32, is_one_of_several: bool) -> io::Result<TcpListener> {
     use rustix::net::{AddressFamily, SocketType, bind, listen, socket, sockopt};
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
@@ -147,9 +147,12 @@ pub(super) fn listen(address: SocketAddr, backlog: i32, is_one_of_several: bool)
         // Like Java, accept IPv4 connections on the IPv6 socket as well.
         sockopt::set_ipv6_v6only(&fd, false)?;
     }
+    #[cfg(not(target_os = "linux"))]
+    let _ = is_one_of_several;
     match bind(&fd, &address) {
+        #[cfg(target_os = "linux")]
         Err(rustix::io::Errno::ADDRNOTAVAIL) if is_one_of_several => {
-            logging::warn(&format!(
+            super::logging::warn(&format!(
                 "{address} is not an address of this machine now; others are used until it is"
             ));
             match address {

@@ -29,13 +29,8 @@ fn each_host_gets_the_binary_for_its_architecture() {
     world.refuses(&Invocation::Deploy, "releases: this directory holds no release archive");
     let own = release(&dir, VERSION, OWN_ARCH);
     world.refuses(&Invocation::Deploy, &format!("put zkctl-{VERSION}-linux-{OTHER_ARCH}.tar.gz into"));
-    let errors = || {
-        let findings = world.block_on(check(&world.context(), &[])).unwrap().findings;
-        findings.iter().filter(|finding| finding.what.contains("architecture")).count()
-    };
-    assert_eq!((errors(), world.shown().as_str()), (1, ""));
+    assert_eq!(world.shown(), "");
     let other = release(&dir, VERSION, OTHER_ARCH);
-    assert_eq!(errors(), 0);
     deployed(&world);
     world.run(&add("zk4", 4, Role::Observer)).unwrap();
     let all = || ["zk1", "zk2", "zk3", "zk4"].map(|node| runs(&world, node));
@@ -53,6 +48,21 @@ fn each_host_gets_the_binary_for_its_architecture() {
     assert_eq!(all(), [&newer, &newer, &newer_other, &newer_other].map(String::clone));
     world.run(&Invocation::Rollback).unwrap();
     assert_eq!(all(), first);
+}
+
+#[test]
+fn check_finds_the_host_without_a_binary() {
+    let (world, dir) = mixed("architectures-check");
+    world.write(&inventory("zk1 zk2 zk3", BINARY));
+    world.hosts.answer_commands(|_, _| Output::example(0, "end\n", ""));
+    let unfit = || {
+        let findings = world.block_on(check(&world.context(), &[])).unwrap().findings.into_iter();
+        findings.filter(|found| found.what.contains("has the architecture")).flat_map(|found| found.nodes)
+    };
+    release(&dir, VERSION, OWN_ARCH);
+    assert_eq!(Vec::from_iter(unfit()), ["zk3"]);
+    release(&dir, VERSION, OTHER_ARCH);
+    assert_eq!(unfit().count(), 0);
 }
 
 #[test]
