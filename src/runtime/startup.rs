@@ -101,7 +101,8 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
 /// Raises the limit of open files as far as the system allows. Every connection needs one.
 pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    if let Some(maximum) = limit.maximum
+    // macOS reports no hard limit, and allows OPEN_MAX.
+    if let Some(maximum) = limit.maximum.or(Some(10_240))
         && limit.current.is_some_and(|now| now < maximum)
         && let Err(e) = setrlimit(Resource::Nofile, Rlimit { current: Some(maximum), ..limit })
     {

@@ -59,7 +59,7 @@ const NO_LEADER: &str = "it is not synchronized with a leader; its log says whic
 async fn ask_socket(run_dir: &Path) -> Result<State, String> {
     let ask = async {
         let dir = File::open(run_dir)?;
-        let mut stream = UnixStream::connect(order::socket_through(dir.as_raw_fd())).await?;
+        let mut stream = UnixStream::connect(order::socket_in(run_dir, dir.as_raw_fd())).await?;
         stream.write_all(b"health\n").await?;
         let mut line = String::new();
         BufReader::new(stream).read_line(&mut line).await.map(|_| line)

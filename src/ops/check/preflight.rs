@@ -23,6 +23,10 @@ pub(crate) async fn preflight(
     plan: &Plan,
     new_users: &[Node],
 ) -> Vec<Obstacle> {
+    // The scripts are for Linux.
+    if !cfg!(target_os = "linux") && job.ensemble.connection == crate::inventory::Connection::Local {
+        return Vec::new();
+    }
     let mut reachable = Ensemble::clone(&job.ensemble);
     reachable.nodes.retain(|node| views.iter().any(|view| view.node.name == node.name && view.facts.is_ok()));
     let (reachable, needs) = (Arc::new(reachable), Needs::of(&job.ensemble, views, plan));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::OnceCell;
 
+use super::binaries;
 use super::client::Table;
 use super::fleet::{Fleet, NoFacts};
 use super::ssh::Target;
@@ -100,7 +101,9 @@ impl Fleet {
     pub(crate) async fn bring_agent(&self, ensemble: &Ensemble, node: &Node) -> Result<String, String> {
         let target = Target::of(ensemble, node);
         let copy = async {
-            let program = Program::own().map_err(|e| e.to_string())?;
+            let own = Program::own().map_err(|e| e.to_string())?;
+            let host = self.agents.host(&target).unwrap_or_default();
+            let program = binaries::agent_for(ensemble, &own, &host).map_err(|unfit| unfit.to_string())?;
             if let Some(client) = self.transport.ssh_client() {
                 client.terminal.note(&format!("copying zkctl to {}, where it is asked", target.name()));
             }

@@ -121,7 +121,10 @@ impl<T: Send + 'static> Handshakes<T> {
         for _ in 0..count {
             let mut thread = all.thread(ended.clone(), waker)?;
             thread::Builder::new().name(name.into()).spawn(move || {
-                let _ = rustix::process::setpriority_process(None, nice);
+                // Elsewhere the priority is the whole process's.
+                if cfg!(target_os = "linux") {
+                    let _ = rustix::process::setpriority_process(None, nice);
+                }
                 thread.run();
             })?;
         }
