@@ -48,7 +48,7 @@ fn reserve_block() -> (u16, UnixListener) {
 pub fn free_port() -> u16 {
     static LEFT: Mutex<(Range<u16>, Option<UnixListener>)> = Mutex::new((0..0, None));
     let (left, kept) = &mut *LEFT.lock().unwrap();
-    if left.is_empty() {
+    if Range::is_empty(left) {
         let (first, reservation) = reserve_block();
         (*left, *kept) = (first..first + BLOCK, Some(reservation));
     }
