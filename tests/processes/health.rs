@@ -104,7 +104,7 @@ fn shell_and_bench_authenticate_by_sasl() {
         ("shell --user bob --password-file password whoami", "loses", true, "sasl: bob"),
         ("shell --user bob whoami", "wrong", false, "SASL authentication failed"),
         ("shell --user bob whoami", "", false, "--user needs a password"),
-        (bench, "bob secret", true, "\"errors\":{}"),
+        (bench, "bob secret", true, "\"errors\": {}"),
         (bench, "wrong", false, "SASL authentication failed"),
     ] {
         until(&format!("{line}: {says}"), || {
