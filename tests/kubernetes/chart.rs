@@ -15,8 +15,10 @@ const EVERYTHING: &str = "tls.secretName=tls,sasl.secretName=users,backup.enable
 
 fn helm(arguments: &[&str], chart: &Path, values: &str) -> Finished {
     let mut command = tool("helm");
-    // Without a kubeconfig, helm takes its own version of Kubernetes.
     command.args(arguments).arg(chart).args(["--set", values]).env_clear().env("HOME", fresh_dir("helm"));
+    if arguments[0] == "template" {
+        command.arg("--kube-version=1.34.3");
+    }
     let output = command.output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     Finished { code: output.status.code().unwrap(), stdout, stderr, took: Default::default() }

@@ -26,7 +26,7 @@ pub(super) fn chart() -> PathBuf {
     root().join("packaging/helm/zkctl")
 }
 
-/// A program that tests/install-deps takes from conda-forge.
+/// A program that tests/install-deps provides.
 pub(super) fn tool(name: &str) -> Command {
     Command::new(installed(root().join("target/kubernetes/bin").join(name)))
 }

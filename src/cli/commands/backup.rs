@@ -105,7 +105,7 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
 
 /// The zoo.cfg of the server in this container, and the name for its backups, unless an inventory is named.
 fn container(context: &Context) -> Option<(PathBuf, String)> {
-    let zoo_cfg = PathBuf::from(std::env::var_os("ZKCTL_RUN_DIR")?).join("zoo.cfg");
+    let zoo_cfg = zkctl_proto::container::run_dir()?.join("zoo.cfg");
     let release = Release::of_this_pod().ok().map(|release| release.name);
     let has_server = release.is_some() || zoo_cfg.exists();
     let has_inventory = context.argument.is_some() || context.environment.is_some();

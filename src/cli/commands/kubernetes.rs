@@ -14,7 +14,7 @@ use zkctl_ops::kubernetes::{self, Hook, Release, Restore, ServerFiles};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;
-use zkctl_runtime::{Record, ServeOptions, Until, serve};
+use zkctl_runtime::{Record, ServeOptions, Severity, Until, container, log_line, serve};
 
 /// Run a container of the Helm chart
 #[derive(Parser)]
@@ -91,8 +91,10 @@ impl Kubernetes {
         };
         match self {
             Kubernetes::Pod => {
+                // A pod that waits is live.
+                container::claim(&release.run_dir).map_err(failed)?;
                 let files = kubernetes::prepare_server(release, warn).map_err(failed)?;
-                let run_dir = files.state_file.parent().map(Path::to_path_buf);
+                let run_dir = Some(release.run_dir.clone());
                 let options =
                     ServeOptions { config: Some(files.zoo_cfg.clone()), run_dir, ..ServeOptions::default() };
                 let served = serve(&options, Arc::new(PodRecord { files, exits_on_signal }));
@@ -133,20 +135,11 @@ fn failed(why: String) -> Failure {
 }
 
 fn info(text: &str) {
-    log("INFO", text);
+    log_line(Severity::Info, text);
 }
 
 fn warn(text: &str) {
-    log("WARN", text);
-}
-
-/// Writes a line as the server does, whose logging begins only when it starts.
-fn log(level: &str, text: &str) {
-    let now = format!("{:.6}", jiff::Timestamp::now());
-    match std::env::var("ZKCTL_LOG_FORMAT").as_deref() {
-        Ok("json") => err(&format!("{}\n", json!({ "timestamp": now, "level": level, "message": text }))),
-        _ => err(&format!("{now}  {level} {text}\n")),
-    }
+    log_line(Severity::Warn, text);
 }
 
 struct PodRecord {

@@ -61,10 +61,9 @@ pub(super) fn block_on<T>(future: impl Future<Output = Result<T, String>>) -> Re
 pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
     let (content, ticket) =
         Volume::lock(release).and_then(|volume| Ok((volume.content()?, volume.ticket()?)))?;
-    let ask = |line: &str| block_on(give_in(&release.run_dir, line));
-    let mode = ask("health").ok().filter(|mode| Mode::parse(mode).is_some());
     // Until the server has read its database, its state file has the first members. The control socket opens after that.
-    let is_loaded = mode.is_some() || ask(&Order::History(u64::MAX).to_string()).is_ok();
+    let health = block_on(give_in(&release.run_dir, "health")).ok();
+    let (is_loaded, mode) = (health.is_some(), health.filter(|mode| Mode::parse(mode).is_some()));
     let state =
         fs::read(release.state_file()).ok().and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
     let members = state.filter(|_| is_loaded).map(|state| state.members);

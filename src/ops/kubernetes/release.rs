@@ -31,7 +31,7 @@ pub struct Release {
     /// Holds the chart's zoo.cfg, and its Secrets in `tls` and `sasl`.
     pub(super) mounts: PathBuf,
     /// In memory, and kept while the pod exists.
-    pub(super) run_dir: PathBuf,
+    pub run_dir: PathBuf,
 }
 
 impl Release {

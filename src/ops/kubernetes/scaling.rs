@@ -110,6 +110,11 @@ impl Scaling {
         let running = cluster.replicas()?.unwrap_or(0);
         let pods = cluster.pods(running.min(REPLICAS_MAX));
         let Some((leader, now)) = leader(&pods) else { return self.without_leader(cluster, &record, &pods) };
+        if let Some(member) = release.foreign_member(&now) {
+            let what = format!("server {} of the ensemble is {}", member.sid, member.address().host);
+            let next = "set firstId and clusterDomain to the values with which the ensemble was founded";
+            return Err(Halt::Fail(Failure::new(exit::INVALID, what).next(next)));
+        }
         let mut goal = release.voters(self.replicas);
         if self.hook == Hook::Shrink {
             goal.members =

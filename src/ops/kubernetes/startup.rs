@@ -24,7 +24,6 @@ const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_se
 /// What `serve` needs.
 pub struct ServerFiles {
     pub zoo_cfg: PathBuf,
-    /// The control socket belongs beside it.
     pub state_file: PathBuf,
 }
 

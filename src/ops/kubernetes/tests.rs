@@ -382,6 +382,14 @@ fn a_shrink_waits_for_a_majority_of_the_pods_that_stay() {
 }
 
 #[test]
+fn a_changed_first_id_removes_no_member() {
+    let mut cluster = Simulated::serving("scale-ids", 3);
+    cluster.pods[0].first_id = 0;
+    assert!(cluster.upgrade(3).unwrap_err().contains("set firstId"));
+    assert_eq!(cluster.voters(), 3);
+}
+
+#[test]
 fn both_hooks_name_the_command_that_undoes_kubectl_scale() {
     let cluster = Simulated::serving("scale-bare", 5);
     cluster.with(|state| state.replicas = 2);
