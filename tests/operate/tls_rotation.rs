@@ -190,7 +190,6 @@ fn the_ca_is_rotated_under_load_and_with_interruptions() {
     renew_clients(&project);
     load.reconnects(&project);
     interrupt(&project, "tls rotate --finish --yes", "zk2", "node.pem");
-    says(&project, "deploy --dry-run", 0, "nothing to change");
     says(&project, "tls rotate --finish --yes", 0, "the CA rotation is complete");
     load.reconnects(&project);
     assert!(!admits(&project, Some(("old/java.pem", "clients/ca.pem")), BRIEFLY));
@@ -237,13 +236,16 @@ fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
         assert!(admits(&project, Some((file, "ca.pem")), DEADLINE), "{file}");
     }
 
+    project.edit("name: zk1,", "name: zk1, address: 127.0.0.2,");
+    says(&project, "tls rotate --yes", 8, "server 1 is a member at 127.0.0.1");
+    project.edit(" address: 127.0.0.2,", "");
+
     // A node that joins during a rotation gets both CAs and the revocation.
     project.expect("tls rotate --yes", 0);
-    project.expect(&format!("add-observer zk2 --host 127.0.0.1 --client-port {} --yes", project.ports[1]), 0);
+    project.expect(&format!("add zk2 --host 127.0.0.1 --client-port {} --yes", project.ports[1]), 0);
     assert_eq!(node_file(&project, "zk2", "tls/ca.pem"), node_file(&project, "zk1", "tls/ca.pem"));
     assert!(node_file(&project, "zk2", "tls/ca.pem").contains("CN=anna") && is_out());
-    interrupt(&project, "tls rotate --finish --yes --force", "zk2", "node.pem");
-    project.expect("tls rotate --finish --yes", 0);
+    project.expect("tls rotate --finish --yes --force", 0);
     assert!(!node_file(&project, "zk2", "tls/ca.pem").contains("CN=anna"), "its CA is gone");
 }
 

@@ -1,5 +1,6 @@
 """Writes all the time in one kazoo session. For each byte on stdin it prints "ok" after a further write."""
 
+import logging
 import os
 import select
 import sys
@@ -39,4 +40,5 @@ def main(hosts: str) -> None:
             print("ok", flush=True)
 
 
+logging.disable(logging.WARNING)
 main(sys.argv[1])

@@ -13,13 +13,14 @@ use super::{in_use, keyring};
 use crate::agent::protocol::{NodeSpec, Request, Response};
 use crate::event::{Event, Reporter};
 use crate::execute::{Executor, Planner, keeps_locks};
-use crate::facts::NodeView;
+use crate::facts::{NodeView, live_members};
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
 use crate::job::{Job, Outcome, changed_since};
 use crate::plan::control::{Control, Verb, control};
 use crate::plan::{Action, Plan, Step};
 use crate::transport::{Command, Input};
+use zkctl_proto::config::Member;
 use zkctl_web_assets::certificates::{COMMAND, Report, TlsClient};
 
 /// Longest wait for a server's report.
@@ -96,11 +97,26 @@ impl Survey {
         self.views.iter().filter_map(why).collect()
     }
 
-    /// Refuses unless every deployed node belongs to this cluster, and uses certificate files that its server can read.
+    /// Refuses unless all members are found, and every deployed node belongs to this cluster and uses certificate files
+    /// that its server can read.
     pub(super) fn check(&self, cluster: &str) -> Result<(), Failure> {
         let refuse = |what| Failure::new(exit::PREFLIGHT, what).state("nothing was changed");
         if let Some(what) = self.views.iter().find_map(|view| view.of_other_cluster(cluster)) {
             return Err(refuse(what));
+        }
+        // Otherwise a member would be left out, or get a certificate for another address.
+        let is_seen = |member: &&Member| {
+            let view = self.views.iter().find(|view| view.node.sid == member.sid);
+            let is_at =
+                |address: &str| member.addresses.iter().any(|at| at.host.eq_ignore_ascii_case(address));
+            view.is_some_and(|view| !view.in_inventory || is_at(&view.node.address))
+        };
+        let members = live_members(&self.views).unwrap_or_default();
+        if let Some(member) = members.members.iter().find(|member| !is_seen(member)) {
+            let (sid, host) = (member.sid, &member.address().host);
+            let what =
+                format!("server {sid} is a member at {host}, and the inventory does not have it there");
+            return Err(refuse(what).next("use the current inventory, or deploy this one first"));
         }
         if let Some(view) = self.views.iter().find(|view| view.is_deployed() && in_use(view).is_none()) {
             let what = format!("{} does not use the certificates of `tls` yet", view.node.name);

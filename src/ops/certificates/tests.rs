@@ -73,8 +73,11 @@ fn a_deploy_neither_advances_nor_undoes_a_rotation_and_a_new_node_fits_in() {
                     "step {step}"
                 );
             }
-            // A client that has only the old CA.
-            assert!(step > 6 || check_chain(shown, &stages[0].0).is_ok(), "step {step}");
+            // A client that has only the old CA accepts it, if the old key was there to cross-sign.
+            assert!(
+                step > 6 || !text.starts_with(&old) || check_chain(shown, &stages[0].0).is_ok(),
+                "step {step}"
+            );
         }
     }
 }
