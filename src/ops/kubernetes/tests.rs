@@ -46,6 +46,12 @@ struct Simulated {
 
 impl Simulated {
     fn new(name: &str, replicas: usize) -> Simulated {
+        let cluster = Simulated::without_volumes(name, replicas);
+        assert_eq!(cluster.started(), [0; 0]);
+        cluster
+    }
+
+    fn without_volumes(name: &str, replicas: usize) -> Simulated {
         let dir = scratch::dir(name);
         let release = |ordinal: usize| {
             let (volume, run) = (dir.join(format!("volume-{ordinal}")), dir.join(format!("run-{ordinal}")));
@@ -58,13 +64,11 @@ impl Simulated {
             .unwrap()
         };
         let state = Mutex::new(State { replicas, claims: replicas, ..State::default() });
-        let cluster = Simulated { pods: (0..PODS).map(release).collect(), state, _dir: dir };
-        (0..PODS).for_each(|ordinal| open_volume(&cluster.pods[ordinal], ordinal).unwrap());
-        cluster
+        Simulated { pods: (0..PODS).map(release).collect(), state, _dir: dir }
     }
 
     fn serving(name: &str, replicas: usize) -> Simulated {
-        let cluster = Simulated::new(name, replicas);
+        let cluster = Simulated::without_volumes(name, replicas);
         cluster.with(|state| {
             (state.members, state.record.generation) = (Some(cluster.pods[0].voters(replicas)), 1)
         });
@@ -101,7 +105,7 @@ impl Simulated {
             open_volume(&self.pods[*ordinal], *ordinal).unwrap();
             Volume::lock(&self.pods[*ordinal]).unwrap().members().unwrap().is_some()
         };
-        (0..PODS).filter(starts).collect()
+        (0..self.with(|state| state.replicas)).filter(starts).collect()
     }
 
     fn run(&self, mut step: impl FnMut(&Simulated) -> Result<Step, Halt>) -> Result<(), String> {
