@@ -64,12 +64,14 @@ fn a_deleted_topic_comes_back_while_sessions_go_on() {
         broker.create(&format!("{TOPIC}/partitions/{partition}/state"), br#"{"leader":1,"isr":[1]}"#);
     }
     let registration = broker.get("/kafka/brokers/ids/1").1;
-    project.expect(&format!("data export {TOPIC} --to before.zk"), 0);
-    let backup = project.json("backup --to backups")["file"].as_str().unwrap().to_owned();
 
     // The harness's client sends no pings.
-    let zxid = std::thread::scope(|scope| {
-        let manual = scope.spawn(|| follow_the_manual(&project));
+    let (backup, zxid) = std::thread::scope(|scope| {
+        let manual = scope.spawn(|| {
+            project.expect(&format!("data export {TOPIC} --to before.zk"), 0);
+            let backup = project.json("backup --to backups")["file"].as_str().unwrap().to_owned();
+            (backup, follow_the_manual(&project))
+        });
         harness::wait::within(Duration::from_secs(600), || {
             broker.sync();
             manual.is_finished().then_some(())

@@ -273,21 +273,16 @@ impl<'a> History<'a> {
     }
 }
 
-/// The nodes whose hosts answer; first the one that a backup would read, then the others that serve.
-fn candidates(views: &[NodeView]) -> Result<Vec<&Node>, Failure> {
-    let mut asked: Vec<&NodeView> =
-        views.iter().filter(|view| view.in_inventory && view.facts.is_ok()).collect();
+fn serves(view: &NodeView) -> bool {
+    choose(std::slice::from_ref(view)).is_some()
+}
+
+/// All nodes: first the one that a backup would read, then the others that serve, and last those whose hosts did not answer.
+fn candidates(views: &[NodeView]) -> Vec<&NodeView> {
+    let mut all: Vec<&NodeView> = views.iter().filter(|view| view.in_inventory).collect();
     let best = choose(views).map(|view| &view.node.name);
-    asked.sort_by_key(|view| (Some(&view.node.name) != best, choose(std::slice::from_ref(view)).is_none()));
-    if asked.is_empty() {
-        let why = |view: &NodeView| Some(format!("\n{}: {}", view.node.name, view.facts.as_ref().err()?));
-        let what = format!(
-            "no host could be asked for its files{}",
-            views.iter().filter_map(why).collect::<String>()
-        );
-        return Err(Failure::new(exit::PARTIAL, what).next("`zkctl check` says what is in the way"));
-    }
-    Ok(asked.into_iter().map(|view| &view.node).collect())
+    all.sort_by_key(|view| (Some(&view.node.name) != best, !serves(view), view.facts.is_err()));
+    all
 }
 
 /// The inventory's ensemble at a moment, from the first node whose files reach it. Returns that node's name too.
@@ -300,14 +295,14 @@ pub(crate) async fn of_ensemble(
     let views = job.facts().await;
     let found = async {
         let mut reasons = String::new();
-        for node in candidates(&views)? {
+        for NodeView { node, .. } in candidates(&views) {
             match of_node(&job, node, (moment, last_txn(&views)), rebuild).await {
                 Ok(rebuilt) => return Ok((node.name.clone(), rebuilt)),
                 Err(why) => reasons += &format!("\n  {}: {why}", node.name),
             }
         }
-        Err(Failure::new(exit::FAILED, format!("no host has the files for that moment{reasons}"))
-            .next("choose a moment in that range, or name a backup as the source"))
+        Err(Failure::new(exit::FAILED, format!("that moment could not be read from any host{reasons}"))
+            .next("choose a moment that a host keeps, or name a backup as the source"))
     };
     let found = found.await;
     job.fleet.close().await;
@@ -340,21 +335,17 @@ pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<H
     let views = job.facts().await;
     let copied = async {
         let (mut histories, mut reasons) = (Vec::new(), String::new());
-        for node in candidates(&views)? {
+        for view @ NodeView { node, .. } in candidates(&views) {
+            if !serves(view) && !histories.is_empty() {
+                break;
+            }
             match History::of_host(&job, node).await {
                 Ok(history) if history.has_logs() => histories.push((node, history)),
                 Ok(_) => reasons += &format!("\n  {}: there is none", node.name),
                 Err(why) => reasons += &format!("\n  {}: {why}", node.name),
             }
         }
-        let is_idle = |node: &Node| {
-            !views
-                .iter()
-                .any(|view| view.node.name == node.name && choose(std::slice::from_ref(view)).is_some())
-        };
-        let best = histories
-            .into_iter()
-            .min_by_key(|(node, history)| (is_idle(node), first_zxid(history.logs()[0])));
+        let best = histories.into_iter().min_by_key(|(_, history)| first_zxid(history.logs()[0]));
         let (node, history) =
             best.ok_or_else(|| Failure::new(exit::FAILED, format!("no txn log could be read{reasons}")))?;
         let mut files = Vec::new();
