@@ -89,6 +89,7 @@ const DOCUMENTED: &[(&str, &[&str])] = &[
     ("stat", &["stat", "/a"]),
     ("getAcl", &["getAcl", "/a"]),
     ("getAllChildrenNumber", &["getAllChildrenNumber", "/"]),
+    ("du", &["du"]),
     ("config", &["config"]),
     ("setquota", &["setquota", "-b", "0", "/a"]),
     ("listquota", &["listquota", "/a"]),
