@@ -9,7 +9,7 @@ use super::prelude::*;
 Examples
   zkctl upgrade                         this binary
   zkctl upgrade --binary ./zkctl-0.2    another one
-  zkctl upgrade --binary releases/      for each host the release archive that fits it
+  zkctl upgrade --binary releases/      for each host the archive that fits
   zkctl upgrade zk3                     on one node first
 
 The leader is last, and each server has to acknowledge a write before the next.
