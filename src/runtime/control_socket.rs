@@ -114,6 +114,21 @@ struct Handler {
 }
 
 impl Handler {
+    /// Answers the commands that are no `Order`. They are frequent, and not logged.
+    fn answer_other(&self, line: &str) -> Option<Outcome> {
+        match line.trim_end() {
+            "health" => Some(self.health()),
+            zkctl_web_assets::certificates::COMMAND => Some(self.certificates.answer()),
+            _ => self.exemptions.answer(line).or_else(|| Some(self.top.answer(TopCommand::parse(line)?))),
+        }
+    }
+
+    fn health(&self) -> Outcome {
+        let mode =
+            self.inspector.look(|server, _| server.srvr().map_or("no leader", |srvr| srvr.mode.text()));
+        mode.map(str::to_owned).map_err(|_| "the server's main loop does not respond".to_owned())
+    }
+
     /// The text that a word lists, as JSON: an answer has one line.
     fn list(&self, word: Word) -> Outcome {
         let listing = Listing::for_operator(word).ok_or_else(|| format!("`{}` is no list", word.text()))?;
@@ -151,21 +166,8 @@ fn serve(mut stream: UnixStream, handler: &Handler) -> io::Result<()> {
     stream.set_read_timeout(Some(LINE_WAIT))?;
     let mut line = String::new();
     BufReader::new((&stream).take(LINE_MAX)).read_line(&mut line)?;
-    if let Some(outcome) = handler.exemptions.answer(&line) {
+    if let Some(outcome) = handler.answer_other(&line) {
         return stream.write_all(answer(&outcome).as_bytes());
-    }
-    if line.trim_end() == "health" {
-        let mode =
-            handler.inspector.look(|server, _| server.srvr().map_or("no leader", |srvr| srvr.mode.text()));
-        let outcome =
-            mode.map(str::to_owned).map_err(|_| "the server's main loop does not respond".to_owned());
-        return stream.write_all(answer(&outcome).as_bytes());
-    }
-    if line.trim_end() == zkctl_web_assets::certificates::COMMAND {
-        return stream.write_all(answer(&handler.certificates.answer()).as_bytes());
-    }
-    if let Some(command) = TopCommand::parse(&line) {
-        return stream.write_all(answer(&handler.top.answer(command)).as_bytes());
     }
     let order = Order::parse(&line);
     if !matches!(order, Ok(Order::List(_) | Order::History(_))) {

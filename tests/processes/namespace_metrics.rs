@@ -6,7 +6,7 @@ use harness::engine::Engine;
 use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
 use harness::server::Server;
-use harness::wait::until;
+use harness::wait::{DEADLINE, until, within};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use zkctl::wire::acl::AclList;
@@ -90,9 +90,10 @@ fn namespaces_have_apaches_metrics_with_the_same_values() {
     ours.iter().chain([&theirs]).for_each(|ensemble| load(&ensemble.servers[0]));
     for ours in ours.iter().map(|ensemble| &ensemble.servers[0]) {
         let own = lines(&metrics(ours));
-        println!("{own:#?}\n{:#?}", lines(&metrics(&theirs.servers[0])));
         // Apache's provider adds to its summaries in other threads.
-        until("both have the same lines", || lines(&metrics(&theirs.servers[0])) == own);
+        let apaches = || lines(&metrics(&theirs.servers[0]));
+        within(DEADLINE, || (apaches() == own).then_some(()));
+        assert_eq!(own, apaches());
         assert!(own.contains("quota_exceeded_error_per_namespace{key=\"q\"} 1.0"), "{own:#?}");
         assert_eq!(ask(ours, "monitor")["cnt_app_read_per_namespace"], 9);
 

@@ -1,10 +1,10 @@
-//! The Top view, and the sizes in the Tree view. With `UI_PICTURES` it also writes the manual's picture.
+//! The Top view, and the sizes in the Tree view.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::browser::Browser;
-use super::{HOSTILE, WebUi, picture};
+use super::{HOSTILE, WebUi};
 use harness::client::{Client, create_body, ephemeral_body, get_body, set_body};
 use harness::project::Project;
 use harness::wait::{SetWhenDropped, until};
@@ -59,7 +59,6 @@ fn a_person_finds_the_load_and_the_large_subtrees_in_chromium() {
         shows(".sessions-list [data-label=Ephemerals]", "textContent", "1");
         browser.sees(HOSTILE);
         assert_eq!(browser.run("return document.images.length"), 0);
-        picture(&browser, "top.png");
         browser.click("Bytes/s");
         shows(".paths-list tbody th", "textContent", "/app/config");
         browser.run("document.querySelector('select').value = 1");
@@ -70,8 +69,9 @@ fn a_person_finds_the_load_and_the_large_subtrees_in_chromium() {
         browser.click("/app");
     });
 
-    shows("[data-path=\"/app/config\"] .size", "dataset.size", "100 KB");
     shows("[data-path=\"/app\"] .size", "title", "4 znodes with 102,437 bytes of paths and data");
+    browser.run("document.querySelector('[data-path=\"/app\"] .twist').click()");
+    shows("[data-path=\"/app/config\"] .size", "dataset.size", "100 KB");
     // A large tree is not walked unasked.
     let create = |n: usize| (OpCode::Create, create_body(&format!("/queue/{n}"), b""));
     for thousand in 0..5 {

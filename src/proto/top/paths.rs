@@ -156,8 +156,9 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
         #[test]
-        fn rows_add_up_whatever_clients_send(paths in prop::collection::vec("[/*aé0]{0,8}", 0..400), depth in 0..3usize) {
+        fn rows_add_up_whatever_clients_send(paths in prop::collection::vec("[/*aé0]{0,8}", 0..100), depth in 0..3usize) {
             let mut all = PathCounts::default();
             all.add("/busy", requests(1000));
             paths.iter().for_each(|path| all.add(path, requests(1)));

@@ -13,7 +13,7 @@ use zkctl_proto::wire::reply::{REPLY_HEADER_LEN, Stat};
 use zkctl_proto::wire::request::{CreateRequest, MultiOp, MultiOps, path_of};
 
 /// The stride is chosen for between so many samples a second and twice as many.
-const SAMPLES_PER_S: u64 = 1000;
+const SAMPLES_PER_S: u64 = 500;
 /// The stride is chosen by the load of at least so many milliseconds.
 const PERIOD_MS: u64 = 500;
 /// It doubles after so many samples in one period. So memory is bounded even if the samples are never taken.
@@ -319,7 +319,7 @@ mod tests {
     fn clients_that_loop_over_paths_are_counted_closely_from_few_samples() {
         let (mut sampler, mut draws) = (Sampler::new(Millis(0)), [Draws::default(); 10]);
         let bodies = ["/a", "/b", "/c", "/d"].map(get);
-        for second in 1..=2 {
+        for period in 1..=2 {
             for n in 0..200_000 {
                 let conn = n % 10;
                 sampler.on_request(
@@ -330,9 +330,9 @@ mod tests {
                     99,
                 );
             }
-            let samples = sampler.take(Millis(1000 * second));
+            let samples = sampler.take(Millis(2000 * period));
             assert!(
-                samples.samples.len() < if second == 1 { 15_000 } else { 2000 },
+                samples.samples.len() < if period == 1 { 15_000 } else { 2000 },
                 "{}",
                 samples.samples.len()
             );
