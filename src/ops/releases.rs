@@ -21,8 +21,12 @@ const NOT_IN_FIRST: &[&str] = &[
     "zkctl.session.",
 ];
 /// Beginnings of the settings that earlier versions ignore, with the version that brought them.
-const SINCE: &[(&str, &str)] =
-    &[("zkctl.admin.", "0.2.0"), ("zkctl.clientOutputMb", "0.2.0"), ("zkctl.ssl.", "0.2.0")];
+const SINCE: &[(&str, &str)] = &[
+    ("zkctl.admin.", "0.2.0"),
+    ("zkctl.clientOutputMb", "0.2.0"),
+    ("zkctl.metrics.", "0.2.0"),
+    ("zkctl.ssl.", "0.2.0"),
+];
 
 /// Why a node cannot do what came with `version`, if its server is an earlier zkctl.
 pub(crate) fn too_old(view: &NodeView, version: &str) -> Option<String> {
