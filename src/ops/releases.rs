@@ -33,6 +33,14 @@ pub(crate) fn too_old(view: &NodeView, version: &str) -> Option<String> {
     view.facts.as_ref().ok().filter(|facts| is_before(facts, version)).map(|f| upgrade_first(f, version))
 }
 
+/// The first of these nodes that runs the first release, and the message for what that cannot do.
+pub(crate) fn first_release<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Option<(&'a str, String)> {
+    views.into_iter().filter(|view| view.is_running()).find_map(|view| {
+        let facts = view.facts.as_ref().ok().filter(|facts| is_first(facts))?;
+        Some((view.node.name.as_str(), upgrade_first(facts, AFTER_FIRST)))
+    })
+}
+
 /// A new setting that the node's server would not apply: the problem and its fix.
 pub(crate) fn unknown_settings(view: &NodeView) -> Option<(String, &'static str)> {
     let facts = view.facts.as_ref().ok().filter(|_| view.node.engine == Engine::Zkctl)?;

@@ -4,6 +4,7 @@
 //! stand-ins.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -28,8 +29,10 @@ enum Fails {
     Never,
     /// 29a6d4f.
     First(i32),
+    /// 81ba01f.
+    Both(i32),
 }
-use Fails::{First, Never};
+use Fails::{Both, First, Never};
 
 /// Each command, and a part of its output where it works. Those that begin with `tls` are tried only with `tls: auto`.
 const COMMANDS: &[(&str, &str, Fails)] = &[
@@ -43,6 +46,10 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("snapshot take", "/snapshot.", First(4)),
     ("tls check", "TLS", Never),
     ("tls client anna", "x509:", Never),
+    ("tls rotate --yes", "healthy", Never),
+    ("tls rotate --finish --force --yes", "healthy", Never),
+    ("tls revoke anna --yes", "", Both(4)),
+    ("top -n 1", "zk3 ", First(4)),
     ("exec -- uname", "Linux", Never),
     ("shell create /kept value", "Created /kept", Never),
     ("bench --mix set -n 50 -c 1 --warm-up 0 --yes", "set", Never),
@@ -72,7 +79,7 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("audit", "restart", Never),
     ("upgrade --yes", "3.9.5-zkctl.0.2.0", Never),
     ("rollback --yes", "3.9.5-zkctl.0.1.0", Never),
-    ("move inventories/new.yaml --from inventories/local.yaml --yes", "healthy", Never),
+    ("move inventories/new.yaml --from inventories/local.yaml --yes", "healthy", First(8)),
     ("shell get /kept", "value", Never),
     ("destroy --data --yes --confirm local", "removed", Never),
 ];
@@ -105,11 +112,11 @@ fn is_first() -> bool {
     !must(&earlier_release(), &["--help"]).contains("log-level")
 }
 
-fn deployed_by_earlier_release(name: &str, settings: &str) -> Project {
+fn deployed_by_earlier_release(name: &str, settings: &str, lines: &str) -> Project {
     let project = Project::new(name);
     project.edit(
         "nodes:",
-        &format!("config: {{ 4lw.commands.whitelist: '*', preAllocSize: 64 }}\n{settings}nodes:"),
+        &format!("config: {{ 4lw.commands.whitelist: '*', preAllocSize: 64, {settings} }}\n{lines}nodes:"),
     );
     let mut deploy = Command::new(earlier_release());
     deploy.args(["deploy", INVENTORY, "--yes"]).current_dir(&project.path);
@@ -158,6 +165,7 @@ fn try_every_command(project: &Project, has_tls: bool) {
         let done = run(project, &prepare(project, line));
         let (code, part) = match fails {
             First(code) if is_first => (*code, NEEDS),
+            Both(code) => (*code, NEEDS),
             _ => (0, *part),
         };
         done.expect(code).says(part);
@@ -167,7 +175,7 @@ fn try_every_command(project: &Project, has_tls: bool) {
 #[test]
 #[ignore = "needs an earlier release: ZKCTL_BEFORE"]
 fn every_command_works_or_names_the_release_that_it_needs() {
-    let project = deployed_by_earlier_release("earlier", "");
+    let project = deployed_by_earlier_release("earlier", "", "");
     let help = project.expect("--help", 0);
     let listed = help.split_once("\nOptions").unwrap().0.lines().filter_map(|line| line.strip_prefix("  "));
     for name in listed.filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty()) {
@@ -184,15 +192,27 @@ fn every_command_works_or_names_the_release_that_it_needs() {
 #[ignore = "needs an earlier release: ZKCTL_BEFORE"]
 fn with_tls_every_command_works_or_names_the_release_that_it_needs() {
     if !is_first() {
-        return try_every_command(&deployed_by_earlier_release("earlier-tls", "tls: auto\n"), true);
+        return try_every_command(&deployed_by_earlier_release("earlier-tls", "", "tls: auto\n"), true);
     }
-    let project = deployed_by_earlier_release("earlier-tls", "");
+    let project = deployed_by_earlier_release("earlier-tls", "", "");
     project.edit("nodes:", "tls: auto\nnodes:");
     run(&project, "deploy --yes").expect(8).says(&format!("TLS {NEEDS}"));
     run(&project, "tls check").expect(4).says(NEEDS);
     run(&project, "logs").expect(0);
     run(&project, "upgrade --yes").expect(0);
     run(&project, "deploy --yes").expect(0).says("TLS between servers: required");
+}
+
+#[test]
+#[ignore = "needs an earlier release: ZKCTL_BEFORE"]
+fn writes_are_proven_while_local_clients_hold_all_connections() {
+    let settings = "maxClientCnxns: 4, nio.sessionlessCnxnTimeout: 600000";
+    let project = deployed_by_earlier_release("earlier-crowded", settings, "");
+    let servers = project.servers().into_iter().flat_map(|server| vec![server; 8]);
+    let _held: Vec<TcpStream> = servers.map(|server| TcpStream::connect(server).unwrap()).collect();
+    run(&project, "status").expect(0).says("copying zkctl");
+    remove_own_agents(&project);
+    run(&project, "restart --yes").expect(0).says("healthy: 3 of 3 voters serve");
 }
 
 /// An agent of the previous schema, which does not know one request. `$0` is its path.
@@ -251,6 +271,8 @@ fn an_earlier_agent_is_asked_and_replaced_only_where_it_cannot_answer() {
     state["settings_sha256"] = Value::Null;
     fs::write(&file, format!("{state:#}")).unwrap();
     says("status", 0, "+0123456789ab");
+    // `status` copies one if a query has timed out.
+    remove_own_agents(&project);
     says("log-level info", 4, &format!("zk1: its server is release 0.1.0-0123456789ab, and this {NEEDS}"));
     assert!(!own.exists());
     says("words srvr", 0, "Zxid");

@@ -12,7 +12,7 @@ use super::command::{Command, TIMED_OUT};
 use super::ssh::Remote;
 use super::upload::Program;
 use crate::agent::protocol::{
-    Answer, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
+    Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
 use crate::agent::{
     FIND_JAVA, Java, State, apache_process_facts, members_in, process_facts, socket_address, srvr_answer,
@@ -134,6 +134,10 @@ exit 0
 /// Time for the script itself, beside its queries. It starts dozens of processes, which takes seconds on a busy host.
 const SCRIPT_TIME: Duration = Duration::from_secs(12);
 
+/// What agents of any release say when a server closes the connection, as it does beyond `maxClientCnxns`. Such a server is not
+/// hung, and may well serve.
+const CLOSED: [&str; 4] = ["Connection reset", "Broken pipe", "tls handshake eof", "close_notify"];
+
 /// Asks one host about its nodes.
 pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) -> Result<HostFacts, String> {
     let json = serde_json::to_string(request).map_err(|e| e.to_string())?;
@@ -196,8 +200,13 @@ fn read(text: &str, nodes: &[NodeSpec]) -> Result<HostFacts, String> {
     if let Some(rest) = agent
         && let Some((agent, facts)) = rest.split_once("\nfacts ")
     {
-        let facts: HostFacts =
+        let mut facts: HostFacts =
             serde_json::from_str(facts).map_err(|e| format!("the facts are corrupt: {e}"))?;
+        for node in &mut facts.nodes {
+            if matches!(&node.answer, Answer::Silent(why) if CLOSED.iter().any(|text| why.contains(text))) {
+                node.answer = Answer::Silent(NO_ANSWER.into());
+            }
+        }
         return Ok(HostFacts { agent: Some(agent.to_owned()), ..facts });
     }
     Ok(read_plain(text, nodes))
@@ -342,6 +351,19 @@ mod tests {
             assert!(facts["nodes"][0].as_object_mut().unwrap().remove(new).is_some(), "{new}");
         }
         assert_eq!(read(&format!("agent /a\nfacts {facts}"), &[]).unwrap().nodes, host.nodes);
+    }
+
+    #[test]
+    fn a_reset_connection_is_no_sign_of_a_hung_server() {
+        let timed_out = "no answer within 1500 ms";
+        for (said, meant) in [("Connection reset by peer (os error 104)", NO_ANSWER), (timed_out, timed_out)]
+        {
+            let node = NodeFacts { answer: Answer::Silent(said.into()), ..NodeFacts::default() };
+            let facts =
+                serde_json::to_value(HostFacts { nodes: vec![node], ..HostFacts::default() }).unwrap();
+            let host = read(&format!("agent /a\nfacts {facts}"), &[]).unwrap();
+            assert_eq!(host.nodes[0].answer, Answer::Silent(meant.into()));
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::agent::Srvr;
-use crate::agent::protocol::Answer;
+use crate::agent::protocol::{Answer, NO_ANSWER, NodeFacts};
 use crate::event::Event;
 use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
@@ -64,7 +64,14 @@ async fn survey(
         ask_from_here(context, ensemble),
     );
     let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);
-    if views.iter().any(is_slow) && status(ensemble, &views).health == Health::Unknown {
+    let is_unknown = status(ensemble, &views).health == Health::Unknown;
+    let crowded: Vec<&NodeView> = views.iter().filter(|view| is_unknown && needs_newer_agent(view)).collect();
+    for view in &crowded {
+        if let Err(why) = fleet.bring_agent(ensemble, &view.node).await {
+            context.warning(format!("{}: {why}", view.node.name));
+        }
+    }
+    if !crowded.is_empty() || (is_unknown && views.iter().any(is_slow)) {
         views = facts::gather(fleet, ensemble, true, Patience::ForAnswers(BUSY)).await;
     }
     for view in &mut views {
@@ -76,6 +83,14 @@ async fn survey(
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
     Ok((status, views.iter().filter_map(build).collect()))
+}
+
+/// Whether a server has closed the connection of an earlier release's agent, which cannot get past `maxClientCnxns`.
+fn needs_newer_agent(view: &NodeView) -> bool {
+    let is_closed = |facts: &NodeFacts| matches!(&facts.answer, Answer::Silent(why) if why == NO_ANSWER);
+    view.host.agent.is_none()
+        && view.runs(|engine| engine.takes_admin_commands)
+        && view.facts.as_ref().is_ok_and(is_closed)
 }
 
 /// Queries the client ports directly: a server may serve on a host that ssh does not reach.
