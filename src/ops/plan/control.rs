@@ -9,7 +9,6 @@ use super::model::{Effect, Set, bit, each};
 use super::{Action, Observation, Obstacle, Plan, Refusal, Step, first_on_each_host};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
-use crate::agent::server_release::without_control_socket;
 use crate::engine::Installation;
 use crate::facts::{NodeView, Service};
 use crate::failure::exit;
@@ -265,10 +264,7 @@ pub fn leads(view: &NodeView) -> bool {
 fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     let concerned = views.iter().filter(|view| leads(view) || names.contains(&view.node.name));
-    let mut concerned = concerned.filter(|view| view.runs(|engine| engine.takes_admin_commands));
-    let lacks =
-        |view: &NodeView| Some((view.node.name.clone(), without_control_socket(view.facts.as_ref().ok()?)?));
-    if let Some((name, why)) = concerned.find_map(lacks) {
+    if let Some((name, why)) = crate::releases::first_release(concerned) {
         return plan.refusals.push(Refusal { exit: exit::PREFLIGHT, message: format!("{name}: {why}") });
     }
     let mode = |view: &&NodeView| (names.contains(&view.node.name)).then(|| view.service());

@@ -190,6 +190,7 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     refusals.extend(refused);
     let cluster_file = goal.cluster_file(views).to_text();
     let (steps, mut end) = seen.steps(views);
+    refusals.extend(refuse_new_list_outside(views, &steps));
     let last = lists(&seen.registry, &end);
     let list_of_node = |view: &NodeView| last.get(&view.node.sid).unwrap_or(&members);
     let is_kept = |view: &&NodeView| goal.allowed.keep_old && !view.in_inventory && view.is_deployed();
@@ -310,6 +311,20 @@ fn refuse_move(goal: &Goal, live: bool) -> Option<Refusal> {
     let message = "to serve on without a vote, servers need release 0.2.0 or later; upgrade them first, or leave out --keep-old";
     let refusal = Refusal { exit: exit::PREFLIGHT, message: message.into() };
     (goal.allowed.keep_old && !live).then_some(refusal)
+}
+
+/// The first release learns members only from zoo.cfg, which is not rewritten for a node outside the inventory.
+fn refuse_new_list_outside(views: &[NodeView], steps: &[Step]) -> Option<Refusal> {
+    let needs_new_list = |view: &NodeView| {
+        let restarts = steps.iter().filter(|step| step.action == Action::Restart);
+        let mut lists =
+            restarts.filter(|step| step.nodes.contains(&view.node.name)).flat_map(|step| &step.members);
+        !view.in_inventory
+            && lists.any(|new| view.members().is_some_and(|old| !old.is_same_but_for_clients(new)))
+    };
+    let (name, why) = crate::releases::first_release(views).filter(|_| views.iter().any(needs_new_list))?;
+    let message = format!("{name}: {why}. Or add and remove one node at a time");
+    Some(Refusal { exit: exit::PREFLIGHT, message })
 }
 
 /// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
