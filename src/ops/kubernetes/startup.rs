@@ -65,7 +65,8 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
             member.address().host
         ));
     }
-    let zoo_cfg = settings::write_zoo_cfg(release, &settings, &members)?;
+    let role = members.get(release.sid(ordinal)).map(|own| own.role).unwrap_or_default();
+    let zoo_cfg = settings::write_zoo_cfg(release, &format!("{settings}peerType={role}\n"), &members)?;
     Ok(ServerFiles { zoo_cfg, state_file: release.state_file() })
 }
 
