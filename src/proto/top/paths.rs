@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 
 /// A path keeps its own row with one part in so many of all requests, bytes or events.
 const PARTS: u64 = 200;
+/// Of more siblings, only those keep their rows that have `ABOVE_MEDIAN` times their median.
+const SIBLINGS_MAX: usize = 20;
+const ABOVE_MEDIAN: u64 = 6;
 /// With more rows, those with small shares are grouped at once. At most `3 * PARTS + 1` remain.
 const PATHS_MAX: usize = 4096;
 /// The digits that a server appends to the name of a sequential znode.
@@ -79,29 +82,47 @@ fn level(path: &str) -> usize {
     2 * path.bytes().filter(|byte| *byte == b'/').count() + usize::from(!path.ends_with(EVERYTHING)) + 1
 }
 
-/// Turns a path into the group that it joins. Clients may send any text as a path.
-fn widen(path: &mut String) {
+/// The path whose group a row would join; empty for the root. Clients may send any text as a path.
+fn parent(path: &str) -> &str {
     let own = path.strip_suffix(EVERYTHING).unwrap_or(path);
-    path.truncate(own.rfind('/').unwrap_or(0));
-    path.push_str(EVERYTHING);
+    &own[..own.rfind('/').unwrap_or(0)]
 }
 
-/// Groups the rows that have less than one part in `parts` of each total.
+/// What a row needs to stand out among the `numbers` of its siblings.
+fn outstanding(numbers: impl Iterator<Item = u64>) -> u64 {
+    let mut numbers: Vec<u64> = numbers.filter(|number| *number > 0).collect();
+    let middle = numbers.len() / 2;
+    if numbers.len() > SIBLINGS_MAX { *numbers.select_nth_unstable(middle).1 * ABOVE_MEDIAN } else { 0 }
+}
+
+/// Groups the rows that have less than one part in `parts` of each total, or are like many of their siblings.
 fn grouped(rows: impl Iterator<Item = (String, Counts)>, parts: u64) -> Vec<(String, Counts)> {
     let (mut levels, mut total) = (BTreeMap::<usize, Table>::new(), Counts::default());
     for (path, counts) in rows {
         total += counts;
         *levels.entry(level(&path)).or_default().entry(path).or_default() += counts;
     }
-    let least = total.numbers().map(|all| all.div_ceil(parts).max(1));
+    let share = total.numbers().map(|all| all.div_ceil(parts).max(1));
     let mut kept = Vec::new();
     while let Some((at, table)) = levels.pop_last() {
-        for (mut path, counts) in table {
-            if at == 0 || counts.numbers().iter().zip(least).any(|(number, least)| *number >= least) {
-                kept.push((path, counts));
-            } else {
-                widen(&mut path);
-                *levels.entry(level(&path)).or_default().entry(path).or_default() += counts;
+        let mut families = HashMap::<&str, Vec<(&String, Counts)>, FixedState>::default();
+        table
+            .iter()
+            .for_each(|(path, counts)| families.entry(parent(path)).or_default().push((path, *counts)));
+        for (parent, siblings) in families {
+            let numbers = |column: usize| siblings.iter().map(move |(_, counts)| counts.numbers()[column]);
+            let least = [0, 1, 2].map(|column| share[column].max(outstanding(numbers(column))));
+            let mut rest: Option<Counts> = None;
+            for (path, counts) in siblings {
+                if at == 0 || counts.numbers().iter().zip(least).any(|(number, least)| *number >= least) {
+                    kept.push((path.clone(), counts));
+                } else {
+                    *rest.get_or_insert_default() += counts;
+                }
+            }
+            if let Some(rest) = rest {
+                let group = format!("{parent}{EVERYTHING}");
+                *levels.entry(level(&group)).or_default().entry(group).or_default() += rest;
             }
         }
     }
@@ -138,6 +159,14 @@ mod tests {
             ["/* 1", "/app/config 20000", "/app/users/* 20000", "/app/watched 0", "/locks/é-*/owner 20000"]
         );
         assert_eq!(rows(1), ["/* 1", "/app 40000", "/locks 20000"]);
+    }
+
+    #[test]
+    fn of_many_siblings_only_those_that_stand_out_have_rows() {
+        let mut all = PathCounts::default();
+        (0..50).for_each(|n| all.add(&format!("/keys/{n}"), requests(1 + n % 2)));
+        all.add("/keys/hot", requests(20));
+        assert_eq!(all.into_rows(0), [("/keys/*".into(), requests(75)), ("/keys/hot".into(), requests(20))]);
     }
 
     #[test]
