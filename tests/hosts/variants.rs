@@ -118,17 +118,19 @@ python3 -c '
 import json
 errors = [f for f in json.load(open("checked"))["findings"] if f["severity"] == "error"]
 said = open("refused").read()
-assert "nothing was changed" in said and all(f["what"] in said and f["fix"] in said for f in errors), errors' && exit $code"#;
+assert "nothing was changed" in said and all(f["what"].split(": ")[0] in said and f["fix"] in said for f in errors), errors' && exit $code"#;
 /// Gives the host an /etc of its own, in which useradd can rename files.
 const OWN_ETC: Step = Host(
     "mkdir /run/etc /run/work && cp -p /etc/passwd /etc/group /etc/shadow /etc/sudoers /run/etc &&
     mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc",
 );
-/// A session key that the server can read only through a supplementary group, once it is in `keys`.
-const KEY_FILE: Step = Host(
-    "groupadd keys && useradd -r zoo && printf %064d 7 >/data/key && chgrp keys /data/key && chmod 640 /data/key",
+/// A JAAS file that the server can read only through a supplementary group, once it is in `keys`.
+const JAAS_FILE: Step = Host(
+    r#"groupadd keys && useradd -r zoo && cd /data && install -m 640 -g keys /dev/null jaas &&
+    echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a="b"; };' >jaas"#,
 );
-const WITH_KEY_FILE: &str = "service: { user: zoo }\nconfig: { zkctl.session.keyFile: /data/key }\n";
+const WITH_JAAS_FILE: &str =
+    "service: { user: zoo }\nconfig: { java.security.auth.login.config: /data/jaas }\n";
 const SECOND_BY_NAME: &str = "  - { name: zk2, id: 2, host: 192.168.10.127, address: two }\n";
 const SECOND: &str = "  - { name: zk2, id: 2, host: 192.168.10.127 }\n";
 
@@ -185,22 +187,30 @@ const VARIANTS: &[Variant] = &[
             Run("sed -i 's|126, |126, paths: { data: /data/disk2/data }|' inventories/*", 0, &[]),
             READY,
             DEPLOY,
+            Run("zkctl stop --yes", 0, &[]),
+            Host("umount -l /data/disk2 && rm -r /data/server"),
+            Run("zkctl check", 8, &["an empty ensemble would begin"]),
         ],
         ..PLAIN
     },
     Variant {
         name: "ready: files are tried as the service's user, with its groups",
-        inventory: WITH_KEY_FILE,
+        inventory: WITH_JAAS_FILE,
         steps: &[
             OWN_ETC,
-            KEY_FILE,
-            Run(REFUSED, 8, &["/data/key on 192.168.10.126", "may not be read by its server"]),
+            JAAS_FILE,
+            Run(REFUSED, 8, &["/data/jaas on 192.168.10.126", "may not be read by its server"]),
             Host(
                 "usermod -aG keys zoo && mkdir -m 750 /data/server && mkdir /data/log && touch /data/log/syslog",
             ),
             Run("sed -i 's|base: /data/server|&, logs: /data/log|' inventories/*", 0, &[]),
             Run(REFUSED, 8, &["`zoo` may not enter /data/server,", "`zoo` may not write to /data/log,"]),
-            Host("chgrp keys /data/server && rm /data/log/syslog"),
+            Host("chgrp keys /data/server && rm /data/log/syslog && printf %064d 7 >/data/key"),
+            Run("sed -i 's|^config: {|& zkctl.session.keyFile: /data/key,|' inventories/*", 0, &[]),
+            Run("zkctl check", 8, &["can be read or written by other users"]),
+            Host("cd /data && chown zoo key && chmod 600 key && cp jaas good && echo 'Server {' >jaas"),
+            Run("zkctl check", 8, &["could not use its JAAS file"]),
+            Host("cat /data/good >/data/jaas"),
             READY,
             DEPLOY,
         ],
@@ -227,6 +237,7 @@ const VARIANTS: &[Variant] = &[
         steps: &[
             Peer(
                 "mount -t tmpfs bin /usr/local/bin && ln -s /bin/true /usr/local/bin/firewall-cmd &&
+                echo 0 >/proc/sys/net/ipv4/icmp_ratemask &&
                 iptables -w -A INPUT -p tcp --dport 2182:2183 -j REJECT --reject-with icmp-host-prohibited",
             ),
             Run(
@@ -264,10 +275,10 @@ const VARIANTS: &[Variant] = &[
     },
     Variant {
         name: "ready: RHEL 7, with stand-ins",
-        inventory: WITH_KEY_FILE,
+        inventory: WITH_JAAS_FILE,
         steps: &[
             OWN_ETC,
-            KEY_FILE,
+            JAAS_FILE,
             RHEL_7,
             Run("sed -i 's|/data/server|/home/server|' inventories/*", 0, &[]),
             Run(REFUSED, 8, &["may not be read by its server"]),

@@ -8,6 +8,8 @@ use super::{Blocks, CheckedHost, Findings, HostReport, Reach, Severity};
 use crate::facts::NodeView;
 use crate::inventory::Node;
 
+const SILENT: &str = "no answer";
+
 /// Checks that each node's address resolves to that node's host on every host.
 pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
     let ensemble = &out.goal.ensemble;
@@ -178,10 +180,17 @@ fn unreachable(
             Reach::Open => continue,
             Reach::Refused if listens => "refused, although its server listens",
             Reach::Refused => continue,
-            Reach::Silent => "no answer",
+            Reach::Silent => SILENT,
             Reach::Failed(why) => why,
         };
         out.entry(why.to_owned()).or_default().insert(dial.port);
+    }
+    // A host limits the rate of its ICMP messages, so one firewall may reject a port and be silent on the next.
+    if out.len() > 1
+        && let Some(silent) = out.remove(SILENT)
+        && let Some(ports) = out.values_mut().next()
+    {
+        ports.extend(silent);
     }
     out
 }

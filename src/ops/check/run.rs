@@ -10,19 +10,20 @@ use tokio::task::JoinSet;
 use super::conditions::Conditions;
 use super::host_scripts::inspect;
 use super::{
-    CheckedHost, Finding, HostReport, Severity, Trouble, all_findings, clock, lacks_quorum, read, ways,
+    CheckedHost, Finding, HostReport, Reach, Severity, Trouble, all_findings, clock, exit_code, lacks_quorum,
+    read, ways,
 };
 use crate::certificates;
 use crate::event::Event;
 use crate::facts::NodeView;
 use crate::facts::named_files;
-use crate::failure::Failure;
-use crate::inventory::{Ensemble, Node};
+use crate::failure::{Failure, exit};
+use crate::inventory::{Ensemble, Node, refuse_second};
 use crate::job::{
     Context, Job, archive, chosen, earlier_readings, goal, in_order, older_inventory, program, renderer,
 };
 use crate::plan::Obstacle;
-use crate::plan::converge::{AllowedChanges, Goal};
+use crate::plan::converge::{AllowedChanges, Goal, converge};
 use crate::service_user;
 use crate::transport::{Command, Fleet, Output, by_host};
 
@@ -70,18 +71,35 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let (certificates, refused) =
         issued.map_or_else(|why| (BTreeMap::new(), Some(why)), |(all, _)| (all, None));
     let goal = goal(&job, renderer, program, AllowedChanges::default(), &views);
-    let mut findings = all_findings(&Goal { archive, certificates, ..goal }, &views, &hosts, &conditions);
+    let goal = Goal { archive, certificates, ..goal };
+    let mut findings = all_findings(&goal, &views, &hosts, &conditions);
     let finding = |Obstacle { node, what, fix }| {
         let (nodes, hosts, from) = (Vec::from_iter(node), Vec::new(), Vec::new());
         Finding { severity: Severity::Error, nodes, hosts, from, what, fix }
     };
     findings.splice(..0, older.into_iter().chain(reread).map(finding));
+    if exit_code(&findings) == 0 {
+        findings.splice(..0, refusals_of_plan(context, &goal, &views).into_iter().map(finding));
+    }
     if let Some(why) = &refused {
         findings.insert(0, Finding::of_ensemble(why));
     }
     let is_chosen = |name: &String| nodes.iter().any(|node| node.name == *name);
     findings.retain(|f| names.is_empty() || f.nodes.iter().chain(&f.from).any(is_chosen));
     Ok(Checked { cluster, hosts: hosts.len(), findings })
+}
+
+/// Why a deploy would be refused although every node is fit, as when the disks of a deployed ensemble are not mounted.
+fn refusals_of_plan(context: &Context, goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+    let plan = converge(goal, views);
+    let second = refuse_second(&context.directory, &goal.ensemble).filter(|_| plan.initialize);
+    // A host that gave no facts has its own finding.
+    let refusals = plan.refusals.into_iter().filter(|refusal| refusal.exit != exit::PARTIAL);
+    let obstacle = |message: String| {
+        let (what, fix) = message.split_once("; ").unwrap_or((&message, ""));
+        Obstacle { node: None, what: what.to_owned(), fix: fix.to_owned() }
+    };
+    refusals.map(|refusal| refusal.message).chain(second).map(obstacle).collect()
 }
 
 /// Asks all hosts of an ensemble. Unless `thorough`, only for what can make a deploy fail.
@@ -124,9 +142,18 @@ async fn ask(
         async |command| Ok::<_, Trouble>(String::from_utf8_lossy(&run(command).await?.stdout).into_owned());
     let has_names = here.iter().any(|node| node.address.parse::<IpAddr>().is_err());
     let has_ways = thorough || has_names || here.len() < ensemble.nodes.len();
-    let ways = async { if has_ways { text(ways(ensemble, here)).await } else { Ok(String::new()) } };
-    let (disks, ways) = tokio::join!(text(inspect(here, thorough)), ways);
-    let text = format!("{}\n{}", disks?, ways?);
+    let network = async {
+        let first = if has_ways { text(ways(ensemble, here)).await? } else { String::new() };
+        let mut seen = HostReport::default();
+        read(&mut seen, &first);
+        // On a busy host a connection can time out once. `preflight` asks again by itself.
+        if thorough && seen.dials.iter().any(|dial| dial.reach == Reach::Silent) {
+            return text(ways(ensemble, here)).await;
+        }
+        Ok(first)
+    };
+    let (disks, network) = tokio::join!(text(inspect(here, thorough)), network);
+    let text = format!("{}\n{}", disks?, network?);
     let mut report = HostReport::default();
     read(&mut report, &text);
     if thorough {

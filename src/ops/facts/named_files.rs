@@ -33,11 +33,17 @@ may() {
 "#;
 
 /// Takes two arguments per file: the user that must read it (empty for the current user), and its path. Prints the
-/// index of each missing or unreadable file.
+/// index of each file that is missing, unreadable, or open to others than its owner.
 const SCRIPT: &str = r#"
 number=0
 while [ $# -gt 0 ]; do
-  may "$1" -r "$2" || if [ -e "$2" ]; then echo "unreadable $number"; else echo "missing $number"; fi
+  if may "$1" -r "$2"; then
+    case $(stat -L -c %A "$2") in "" | *------) ;; *) echo "open $number" ;; esac
+  elif [ -e "$2" ]; then
+    echo "unreadable $number"
+  else
+    echo "missing $number"
+  fi
   shift 2
   number=$((number + 1))
 done
@@ -47,10 +53,12 @@ fn command(values: impl IntoIterator<Item = String>) -> Command {
     Command::script(&format!("{MAY}{SCRIPT}"), values)
 }
 
+const KEY_FILE: &str = "zkctl.session.keyFile";
+
 /// Keys whose value is the path of a file that the server reads.
 fn names_file(key: &str) -> bool {
     let ends = ["Store.location", "Store.passwordPath", ".crlFiles"];
-    let whole = ["java.security.auth.login.config", "zkctl.session.keyFile"];
+    let whole = ["java.security.auth.login.config", KEY_FILE];
     ends.iter().any(|end| key.ends_with(end)) || whole.contains(&key)
 }
 
@@ -110,6 +118,10 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<(String, String, String)> {
                 format!("let the user `{user}` read it, and enter its directories"),
             ),
             ("unreadable", None) => ("may not be read by its server", "change its permissions".into()),
+            ("open", _) if *key == KEY_FILE && node.engine.profile().reads_zkctl_settings => (
+                "can be read or written by other users, so its server would refuse it",
+                "give it to the server's user, and `chmod 600` it".into(),
+            ),
             _ => return None,
         };
         Some((node.name.clone(), format!("{path} on {host}, which `{key}` names, {what}"), fix))

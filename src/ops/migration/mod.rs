@@ -12,18 +12,20 @@ use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::engine::{Engine, INCOMPLETE};
 use crate::event::Event;
 use crate::facts::NodeView;
+use crate::facts::named_files::named;
 use crate::inventory::{Node, secrets};
 use crate::job::Job;
 use crate::render::Renderer;
 use crate::transport::Target;
 use host_files::HostFiles;
 use zkctl_proto::config::{ServerConfig, without};
+use zkctl_security::{ReadFile, Secrets};
 
 /// A problem, and its fix.
 pub(crate) type Issue = (String, String);
 
 /// Examines every node that is about to change its engine, and adds to its facts what would keep the new server from starting.
-/// The planner refuses such a node.
+/// The planner refuses such a node. Of the other nodes, it examines the key stores and JAAS files.
 pub(crate) async fn prove(job: &Job<'_>, renderer: &Renderer, views: &mut [NodeView]) {
     for view in views.iter_mut().filter(|view| changes_engine(view)) {
         let Some(config) = future_config(job, renderer, view) else { continue };
@@ -43,6 +45,50 @@ pub(crate) async fn prove(job: &Job<'_>, renderer: &Renderer, views: &mut [NodeV
             facts.named_files.extend(issues);
         }
     }
+    for view in views.iter_mut().filter(|view| !changes_engine(view)) {
+        let issues = unusable_files(job, renderer, view).await.unwrap_or_default();
+        if let Ok(facts) = &mut view.facts {
+            facts.named_files.extend(issues);
+        }
+    }
+}
+
+/// The key stores and the JAAS file with which zkctl's server would not start, on a node that keeps its engine. `None` if
+/// that is not known.
+async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<Vec<Issue>> {
+    let (node, named) = (&view.node, named(&view.node));
+    let are_readable = view.facts.as_ref().is_ok_and(|facts| facts.named_files.is_empty());
+    if !view.in_inventory || named.is_empty() || !are_readable || node.engine.profile().runs_on_jvm {
+        return None;
+    }
+    let config = future_config(job, renderer, view)?;
+    let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
+    let is_named = |file: &str| named.iter().any(|(_, path)| *path == file);
+    let mut out = Vec::new();
+    if config.logins.jaas_file.as_deref().is_some_and(is_named) {
+        out.extend(named_files::of_jaas(&mut files, node.engine, &config, false).await.ok()?);
+    }
+    let tls = &config.tls;
+    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
+    for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
+        if is_used && is_named(&settings.key_store.location) {
+            // Only the server can resolve a relative path, and the deploy brings the files of the `tls` section.
+            let load = |read: ReadFile<'_>| {
+                let is_known = std::cell::Cell::new(true);
+                let noting = |path: &str| {
+                    is_known.set(is_known.get() && is_named(path));
+                    read(path)
+                };
+                Secrets::load(settings, &noting).err().filter(|_| is_known.get())
+            };
+            let why = files.with(load).await.ok()?;
+            out.extend(
+                why.map(|why| (format!("its server could not use its certificates: {why}"), String::new())),
+            );
+        }
+    }
+    out.dedup();
+    Some(out)
 }
 
 /// Whether the node's server is, or last was, of another engine than the inventory names.

@@ -92,6 +92,8 @@ pub(super) fn read_source(source: &Path, groups: &mut Groups) -> Result<(), Stri
 fn read_ini(text: &str, groups: &mut Groups) -> Result<(), (usize, String)> {
     let (mut group, mut kind) = (UNGROUPED, "hosts");
     let (mut declared, mut used) = (vec![ALL, UNGROUPED], Vec::new());
+    // Children with their parents. Ansible adds one when its section comes, which decides the order of the hosts.
+    let mut awaited: Vec<(&str, &str)> = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1..) {
         let fault = |why: &str| (number, why.to_owned());
         let bare = line.split('#').next().unwrap_or_default().trim_end();
@@ -110,6 +112,9 @@ fn read_ini(text: &str, groups: &mut Groups) -> Result<(), (usize, String)> {
             }
             if kind != "vars" {
                 declared.push(group);
+                for (_, parent) in awaited.extract_if(.., |(child, _)| *child == group) {
+                    groups.group(parent).children.push(group.to_owned());
+                }
             } else if !groups.has(group) {
                 used.push((number, group));
             }
@@ -117,8 +122,10 @@ fn read_ini(text: &str, groups: &mut Groups) -> Result<(), (usize, String)> {
         } else if kind == "vars" {
             let (key, value) = line.split_once('=').ok_or_else(|| fault("a variable is `KEY=VALUE`"))?;
             groups.group(group).vars.insert(key.trim().to_owned(), literal(value.trim()));
+        } else if kind == "children" && !groups.has(bare) {
+            used.push((number, bare));
+            awaited.push((bare, group));
         } else if kind == "children" {
-            used.extend((!groups.has(bare)).then_some((number, bare)));
             groups.group(group).children.push(bare.to_owned());
         } else {
             let words = shell_words::split(line).map_err(|_| fault("a quote is not closed"))?;
