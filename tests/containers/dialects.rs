@@ -115,7 +115,7 @@ fn write_with_apache(podman: &Podman, image: &Image, count: usize) {
 
 /// Brings up a compose file with so many servers. `change` edits each service.
 fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value)) {
-    let mut file = json!({ "networks": { "default": {} } });
+    let mut file = json!({});
     for id in 1..=count {
         let variables = image.alone.iter().chain(image.member.iter().filter(|_| count > 1));
         let log = image.log.map(|dir| format!("log{id}:{dir}"));
@@ -123,9 +123,6 @@ fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value))
             "image": "localhost/zkctl:latest",
             "environment": variables.map(|text| text.replace('#', &id.to_string())).collect::<Vec<_>>(),
             "volumes": ([format!("data{id}:{}", image.data.0)].into_iter().chain(log).collect::<Vec<_>>()),
-            // The clients of the test keep their addresses when a server restarts.
-            "networks": { "default": { "ipv4_address": format!("10.89.0.1{id}") } },
-            "mac_address": format!("02:00:00:00:00:1{id}"),
         });
         change(&mut service);
         file["services"][format!("zk{id}")] = service;
@@ -133,7 +130,14 @@ fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value))
     }
     let path = podman.dir.join("compose.yaml");
     fs::write(&path, file.to_string()).unwrap();
-    podman.compose(&path, "up -d");
+    for id in 1..=count {
+        // A server keeps its address when it restarts, since the test's clients know no names. podman-compose has no key for that.
+        let option = "--podman-run-args";
+        podman.compose(
+            &path,
+            &format!("{option}=--ip=10.89.0.1{id} {option}=--mac-address=02:00:00:00:00:1{id} up -d zk{id}"),
+        );
+    }
     podman.wait_ready(&SERVERS[..count]);
 }
 
@@ -271,7 +275,7 @@ fn a_mounted_configuration_wins_and_two_databases_are_refused() {
     fs::create_dir(&conf).unwrap();
     fs::write(
         conf.join("zoo.cfg"),
-        "dataDir=/data\r\nclientPort=2181\r\ntickTime=2345\r\nzkctl.admin.webUi=true\r\n",
+        "dataDir=/data\r\ndataLogDir=/datalog/new/log\r\nclientPort=2181\r\ntickTime=2345\r\nzkctl.admin.webUi=true\r\n",
     )
     .unwrap();
     fs::write(conf.join("java.env"), "SERVER_JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=conf\r\n").unwrap();
@@ -284,6 +288,10 @@ fn a_mounted_configuration_wins_and_two_databases_are_refused() {
     podman.exec("zk1", script).expect(0).says("tickTime=2345").says("Uid:\t1234").says("<title>");
     assert!(podman.log("zk1").contains("did you mean ZOO_TICK_TIME?"));
     podman.stop("zk1");
+    let nested = "zkServer.sh start && until zkctl health; do sleep 0.1; done";
+    podman
+        .run(&["run", "--rm", "-e", "ZOO_DATA_DIR=/new/data", "zkctl", "timeout", "60", "sh", "-c", nested])
+        .expect(0);
     let both = ["run", "--rm", "-v", "zk_data1:/data", "-v", "zk_data1:/var/lib/zookeeper/data", "zkctl"];
     podman.run(&both).expect(2).says("both /data and /var/lib/zookeeper/data hold a database");
 }

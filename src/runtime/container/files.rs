@@ -17,6 +17,13 @@ pub(super) fn has_database(data_dir: &Path) -> bool {
     holds(data_dir, "snapshot.") || holds(data_dir, "log.")
 }
 
+/// Creates a directory durably. Its new parents stay root's, so every user may pass through them.
+pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
+    fs::create_dir_all(dir)?;
+    missing.into_iter().filter_map(Path::parent).try_for_each(file_system::sync_dir)
+}
+
 /// The uid and gid that the server will have; `None` if it keeps those of this process.
 #[derive(Clone, Copy)]
 pub(super) struct Owner(pub(super) Option<(u32, u32)>);
@@ -48,7 +55,7 @@ impl Owner {
     /// Replaces a file atomically and durably. Other users cannot read it, since it may hold passwords.
     pub(super) fn write(self, path: &Path, text: &str) -> io::Result<()> {
         let (dir, temporary) = (path.parent().unwrap_or(Path::new(".")), path.with_extension("new"));
-        file_system::create_dirs(dir)?;
+        create_dir(dir)?;
         let _ = fs::remove_file(&temporary);
         let mut file = File::options().write(true).create_new(true).mode(0o640).open(&temporary)?;
         self.take(&temporary);

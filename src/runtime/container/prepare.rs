@@ -7,8 +7,7 @@ use zkctl_proto::config::{Properties, escaped, my_id_from_text, text_of};
 use zkctl_proto::container::{Dialect, Generated, Mounts, Storage, Variables, choose};
 use zkctl_proto::text::Kind;
 
-use super::files::{Owner, has_database, holds};
-use crate::file_system;
+use super::files::{Owner, create_dir, has_database, holds};
 use crate::logging::{Severity, log_line};
 
 /// A file in `dataDir`, and a link to it in the run directory, with the users to whom the root of a new database has yet to be
@@ -63,7 +62,7 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
     // Without `dataDir` the server says what is wrong with the file.
     if let Some((data, log)) = directories(&start.zoo_cfg) {
         start.prepare_data(&data, run_dir)?;
-        let _ = file_system::create_dirs(&log);
+        let _ = create_dir(&log);
         check_storage(&data, &log, &mounts);
         [&data, &log].iter().for_each(|dir| owner.take_directory(dir));
     }
