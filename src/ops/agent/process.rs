@@ -33,7 +33,9 @@ pub(super) fn parse_stat(text: &str) -> Option<(char, u64)> {
 
 /// When a process started, in ticks since boot.
 pub(super) fn start_ticks(pid: i32) -> Option<u64> {
-    stat(pid).map(|(_, ticks)| ticks)
+    // qemu-user makes up a process's own /proc/PID/stat, but not that of its main thread.
+    let of_thread = fs::read_to_string(format!("/proc/{pid}/task/{pid}/stat")).ok();
+    of_thread.as_deref().and_then(parse_stat).or_else(|| stat(pid)).map(|(_, ticks)| ticks)
 }
 
 pub(super) fn boot_id() -> String {
