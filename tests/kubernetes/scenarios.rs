@@ -276,9 +276,13 @@ fn tls_and_sasl_come_from_secrets_and_certificates_are_renewed() {
     upgrade(&cluster, "replicas=3");
     cluster.run("helm test zk --logs").says("voters: 3");
     let shell = |password: &str, rest: &str| {
-        cluster.try_to(&format!("kubectl exec zk-1 -- env 'ZKCTL_PASSWORD={password}' zkctl shell {rest}"))
+        let server = "zk-2.zk-headless.default.svc.cluster.local:2281";
+        let tls = format!("--server {server} --ca /etc/zkctl/tls/ca.crt --cert /run/zkctl/keystore.pem");
+        cluster
+            .try_to(&format!("kubectl exec zk-1 -- env 'ZKCTL_PASSWORD={password}' zkctl shell {tls} {rest}"))
     };
-    shell("his \"${word}\"", "--user bob create /bob").expect(0);
+    let password = "his \"${word}\"";
+    shell(password, "--user bob create /bob").expect(0);
     assert_ne!(shell("wrong", "--user bob ls /").code, 0);
     assert_ne!(shell("", "ls /").code, 0);
     cluster.run("kubectl exec zk-1 -- zkctl backup --to /tmp").says("from zk-1");
@@ -308,7 +312,7 @@ fn tls_and_sasl_come_from_secrets_and_certificates_are_renewed() {
     assert_eq!(pod_uid(&cluster), pod);
     cluster.lose_volumes(2..3);
     eventually("it has joined with the new certificate", || cluster.ready().len() == 3);
-    cluster.run("kubectl exec zk-2 -- env 'ZKCTL_PASSWORD=his \"${word}\"' zkctl shell --user bob stat /bob");
+    shell(password, "--user bob stat /bob").expect(0);
 }
 
 #[test]
