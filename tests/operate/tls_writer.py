@@ -5,9 +5,9 @@ import os
 import select
 import sys
 
-from kazoo.client import KazooClient
-from kazoo.exceptions import ConnectionLoss
-from kazoo.security import make_acl
+from kazoo.client import KazooClient  # type: ignore[import-not-found]
+from kazoo.exceptions import ConnectionLoss  # type: ignore[import-not-found]
+from kazoo.security import make_acl  # type: ignore[import-not-found]
 
 
 def main(hosts: str) -> None:
