@@ -21,6 +21,9 @@ const ANSWER: Duration = Duration::from_secs(2);
 /// How long a pod is without a leader before its log says what to do, and how often that is repeated.
 const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 
+/// How long a server's start is put off for a DNS cache. Most keep an answer for 30 s.
+const NAME_WAIT: Duration = Duration::from_secs(45);
+
 /// What `serve` needs.
 pub struct ServerFiles {
     pub zoo_cfg: PathBuf,
@@ -65,9 +68,32 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
             member.address().host
         ));
     }
+    await_own_name(release, &format!("{pod}.{}", release.domain), log);
     let role = members.get(release.sid(ordinal)).map(|own| own.role).unwrap_or_default();
     let zoo_cfg = settings::write_zoo_cfg(release, &format!("{settings}peerType={role}\n"), &members)?;
     Ok(ServerFiles { zoo_cfg, state_file: release.state_file() })
+}
+
+/// Waits until DNS has this pod's new address. If the pod were ready before, a rolling upgrade could make it the leader while
+/// the others still dial the old one.
+fn await_own_name(release: &Release, host: &str, log: Log) {
+    let look_up = |name: &str| (name, 0).to_socket_addrs().map(Vec::from_iter).unwrap_or_default();
+    // The kubelet writes the name into /etc/hosts. With a final dot it matches no line there.
+    let (own, in_dns) = (look_up(host), format!("{host}."));
+    let is_alone = || look_up(&format!("{}.", release.domain)).len() == 1;
+    let (begun, mut is_logged) = (Instant::now(), false);
+    while begun.elapsed() < NAME_WAIT
+        && !look_up(&in_dns).iter().any(|address| own.contains(address))
+        && !is_alone()
+    {
+        if begun.elapsed() > ADVICE.0 && !std::mem::replace(&mut is_logged, true) {
+            log(&format!(
+                "DNS does not have this pod's address as {host} yet; waiting for it up to {} s",
+                NAME_WAIT.as_secs()
+            ));
+        }
+        thread::sleep(ANSWER / 8);
+    }
 }
 
 fn pause<T>(time: Duration) -> Option<T> {
