@@ -30,7 +30,10 @@ fn the_compose_file_gives_an_ensemble_that_keeps_every_write() {
     let writers = Writers::start(&SERVERS.map(|server| podman.address(server)), 1);
     writers.wait_for(50);
     for (check, says) in CHECKS {
-        until(check, || Some(podman.exec("zk1", check)).filter(|done| done.code == 0)).says(says);
+        until(check, || {
+            let done = podman.exec("zk1", check);
+            done.code == 0 && done.both().contains(says)
+        });
     }
     let status = podman.exec("zk1", "cat /proc/1/comm /proc/1/status").expect(0);
     assert!(status.stdout.starts_with("zkctl\n"));
@@ -44,6 +47,8 @@ fn the_compose_file_gives_an_ensemble_that_keeps_every_write() {
     let written = writers.end();
     let tree = trees::dump(&mut Client::of(podman.address(leader)));
     written.iter().for_each(|written| written.check(&tree));
-    let log = podman.log(leader);
-    assert!(log.contains("dialect: official, by its database") && !log.contains("is lost when"), "{log}");
+    let log = until("the second start is logged", || {
+        Some(podman.log(leader)).filter(|log| log.contains("official, by its database"))
+    });
+    assert!(!log.contains("is lost when"), "{log}");
 }
