@@ -50,6 +50,8 @@ fn follow_the_manual(project: &Project) -> String {
 #[test]
 fn a_deleted_topic_comes_back_while_sessions_go_on() {
     let project = Project::new("data-recovery");
+    // Logs are copied whole, at a low priority.
+    project.edit("\nnodes:", "\nconfig: { preAllocSize: 64 }\nnodes:");
     project.expect("deploy -y", 0);
     let address = ([127, 0, 0, 1], project.ports[0]).into();
     let mut broker = Client::with_session(&[address], Duration::from_secs(600));

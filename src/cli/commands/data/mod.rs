@@ -12,7 +12,7 @@ use sources::Common;
 use zkctl_ops::data::{Filter, Location};
 use zkctl_proto::limits;
 
-/// Measure, search, export, compare and copy subtrees, also from the past
+/// Measure, search, export, compare and copy subtrees
 #[derive(Parser)]
 #[command(name = "data")]
 #[command(after_help = "\
