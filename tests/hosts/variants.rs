@@ -188,7 +188,7 @@ const VARIANTS: &[Variant] = &[
             READY,
             DEPLOY,
             Run("zkctl stop --yes", 0, &[]),
-            Host("umount -l /data/disk2 && rm -r /data/server"),
+            Host("rm -r /data/disk2/data /data/server"),
             Run("zkctl check", 8, &["an empty ensemble would begin"]),
         ],
         ..PLAIN
