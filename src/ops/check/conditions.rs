@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Findings;
-use super::host::unwritable;
+use super::host::{NO_SYSTEMD, unwritable};
 use crate::agent::is_server_file;
 use crate::facts::NodeView;
 use crate::facts::named_files::named;
@@ -88,10 +88,13 @@ impl Conditions {
 
     fn unit(&self, out: &mut Findings<'_>, view: &NodeView) {
         let node = &view.node;
+        if view.under_systemd() && !view.host.systemd && self.has(node, "no_manager") {
+            out.blocks_files(node, NO_SYSTEMD.0.to_owned(), NO_SYSTEMD.1);
+        }
         if !view.under_systemd() || !view.host.systemd {
             return;
         }
-        if self.has(node, "no_manager") {
+        if node.service.scope == Scope::User && self.has(node, "no_manager") {
             let what = "service.scope is user, and `systemctl --user` reaches no systemd there".to_owned();
             out.blocks_files(node, what, "use service.scope: system, or service.manager: process");
         }

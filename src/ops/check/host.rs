@@ -23,6 +23,9 @@ const OPEN_FILES_MIN: u64 = 10_000;
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 /// Network file systems.
 const REMOTE: [&str; 7] = ["nfs", "cifs", "smb", "smb2", "v9fs", "ceph", "lustre"];
+/// The problem and its fix.
+pub(super) const NO_SYSTEMD: (&str, &str) =
+    ("service.manager is systemd, and this host does not run it", "set service.manager: auto");
 /// Number of scripts that a host must finish: `disks` and `ways`.
 const SCRIPT_COUNT: usize = 2;
 
@@ -179,8 +182,8 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
         return out.add(Severity::Warning, name, what, "check again");
     }
     if service.manager == Manager::Systemd && !view.host.systemd {
-        let what = "service.manager is systemd, and this host does not run it".to_owned();
-        out.blocks_files(node, what, "set service.manager: auto");
+        // A container may have a substitute for systemctl, so only `Conditions` knows whether a deploy fails.
+        out.add(Severity::Error, name, NO_SYSTEMD.0.to_owned(), NO_SYSTEMD.1);
     }
     if !view.under_systemd() {
         if let Some(limit) = report.max_files.filter(|limit| *limit < OPEN_FILES_MIN) {

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use crate::facts::named_files::MAY;
-use crate::inventory::{Ensemble, Node, Scope};
+use crate::inventory::{Ensemble, Manager, Node, Scope};
 use crate::transport::Command;
 use zkctl_proto::config::Role;
 
@@ -14,7 +14,7 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of synced writes in each round of `DISKS`.
 const WRITES: f64 = 8.0;
 
-/// Takes eight arguments per node: name, service user, `user` for a user unit, the directory of uploads, and the node, data,
+/// Takes eight arguments per node: name, service user, the systemd to try, the directory of uploads, and the node, data,
 /// txlog and log directories. `Conditions` reads the lines that begin with `condition`.
 ///
 /// If `$thorough` is set, it times writes to a 32 KB file on each txn log disk and removes the file, even if interrupted. A
@@ -99,7 +99,7 @@ try_as_user() {
 timed=" " me=$(id -u)
 while [ $# -gt 0 ]; do
   node=$1 user=$2 dir=$5 entered=
-  [ "$3" != user ] || { timeout 10 systemctl --user is-active basic.target >/dev/null 2>&1; [ $? != 1 ]; } || echo "condition no_manager $node"
+  [ -z "$3" ] || { timeout 10 systemctl "$3" is-active basic.target >/dev/null 2>&1; case $? in 1 | 127) echo "condition no_manager $node" ;; esac; }
   find_noexec dir "$dir/releases"
   find_noexec programs "$4"
   [ -w "$place" ] || echo "condition unwritable $node programs $place"
@@ -240,7 +240,11 @@ pub fn disks(here: &[Node]) -> Command {
 pub(super) fn inspect(here: &[Node], thorough: bool) -> Command {
     let values = here.iter().flat_map(|node| {
         let (paths, user) = (&node.paths, node.service.user.clone().unwrap_or_default());
-        let scope = if node.service.scope == Scope::User { "user" } else { "system" }.to_owned();
+        let scope = match (node.service.manager, node.service.scope) {
+            (Manager::Process, _) | (Manager::Auto, Scope::System) => String::new(),
+            (_, Scope::User) => "--user".to_owned(),
+            (Manager::Systemd, Scope::System) => "--system".to_owned(),
+        };
         [&node.name, &user, &scope, &paths.programs(), &paths.dir, &paths.data, &paths.txlog, &paths.logs]
             .map(Clone::clone)
     });
