@@ -7,7 +7,7 @@ use super::login_log::{LoginLog, Phase};
 use crate::inventory::Ssh;
 
 /// How the message about a host begins that is up, but slow.
-pub(super) const ACCEPTED: &str = "the connection was accepted";
+pub(super) const ACCEPTED: &str = "the connection was accepted, but the login";
 
 /// A login that has failed.
 pub(super) struct Failed<'a> {
@@ -25,7 +25,7 @@ impl Failed<'_> {
         let (seconds, via) = (limit.as_secs_f64(), self.via_jump_hosts());
         match self.log.phase {
             Phase::LoggingIn => format!(
-                "{ACCEPTED}, but the login{via} did not finish within {seconds} s; the host may be \
+                "{ACCEPTED}{via} did not finish within {seconds} s; the host may be \
                  overloaded. A greater ssh.connect_timeout waits longer"
             ),
             _ => format!("no answer within {seconds} s; is the host up and reachable{via}?"),
