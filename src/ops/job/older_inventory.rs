@@ -1,13 +1,13 @@
 //! Refuses an inventory whose member list the ensemble has had before. Deploying it would undo what others changed since.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::Job;
 use crate::facts::NodeView;
 use crate::facts::member_history::{DeployedList, MemberHistory};
-use crate::inventory::{create_state_dir, state_dir};
+use crate::inventory::{Ensemble, create_state_dir, state_dir};
 use crate::plan::Obstacle;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
@@ -23,7 +23,7 @@ pub(crate) fn obstacle(
 ) -> Option<Obstacle> {
     let (history, wanted) = (MemberHistory::of(&job.ensemble.name, views), job.ensemble.members());
     let (current, since) = (history.current()?, history.since(origin));
-    let is_resumed = || fs::read_to_string(edit_file(job)).is_ok_and(|text| text == edit(current, origin));
+    let is_resumed = || is_noted(&job.context.directory, &job.ensemble, &edit(current, origin));
     if since.is_empty() || current.is(&wanted) || loses_only(current, &wanted, gone) || is_resumed() {
         return None;
     }
@@ -34,6 +34,18 @@ pub(crate) fn obstacle(
     );
     let fix = "get the current inventory; to return to these members on purpose, pass --allow-older";
     Some(Obstacle { node: None, what, fix: fix.into() })
+}
+
+/// For `status`, whose remarks would otherwise advise a deploy: a line that says so if the inventory is older.
+pub(crate) fn remark(directory: &Path, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
+    let (history, members) = (MemberHistory::of(&ensemble.name, views), ensemble.members());
+    let last = history.since(&members).last()?;
+    (!is_noted(directory, ensemble, &edit(last, &members))).then(|| {
+        format!(
+            "this inventory is older than the ensemble ({}, {}: {}); get the current one, and do not deploy this one",
+            last.at, last.by, last.change
+        )
+    })
 }
 
 /// Whether `wanted` keeps every current member as it is, except for some that are `gone`.
@@ -55,11 +67,15 @@ pub(crate) fn note_edit(job: &Job<'_>, views: &[NodeView]) -> io::Result<()> {
         return Ok(());
     };
     create_state_dir(&job.context.directory)?;
-    fs::write(edit_file(job), edit(current, &wanted))
+    fs::write(edit_file(&job.context.directory, &job.ensemble), edit(current, &wanted))
 }
 
-fn edit_file(job: &Job<'_>) -> PathBuf {
-    state_dir(&job.context.directory).join(format!("edit-of-{}", job.ensemble.name))
+fn is_noted(directory: &Path, ensemble: &Ensemble, edit: &str) -> bool {
+    fs::read_to_string(edit_file(directory, ensemble)).is_ok_and(|text| text == edit)
+}
+
+fn edit_file(directory: &Path, ensemble: &Ensemble) -> PathBuf {
+    state_dir(directory).join(format!("edit-of-{}", ensemble.name))
 }
 
 /// The note of an edit. It stops matching as soon as another list is deployed.

@@ -13,7 +13,7 @@ use crate::event::Event;
 use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{self, Connection, Ensemble, InventoryError};
-use crate::job::{Context, chosen, renderer};
+use crate::job::{Context, chosen, older_inventory, renderer};
 use crate::monitoring;
 use crate::render::Renderer;
 use crate::status::{Health, Status, status};
@@ -80,6 +80,9 @@ async fn survey(
         }
     }
     let mut status = status(ensemble, &views);
+    if let Some(line) = older_inventory::remark(&context.directory, ensemble, &views) {
+        status.summary = format!("{}\n{line}", status.summary);
+    }
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
     Ok((status, views.iter().filter_map(build).collect()))

@@ -87,7 +87,10 @@ fn an_older_inventory_is_refused_with_what_has_changed_since() {
             let old = world.text();
             world.run(&verb).unwrap();
             let shown = world.shown();
+            let summary = || world.block_on(show(&world.context(), &[])).unwrap().summary;
+            assert!(!summary().contains(OLDER), "{}", summary());
             world.write(&old);
+            assert!(summary().contains(OLDER) && summary().contains(change), "{}", summary());
             for later in [Invocation::Deploy, add("zk5", 5, Role::Observer)] {
                 let what = world.run(&later).unwrap_err().what.clone();
                 let said = format!("{}: {change}\n", crate::operator::operator_here());
