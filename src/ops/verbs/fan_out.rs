@@ -198,6 +198,7 @@ pub async fn logs(
     let (job, nodes) = Job::open(context, names)?;
     job.facts().await;
     let mut places: Vec<Option<LogPlace>> = vec![None; nodes.len()];
+    let mut is_missed = vec![false; nodes.len()];
     let failed = loop {
         let parts = {
             let place = |name: &str| nodes.iter().position(|node| node.name == name).and_then(|i| places[i]);
@@ -214,6 +215,7 @@ pub async fn logs(
         }
         let mut failed = Vec::new();
         for (i, said) in parts.into_iter().enumerate() {
+            let was_missed = std::mem::replace(&mut is_missed[i], said.result.is_err());
             match said.result {
                 Ok(part) => {
                     places[i] = Some(part.place);
@@ -221,6 +223,9 @@ pub async fn logs(
                         let text = format!("{}: only the newest 4 MB of its log are shown", said.node);
                         context.warning(text);
                     }
+                }
+                Err(why) if follow && !was_missed => {
+                    context.warning(format!("{}: its log is not shown: {why}", said.node));
                 }
                 Err(why) => failed.push(Said { node: said.node, result: Err(why) }),
             }

@@ -161,3 +161,16 @@ fn servers_that_cannot_be_asked_are_not_called_down() {
     let status = world.block_on(show(&world.context(), &[])).unwrap();
     assert_eq!(status.exit(), exit::PARTIAL, "{}", status.summary);
 }
+
+/// Otherwise a server that could not be asked would seem to log nothing.
+#[test]
+fn following_logs_says_once_which_are_missing() {
+    let world = World::running("follow", "zk1 zk2 zk3");
+    world.hosts.cut("10.0.0.3");
+    let context = world.context();
+    let follow = logs(&context, &[], (1, None, true), |_| {});
+    let minute = std::time::Duration::from_secs(60);
+    assert!(world.block_on(async { tokio::time::timeout(minute, follow).await }).is_err());
+    let told = world.told();
+    assert_eq!(told.matches("zk3: its log is not shown: ").count(), 1, "{told}");
+}
