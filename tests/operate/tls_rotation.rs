@@ -221,6 +221,7 @@ fn a_revoked_client_stays_out_until_it_gets_a_new_certificate() {
     project.expect("tls client annabel", 0);
     project.expect("tls revoke ../anna --yes", 2);
     project.expect("tls revoke anna", 9);
+    says(&project, "tls revoke zk1 --dry-run", 0, "does not revoke the certificate of the node zk1");
     project.expect("tls revoke anna --dry-run --exit-code", 7);
     assert!(admits(&project, Some(("anna.pem", "ca.pem")), DEADLINE));
 

@@ -55,6 +55,11 @@ async fn carry_out(job: &Job<'_>, name: &str, dry_run: bool) -> Result<Outcome, 
         ),
         count => format!("connections of {subject} that this closes: {count}"),
     });
+    if job.ensemble.node(name).is_some() {
+        plan.notes.push(format!(
+            "this does not revoke the certificate of the node {name}; if its key has leaked, run `zkctl tls rotate`"
+        ));
+    }
     if !survey.servers.iter().all(|server| demands_certificates(&server.node)) {
         let note = "the servers also accept clients without a certificate, so this one loses only its x509 identity; \
                     `tls: { clients: required }` shuts it out";
