@@ -25,7 +25,6 @@ const SINCE: &[(&str, &str)] = &[
     ("zkctl.admin.", "0.2.0"),
     ("zkctl.clientOutputMb", "0.2.0"),
     ("zkctl.metrics.", "0.2.0"),
-    ("zkctl.metrics.", "0.2.0"),
     ("zkctl.ssl.", "0.2.0"),
 ];
 
