@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 const FILE: &str = ".gitignore";
 
@@ -16,6 +17,14 @@ pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
 pub fn add(file: &Path) -> io::Result<()> {
     let (list, line) = entry(file);
     append(&list, &line)
+}
+
+/// Whether `git add -A` would take this file as a new one. False without git or a repository.
+pub(crate) fn is_exposed(file: &Path) -> bool {
+    let (Some(dir), Some(name)) = (file.parent(), file.file_name()) else { return false };
+    let mut git = Command::new("git");
+    git.arg("-C").arg(dir).args(["--literal-pathspecs", "ls-files", "--others", "--exclude-standard", "--"]);
+    git.arg(name).output().is_ok_and(|output| output.status.success() && !output.stdout.is_empty())
 }
 
 /// Reverts `add` for a file that was not kept. Errors are ignored: a leftover line does no harm.

@@ -184,6 +184,8 @@ fn an_older_commit_is_refused_and_git_takes_no_key() {
     git("init -q");
     for text in [&old, &new] {
         project.write("inventories/local.yaml", text);
+        // Earlier releases have left the CA file without an entry.
+        project.write("inventories/.gitignore", "");
         project.expect("deploy inventories/local.yaml --yes", 0);
     }
     project.expect("tls client anna", 0);

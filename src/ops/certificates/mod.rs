@@ -80,6 +80,16 @@ impl NewAuthority {
     }
 }
 
+/// Keeps a CA file out of git that an earlier release has written, or that was copied from another operator.
+pub(crate) fn ignore_authority(context: &Context, ensemble: &Ensemble) {
+    let file = own_place(ensemble, "").ok().and_then(|place| keyring::file_of(ensemble, place));
+    let Some(file) = file.filter(|file| crate::git_ignore::is_exposed(file)) else { return };
+    match crate::git_ignore::add(&file) {
+        Ok(()) => context.note(format!("{} holds the CA's key, and was added to .gitignore", file.display())),
+        Err(error) => context.warning(format!("git does not ignore {}: {error}", file.display())),
+    }
+}
+
 fn invalid(why: impl Into<String>) -> Failure {
     Failure::new(exit::INVALID, why).state("nothing was changed")
 }

@@ -225,8 +225,9 @@ impl Deployment<'_> {
         replace_file(&self.path, before, &self.inventory.text)
     }
 
-    /// Makes this inventory the default for later commands.
+    /// Makes this inventory the default for later commands, and keeps its CA file out of git.
     fn remember(&self, context: &Context) {
+        certificates::ignore_authority(context, &self.inventory.ensemble);
         let remembered = remember(&context.directory, &self.path)
             .and_then(|()| remember_nodes(&context.directory, &self.inventory.ensemble));
         if let Err(error) = remembered {
