@@ -74,7 +74,11 @@ impl Conditions {
         for condition in self.all(node, "unwritable").filter(|_| view.host.agent.is_none()) {
             unwritable(out, node, Some(view), &condition.value);
         }
-        if self.has(node, "no_useradd") && self.new_users.iter().any(|new| new.name == node.name) {
+        let creates_user = self.new_users.iter().any(|new| new.name == node.name);
+        if creates_user && self.has(node, "read_only_users") {
+            let what = "/etc/passwd is read-only, so service.user cannot be created".to_owned();
+            out.blocks_files(node, what, "name a user that exists there, or make /etc writable");
+        } else if creates_user && self.has(node, "no_useradd") {
             let what = "there is no `useradd`, so service.user cannot be created".to_owned();
             out.blocks_files(node, what, "install passwd or shadow-utils, or create the user");
         }

@@ -28,6 +28,7 @@ trap '[ -z "$file" ] || rm -f "$file"; exit 1' HUP INT TERM
 has() { command -v "$1" >/dev/null; }
 for tool in flock sha256sum; do has "$tool" || echo "missing $tool"; done
 has useradd || has adduser || echo "condition no_useradd"
+[ "$(id -u)" != 0 ] || { [ -w /etc ] && [ -w /etc/passwd ]; } || echo "condition read_only_users"
 has getenforce && ! has chcon && [ "$(getenforce)" = Enforcing ] && echo "condition no_chcon"
 # 252 is firewalld's code for "not running". A user who may not ask gets another one.
 has firewall-cmd && { timeout 5 firewall-cmd --state >/dev/null 2>&1; [ $? = 252 ] || echo "condition firewalld"; }
