@@ -112,6 +112,13 @@ fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Vec<String> {
                 let rest: Vec<&str> = value.split_whitespace().filter(|word| !is_usual(word)).collect();
                 if value.contains("-W") && rest.len() == 1 { rest } else { Vec::new() }
             }
+            "stricthostkeychecking" if boolean(value) == Some(true) => {
+                warnings.push(
+                    "Ansible refuses unknown host keys; for zkctl to do so too, set `ssh.host_keys: strict`"
+                        .into(),
+                );
+                continue;
+            }
             key if key.starts_with("control") || key.starts_with("serveralive") => continue,
             _ => Vec::new(),
         };

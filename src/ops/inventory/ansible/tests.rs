@@ -76,6 +76,7 @@ fn jump_hosts_and_templates_are_taken_and_the_rest_is_told() {
             "gate",
             "only jump hosts are copied",
         ),
+        ("ansible_ssh_common_args='-o StrictHostKeyChecking=yes'", "", "`ssh.host_keys: strict`"),
         ("ansible_become_pass=hunter2", "", "passwords were not copied"),
         ("ansible_become=yes\nansible_become_method=su", "", "is not sudo"),
         ("ansible_ssh_private_key_file=keys/none", "", "there is no key file"),
