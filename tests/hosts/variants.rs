@@ -311,6 +311,9 @@ const VARIANTS: &[Variant] = &[
                 0,
                 &["wrote inventories/prod.yaml"],
             ),
+            Host("mount -o remount,bind,ro /etc"),
+            Run(REFUSED, 8, &["/etc/passwd is read-only"]),
+            Host("mount -o remount,bind,rw /etc"),
             READY,
             Run("zkctl deploy", 9, &["the system user `zookeeper` is created for zk1"]),
             Host("! id zookeeper"),
@@ -434,6 +437,19 @@ const VARIANTS: &[Variant] = &[
             EXACT,
             Run("ls ssh", 0, &["!ran", "!master"]),
             Run(": >zk1.authorized; zkctl exec -- true", 4, &["no key of yours is accepted there"]),
+        ],
+        ..PLAIN
+    },
+    Variant {
+        name: "a client configuration that forks, and one with a jump host of its own",
+        hosts: 2,
+        steps: &[
+            Client("IgnoreUnknown ForkAfterAuthentication\nForkAfterAuthentication yes\n"),
+            WORKS,
+            Client("Host 192.168.10.126\n  ProxyJump deploy@192.168.10.127\n"),
+            Run("zkctl exec -- true", 4, &["the host key of 192.168.10.127 is not known", "!ssh.host_keys"]),
+            Run("echo 192.168.10.127 $(cat zk2.key.pub) >>ssh/known_hosts", 0, &[]),
+            WORKS,
         ],
         ..PLAIN
     },

@@ -185,7 +185,8 @@ fn policy(ssh: &Ssh, own: &str) -> (HostKeys, Option<String>) {
 /// Runs `ssh -G`, which prints the settings for a destination and does not connect.
 async fn dump(config: &Path, arguments: &[OsString]) -> Result<Output, String> {
     let mut ssh = tokio::process::Command::new("ssh");
-    ssh.arg("-G").arg("-F").arg(config).args(arguments);
+    // Without -N, `ForkAfterAuthentication` makes ssh insist on a command.
+    ssh.args(["-G", "-N", "-F"]).arg(config).args(arguments);
     ssh.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
     let mut output = ssh.output().await;
     // Ctrl-C reaches a child that has not left zkctl's process group yet.

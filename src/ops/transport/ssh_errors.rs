@@ -75,14 +75,14 @@ impl Failed<'_> {
 
     fn host_key(&self) -> String {
         let log = self.log;
-        let whose = match log.host.as_str() {
-            host if host.is_empty() || host == self.host => "its host key".into(),
-            jump => format!("the host key of {jump}"),
-        };
+        let is_jump = !log.host.is_empty() && log.host != self.host;
+        let whose = if is_jump { format!("the host key of {}", log.host) } else { "its host key".into() };
+        // The inventory's settings do not reach a jump host of the user's own configuration.
+        let is_users_own = is_jump && self.ssh.jump.is_empty();
         if log.has("REMOTE HOST IDENTIFICATION HAS CHANGED") {
             let name = quoted(log.between("ost key for ", " has changed").unwrap_or(self.host));
-            let file =
-                self.ssh.known_hosts.as_ref().map(|file| format!("-f {} ", quoted(&file.to_string_lossy())));
+            let file = self.ssh.known_hosts.as_ref().filter(|_| !is_users_own);
+            let file = file.map(|file| format!("-f {} ", quoted(&file.to_string_lossy())));
             return format!(
                 "{whose} has CHANGED: either the machine was reinstalled, or the connection is being intercepted. Nothing was \
                  sent. If you know why, remove the old key: ssh-keygen {}-R {name}",
@@ -92,7 +92,8 @@ impl Failed<'_> {
         if log.has("REVOKED HOST KEY") {
             return format!("{whose} is marked as revoked in known_hosts. Nothing was sent");
         }
-        format!("{whose} is not known; verify it and add it to known_hosts, or set ssh.host_keys: accept-new")
+        let or_setting = if is_users_own { "" } else { ", or set ssh.host_keys: accept-new" };
+        format!("{whose} is not known; verify it and add it to known_hosts{or_setting}")
     }
 }
 
@@ -145,6 +146,8 @@ mod tests {
         let text = words(&["bastion"], &said("bastion"));
         assert!(text.starts_with("the host key of bastion has CHANGED"), "{text}");
         assert!(text.ends_with("ssh-keygen -f '/k h' -R '[bastion]:2'"), "{text}");
+        let text = words(&[], &said("own"));
+        assert!(text.ends_with("ssh-keygen -R '[own]:2'"), "{text}");
         assert!(words(&[], &said("10.0.0.1")).starts_with("its host key has CHANGED"));
     }
 
