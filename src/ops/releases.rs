@@ -20,6 +20,8 @@ const NOT_IN_FIRST: &[&str] = &[
     "ssl",
     "zkctl.session.",
 ];
+/// The four-letter words that the first release answers.
+const WORDS_OF_FIRST: &[&str] = &["conf", "envi", "isro", "mntr", "ruok", "srvr", "stat"];
 /// Beginnings of the settings that earlier versions ignore, with the version that brought them.
 const SINCE: &[(&str, &str)] = &[
     ("zkctl.admin.", "0.2.0"),
@@ -39,6 +41,14 @@ pub(crate) fn first_release<'a>(views: impl IntoIterator<Item = &'a NodeView>) -
         let facts = view.facts.as_ref().ok().filter(|facts| is_first(facts))?;
         Some((view.node.name.as_str(), upgrade_first(facts, AFTER_FIRST)))
     })
+}
+
+/// As `first_release`, if that release would not answer this four-letter word whatever its whitelist says.
+pub(crate) fn lacks_word<'a>(
+    views: impl IntoIterator<Item = &'a NodeView>,
+    word: &str,
+) -> Option<(&'a str, String)> {
+    first_release(views).filter(|_| !WORDS_OF_FIRST.contains(&word))
 }
 
 /// A new setting that the node's server would not apply: the problem and its fix.
@@ -63,6 +73,17 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<(String, &'static str)
 mod tests {
     use super::*;
     use crate::agent::server_release::tests::{FIRST, SECOND, running};
+
+    #[test]
+    fn the_first_release_lacks_most_words() {
+        let text = "cluster: c\nnodes:\n- {name: a, id: 1, host: h1}\n";
+        let ensemble = crate::inventory::parse("f", text, std::path::Path::new("/")).unwrap().0;
+        for (release, word, lacks) in [(FIRST, "cons", true), (FIRST, "mntr", false), (SECOND, "cons", false)]
+        {
+            let view = NodeView::example(&ensemble.nodes[0], running(release));
+            assert_eq!(lacks_word([&view], word).is_some(), lacks, "{release} {word}");
+        }
+    }
 
     #[test]
     fn new_settings_that_a_server_would_ignore_are_refused() {

@@ -12,6 +12,7 @@ use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
 use crate::job::{Context, Job, Said, in_order};
 use crate::plan::Plan;
+use crate::releases;
 use crate::render::settings;
 use crate::transport::{Command, Fleet, Output, Patience, by_host};
 use zkctl_proto::config::nearest;
@@ -65,7 +66,7 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
             .next(format!("{near}words that servers know: {}", all.join(", "))));
     };
     let (job, nodes) = Job::open(context, names)?;
-    job.facts().await;
+    let views = job.facts().await;
     let request = |node| Request::Word { node, word: word.to_owned() };
     let out = in_order(ask_all(&job.fleet, &job.ensemble, &nodes, &request, text_of, ASK)).await;
     job.fleet.close().await;
@@ -73,7 +74,11 @@ pub async fn words(context: &Context, names: &[String], word: &str) -> Result<Ve
     if out.iter().any(|said| said.result.as_ref() == Ok(&refusal))
         && out.iter().all(|said| said.result.as_ref().map_or(true, |text| *text == refusal))
     {
-        return Err(not_allowed(&nodes[0], word));
+        let asked = views.iter().filter(|view| nodes.iter().any(|node| node.name == view.node.name));
+        return Err(match releases::lacks_word(asked, word) {
+            Some((name, why)) => Failure::new(exit::PARTIAL, format!("{name}: {why}")),
+            None => not_allowed(&nodes[0], word),
+        });
     }
     Ok(out)
 }
