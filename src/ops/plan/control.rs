@@ -204,7 +204,7 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
         && model.leader().is_some()
         && let Some((up, needed)) = model.missing_without(due)
     {
-        let what = writes_stop(&names, up, needed);
+        let what = writes_stop(&names, up, needed) + &unasked(views);
         if wanted.force {
             plan.notes.push(what);
         } else {
@@ -233,6 +233,15 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     format!("writes stop without {}: {left} left, {why}", names.join(", "))
 }
 
+/// What to append to a count of serving voters, if some nodes could not be asked.
+fn unasked(views: &[NodeView]) -> String {
+    let unknown = views.iter().filter(|view| view.facts.is_err());
+    match unknown.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => names,
+        names => format!(" ({names} could not be asked, so more voters may serve)"),
+    }
+}
+
 /// A rolling restart with the leader last. If no writes are served, all nodes restart at once.
 fn restart(seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
@@ -252,7 +261,8 @@ fn restart(seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan
         plan.steps.push(seen.step(views, &next, &change.model, false));
     }
     if plan.worst() >= Effect::Gap {
-        plan.notes.push("with so few voters up, writes stop for a moment while each voter restarts".into());
+        let note = "with so few voters up, writes stop for a moment while each voter restarts";
+        plan.notes.push(format!("{note}{}", unasked(views)));
     }
 }
 

@@ -90,7 +90,14 @@ async fn change(
     let releases: BTreeMap<String, String> =
         releases.filter_map(|view| Some((view.node.name.clone(), to(&views, view)?))).collect();
     let ensemble = (*job.ensemble).clone();
-    let outcome = if releases.is_empty() {
+    let named = views.iter().filter(|view| nodes.contains(&view.node.name));
+    let unknown: Vec<String> = named
+        .filter_map(|view| Some(format!("{}: {}", view.node.name, view.facts.as_ref().err()?)))
+        .collect();
+    let outcome = if releases.is_empty() && !unknown.is_empty() {
+        let next = "run the same command again when that has changed";
+        Err(Failure::new(exit::PARTIAL, unknown.join("\n")).state("nothing was changed").next(next))
+    } else if releases.is_empty() {
         let what = "no node has a release from before";
         Err(Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any binary"))
     } else {

@@ -174,3 +174,13 @@ fn following_logs_says_once_which_are_missing() {
     let told = world.told();
     assert_eq!(told.matches("zk3: its log is not shown: ").count(), 1, "{told}");
 }
+
+#[test]
+fn nothing_is_claimed_about_nodes_that_could_not_be_asked() {
+    let world = World::running("unasked", "zk1 zk2 zk3");
+    world.hosts.cut("10.0.0.2");
+    world.hosts.cut("10.0.0.3");
+    let failure = world.run(&Invocation::Rollback).unwrap_err();
+    assert!(failure.exit == exit::PARTIAL && failure.what.starts_with("zk2: its host"), "{failure}");
+    world.refuses(&Invocation::Control(Verb::Stop, &["zk1"]), "zk2, zk3 could not be asked");
+}
