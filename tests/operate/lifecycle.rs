@@ -338,6 +338,21 @@ fn a_write_is_proven_while_clients_hold_all_connections_of_any_address() {
     }
 }
 
+/// Servers list their members in Java's long form.
+#[test]
+fn an_ipv6_address_is_the_same_in_any_spelling() {
+    let project = Project::new("ipv6");
+    let shipped = fs::read_to_string(project.path.join("inventories/local.yaml")).unwrap();
+    for (address, expected) in
+        [("::1", "healthy: 3 of 3"), ("::1", "nothing to change"), ("0:0::0001", "nothing to change")]
+    {
+        let text = shipped.replace("host: 127.0.0.1", &format!("host: 127.0.0.1, address: '{address}'"));
+        project.write("inventories/local.yaml", &text);
+        let said = project.expect("deploy inventories/local.yaml --yes", 0);
+        assert!(said.contains(expected), "{address}: {said}");
+    }
+}
+
 #[test]
 fn init_inside_the_inventories_nests_no_other_directory() {
     let project = Project::new("nested");

@@ -1,7 +1,7 @@
 //! Hosts as people give them to ssh, and the addresses that servers listen on.
 
 use std::fmt;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
 /// Describes what `Destination::parse` accepts, for messages.
 pub(super) const HOST_FORM: &str = "a name, an ssh alias or an address, as [USER@]HOST[:PORT]";
@@ -57,6 +57,11 @@ impl fmt::Display for Destination {
 /// Hosts and addresses: what a shell or a zoo.cfg line could misread is refused.
 pub(super) fn is_host(host: &str) -> bool {
     is_word(host, "-_.:%")
+}
+
+/// An IP address in its shortest form, as member lists are read. A name stays as it is.
+pub(super) fn canonical(address: String) -> String {
+    address.parse::<IpAddr>().map_or(address, |ip| ip.to_canonical().to_string())
 }
 
 /// Whether a server can resolve or bind `host`: it has colons only if it is an IPv6 address.

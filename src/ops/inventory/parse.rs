@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::check;
 use super::deployed::was_deployed;
-use super::destination::{Destination, HOST_FORM, is_address, is_host, is_user};
+use super::destination::{Destination, HOST_FORM, canonical, is_address, is_host, is_user};
 use super::earlier::Rereading;
 use super::ensemble::{
     Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Scope, Service, Ssh,
@@ -422,7 +422,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     let host = read_host(at, shared.connection, &mut ssh);
     let peer_ports = "`quorum_port` or `election_port`";
     let address = at.get("address").map_or_else(|| host.clone(), |found| read_address(&found, peer_ports));
-    let bind = at.get("bind").and_then(|found| read_address(&found, "`client_port`"));
+    let bind = at.get("bind").and_then(|found| read_address(&found, "`client_port`")).map(canonical);
     let roles =
         [("participant", Role::Participant), ("voter", Role::Participant), ("observer", Role::Observer)];
     let role = at.word_of("role", &roles);
@@ -448,7 +448,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         sid: sid?,
         engine: at.get("engine").and_then(|found| read_engine(&found)).unwrap_or(shared.engine),
         host: host?,
-        address: address?,
+        address: canonical(address?),
         bind,
         role: role.unwrap_or_default(),
         client_port,

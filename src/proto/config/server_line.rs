@@ -196,12 +196,13 @@ fn colon_parts(text: &str) -> Result<Vec<&str>, Refused> {
     Ok(out)
 }
 
-/// Refuses characters with which the line would be read differently after it is written.
+/// Refuses characters with which the line would be read differently after it is written. An IP address gets its shortest
+/// form, so that a member equals the one that is read back from Java's form.
 fn host_name(text: &str) -> Result<String, Refused> {
     if text.contains(|c: char| c.is_ascii_control() || "[]\\".contains(c)) {
         return refused("a host name has a control character, a backslash or a stray bracket", FORM);
     }
-    Ok(text.into())
+    Ok(text.parse::<IpAddr>().map_or_else(|_| text.into(), |ip| ip.to_canonical().to_string()))
 }
 
 fn port(text: &str, what: &str) -> Result<u16, Refused> {
