@@ -6,6 +6,8 @@ x-server: &server
   image: localhost/zkctl:latest
   restart: unless-stopped
   read_only: true
+  # For `zkctl backup --to -`.
+  tmpfs: [/tmp]
   user: "1000:1000"
   cap_drop: [ALL]
   healthcheck:

@@ -13,13 +13,14 @@ use podman::Podman;
 const SERVERS: [&str; 3] = ["zk1", "zk2", "zk3"];
 
 /// What people write into `healthcheck`, and what each prints.
-const CHECKS: [(&str, &str); 6] = [
+const CHECKS: [(&str, &str); 7] = [
     ("zkServer.sh status", "Mode: "),
     ("echo ruok | nc -w 30 localhost 2181", "imok"),
     ("bin/zkCli.sh ls /", "[load, zookeeper]"),
     ("cub zk-ready zk2:2181 30 && bash /opt/bitnami/scripts/zookeeper/healthcheck.sh", "live: "),
     ("curl -fs localhost:8080/commands/ruok && ! wget -qO- localhost:8080/", "\"ruok\""),
     ("zkctl shell ls /load && ! zkctl status", "a container has none"),
+    ("log=$(zkctl backup --to - 2>&1 >/dev/null) && ! echo $log | grep warning && echo $log", "up to zxid"),
 ];
 
 #[test]
@@ -51,4 +52,10 @@ fn the_compose_file_gives_an_ensemble_that_keeps_every_write() {
         Some(podman.log(leader)).filter(|log| log.contains("official, by its database"))
     });
     assert!(!log.contains("is lost when"), "{log}");
+
+    // Root with only the capabilities that changing the user takes.
+    let run =
+        "run -d --name zk_few_1 --network none --cap-drop ALL --cap-add CHOWN,SETUID,SETGID localhost/zkctl";
+    podman.run(&run.split(' ').collect::<Vec<_>>()).expect(0);
+    until("it serves", || podman.exec("few", "zkServer.sh status").code == 0);
 }

@@ -9,15 +9,22 @@ use std::time::Duration;
 use super::manifest::{Manifest, VERSION};
 use super::source::{Listed, needed};
 use super::take::{Read, TRIES, WAIT, read_back};
-use crate::agent::{ClientPort, configuration, read_config};
+use crate::agent::{ClientPort, client_address_of, configuration, read_config};
 use crate::clock::utc_now;
 use crate::failure::{Failure, exit};
-use zkctl_proto::config::{names_members, without};
+use zkctl_proto::config::{ClientAddress, names_members, without};
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::zxid::Epoch;
 
 /// How long the server may take for the write that brings it up to date. An election fits into it.
 const WRITE: Duration = Duration::from_secs(10);
+
+/// The client port in the server's own `server.N` line, where the official image has it.
+fn port_in_own_line(zoo_cfg: &Path) -> Option<ClientAddress> {
+    let address = client_address_of(zoo_cfg)?;
+    let (host, port) = address.rsplit_once(':')?;
+    Some(ClientAddress { address: Some(host.trim_matches(['[', ']']).to_owned()), port: port.parse().ok()? })
+}
 
 /// Copies the database of the server with this zoo.cfg into `stage`, and verifies it with `read`. Also returns why the copy
 /// may lack acknowledged writes, if it may.
@@ -35,7 +42,10 @@ pub async fn backup_here(
         // The members are in a dynamic file, and do not matter here.
         configuration(Some(&without(&text, |key| names_members(key) || key == "standaloneEnabled")))
     });
-    let config = config.ok_or_else(|| failed(format!("{} is not valid", zoo_cfg.display())))?;
+    let mut config = config.ok_or_else(|| failed(format!("{} is not valid", zoo_cfg.display())))?;
+    if config.client.is_none() && config.secure_client.is_none() {
+        config.client = port_in_own_line(zoo_cfg);
+    }
     let (taken, node) = (utc_now(), rustix::system::uname().nodename().to_string_lossy().into_owned());
     // After a write through this server, its log has every txn that was acknowledged earlier.
     let bound =

@@ -41,7 +41,6 @@ impl Owner {
 
     /// Takes a directory, the files in it, and all of its `version-2`. Other directories in it are not the server's.
     pub(super) fn take_directory(self, dir: &Path) {
-        self.take(dir);
         let is_database = dir.iter().any(|name| name == "version-2");
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -50,6 +49,8 @@ impl Owner {
                 self.take_directory(&entry.path());
             }
         }
+        // Last, since root without CAP_DAC_OVERRIDE cannot enter another user's private directory.
+        self.take(dir);
     }
 
     /// Replaces a file atomically and durably. Other users cannot read it, since it may hold passwords.
