@@ -84,6 +84,7 @@ fn a_deleted_topic_comes_back_while_sessions_go_on() {
 
     project.expect(&format!("data diff before.zk {TOPIC}"), 0);
     project.expect(&format!("data diff {backup} {TOPIC}"), 0);
+    project.expect(&format!("data diff {backup} before.zk"), 0);
     let said = project.expect(&format!("data du {TOPIC} --to-time 2001-01-01T00:00:00Z"), 1);
     assert!(
         said.contains("zk3: 2001-01-01T00:00:00Z is out of range: its snapshots and logs reach from zxid"),

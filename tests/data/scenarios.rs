@@ -225,6 +225,7 @@ fn a_copy_changes_only_what_it_showed(s: &Setup) {
     assert!(s.tree("/b").keys().eq(["", "/new", "/set", "/used", "/used/lock"]));
     s.data("copy ZK/a ZK/b", 0).says("/b: nothing to do");
     s.data("copy ZK/a ZK/a/inner -y", 0).says("3 created");
+    s.data("copy ZK/a ZK/a/inner", 0).says("nothing to do");
     s.data("copy ZK/a/inner ZK/a -y --prune", 2).says("would delete the source");
     let all = s.data(&format!("copy ZK/ ZK/all --dry-run {SUPER}"), 0);
     assert!(all.stdout.contains("create /all/a/set\n") && !all.stdout.contains("/all/zookeeper"));
@@ -299,8 +300,15 @@ fn an_interrupted_import_stays_closed_and_is_finished(s: &Setup) {
     ["/a", "/a/1", "/b/1"].iter().for_each(|path| assert_eq!(half[*path].1, [alice(31)]));
     let password = fs::read_to_string(s.project.path.join("zkctl/import-password")).unwrap();
     let importer = entry("digest", &digest_id(&format!("zkctl-import:{}", password.trim())), 31);
-    assert_eq!(half["/b"].1, [alice(31), importer, entry("digest", "zkctl-import:unfinished", 0)]);
+    let marker = &half["/b"].1[2].id;
+    assert!(marker.starts_with("zkctl-import:unfinished-"), "{marker}");
+    assert_eq!(half["/b"].1, [alice(31), importer, entry("digest", marker, 0)]);
     export(&closed);
+    // Another importer cannot tell the complete subtree from the other one.
+    s.data("import locked.zk --to ZK -y --auth digest:bob:b", 1).says("/locked/a is unreadable");
+    let mut elsewhere = s.command("data import locked.zk --to ZK -y");
+    elsewhere.env("XDG_STATE_HOME", s.project.path.join("elsewhere"));
+    Finished::of(&mut elsewhere, "data import").expect(1).says("/locked/a is unreadable");
     s.data("import locked.zk --to ZK -y", 0).says("/locked: 1 created, 2 changed");
     s.data(&format!("diff locked.zk ZK/locked {SUPER}"), 0);
     assert_eq!(s.tree("/locked")[""].1, [entry("world", "anyone", 31)]);

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use crate::failure::{Failure, exit};
@@ -57,6 +58,8 @@ pub struct Servers {
     pub(super) client: Client,
     /// Whether the session has an identity that the ACL scheme `auth` stands for.
     has_identity: bool,
+    /// The names of the digest users. Without an identity, this user's own password, which may not be stored yet.
+    identity: String,
 }
 
 impl Servers {
@@ -76,8 +79,27 @@ impl Servers {
             client.add_auth(scheme, auth.as_bytes()).await.map_err(failure)?;
         }
         client.sync("/").await.map_err(failure)?;
-        let has_identity = access.sasl.is_some() || access.credentials.iter().any(|c| c.scheme == "digest");
-        Ok(Servers { client, has_identity })
+        let digests = access.credentials.iter().filter(|given| given.scheme == "digest");
+        let mut users: Vec<&str> = digests.filter_map(|given| given.auth.split(':').next()).collect();
+        users.sort_unstable();
+        let has_identity = access.sasl.is_some() || !users.is_empty();
+        let identity = if has_identity { users.join(":") } else { own_password()? };
+        Ok(Servers { client, has_identity, identity })
+    }
+
+    /// Tells this importer from others. No password that a person has chosen goes into it.
+    pub(super) async fn fingerprint(&self) -> String {
+        let known = self.client.who_am_i().await.unwrap_or_default();
+        let sasl = known.iter().filter(|(scheme, _)| scheme == "sasl");
+        let text = sasl.fold(self.identity.clone(), |text, (_, user)| text + "\n" + user);
+        hex::encode(&Sha256::digest(text.as_bytes())[..4])
+    }
+
+    /// Stores this user's own password if it can, so that the next run has the same fingerprint.
+    pub(super) fn keep_fingerprint(&self) {
+        if !self.has_identity {
+            let _ = identity_file().and_then(|file| password(&file, Some(&self.identity)));
+        }
     }
 
     /// Gives a session without an identity this user's own, with which it can work below znodes that are closed to others.
@@ -86,7 +108,8 @@ impl Servers {
         if self.has_identity {
             return Ok(());
         }
-        let added = match identity_file().and_then(|file| password(&file, is_needed)) {
+        let new = is_needed.then_some(self.identity.as_str());
+        let added = match identity_file().and_then(|file| password(&file, new)) {
             Ok(password) => {
                 let auth = format!("zkctl-import:{}", password.trim());
                 self.client.add_auth("digest", auth.as_bytes()).await.map_err(|why| why.to_string())
@@ -115,13 +138,23 @@ fn identity_file() -> io::Result<PathBuf> {
     Ok(state.ok_or_else(|| io::Error::other("HOME is not set"))?.join("zkctl/import-password"))
 }
 
-fn password(file: &Path, creates: bool) -> io::Result<String> {
-    if let Some(dir) = file.parent().filter(|_| creates && !file.exists()) {
-        let mut secret = [0; 16];
-        getrandom::fill(&mut secret)?;
+/// The stored password, or else a new one.
+fn own_password() -> Result<String, Failure> {
+    if let Ok(stored) = identity_file().and_then(fs::read_to_string) {
+        return Ok(stored.trim().into());
+    }
+    let mut secret = [0; 16];
+    getrandom::fill(&mut secret)
+        .map_err(|why| Failure::new(exit::FAILED, format!("no random bytes: {why}")))?;
+    Ok(hex::encode(secret))
+}
+
+/// Reads the password. A missing file is first created with `secret`, if there is one.
+fn password(file: &Path, secret: Option<&str>) -> io::Result<String> {
+    if let Some((dir, secret)) = file.parent().zip(secret).filter(|_| !file.exists()) {
         fs::create_dir_all(dir)?;
         let mut new = tempfile::NamedTempFile::new_in(dir)?;
-        writeln!(new, "{}", hex::encode(secret))?;
+        writeln!(new, "{secret}")?;
         new.as_file().sync_all()?;
         // Another run may have been first; then its password counts.
         let _ = new.persist_noclobber(file);

@@ -27,6 +27,9 @@ pub async fn apply(context: &Context, servers: &mut Servers, plan: Plan, rate: u
     // The session may have expired during the question. Unlike a write, this is repeated on the next one.
     servers.client.sync("/").await.map_err(failure)?;
     servers.identify(plan.needs_identity).await?;
+    if plan.closes {
+        servers.keep_fingerprint();
+    }
     let progress = Progress::new(&context.reporter, &plan.top);
     let total = plan.actions();
     let mut writer = Writer { context, client: &servers.client, pace: Pace::new(rate), progress };
@@ -215,7 +218,7 @@ fn refused(request: &Request, code: ErrorCode) -> Failure {
             };
             (
                 format!("{path} cannot be written: this client lacks the permission {needed}"),
-                "pass an identity with --auth",
+                "pass an identity with --auth, --user or --cert",
             )
         }
         ErrorCode::INVALIDACL => (

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use crate::backup::history::database_dir;
+use crate::files::kind::FileKind;
 use zkctl_client::ServerList;
 use zkctl_client::subtree::path;
 
@@ -45,6 +46,12 @@ impl Location {
             Location::Ensemble { path, .. } => path.as_deref(),
             Location::File(_) => None,
         }
+    }
+
+    /// Whether it may be an export, which names its own subtree. A pipe cannot be looked at beforehand.
+    pub fn may_be_export(&self) -> bool {
+        let Location::File(file) = self else { return false };
+        !file.is_dir() && FileKind::of_regular(file).is_none_or(|kind| kind == FileKind::Other)
     }
 
     /// Whether it names servers instead of the inventory's.

@@ -2,7 +2,8 @@
 //!
 //! A znode whose final ACL might lock the importer out first gets a *working ACL*: the final one, the importer's identities, and
 //! a marker entry without permissions. It gets the final ACL after its descendants. The marker tells a later run that this one
-//! was interrupted, and that the znodes below it which it cannot read are complete.
+//! was interrupted, and that the znodes below it which it cannot read are complete. That holds only for the same importer, so the
+//! marker ends with its fingerprint.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use zkctl_proto::wire::acl::{AclBuf, AclEntry, perms};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::{CreateRequest, PathIntRequest, SetAclRequest, SetDataRequest};
 
-const MARKER: AclEntry<'static> = AclEntry { perms: 0, scheme: b"digest", id: b"zkctl-import:unfinished" };
+const MARKER: &str = "zkctl-import:unfinished";
 const IMPORTER: AclEntry<'static> = AclEntry { perms: perms::ALL, scheme: b"auth", id: b"" };
 /// The digits of a sequential znode's number.
 const SEQUENCE_DIGITS: usize = 10;
@@ -82,7 +83,7 @@ struct Frame {
     closing: Option<(Arc<[AclItem]>, i32, Option<bool>)>,
     /// For a znode to prune, as it was seen.
     pruned: Option<Stat>,
-    /// Whether it or an ancestor has the marker.
+    /// Whether it or an ancestor has this importer's marker.
     is_unfinished: bool,
     /// The number that the target would give to the next sequential child.
     counter: i64,
@@ -104,6 +105,7 @@ struct Omitted {
 struct Planner {
     options: PlanOptions,
     is_super: bool,
+    marker: String,
     frames: Vec<Frame>,
     omitted: Omitted,
     plan: Plan,
@@ -120,7 +122,8 @@ pub async fn plan(
         return Err(Failure::new(exit::USAGE, "/zookeeper belongs to the servers, and is never written"));
     }
     servers.identify(false).await?;
-    let mut planner = Planner::new(top, options, servers.client.is_super().await)?;
+    let mut planner =
+        Planner::new(top, options, servers.client.is_super().await, &servers.fingerprint().await)?;
     let mut target = reading.live(servers, top)?;
     source.skips_unreadable &= !options.prunes;
     if target.peek().await?.is_none()
@@ -161,12 +164,8 @@ fn is_open(acl: &[AclItem]) -> bool {
     acl.iter().any(|item| item.scheme == "world" && item.perms & perms::ALL == perms::ALL)
 }
 
-fn has_marker(acl: &[AclItem]) -> bool {
-    acl.last().is_some_and(|item| item.id.as_bytes() == MARKER.id)
-}
-
 impl Planner {
-    fn new(top: &str, options: PlanOptions, is_super: bool) -> Result<Planner, Failure> {
+    fn new(top: &str, options: PlanOptions, is_super: bool, fingerprint: &str) -> Result<Planner, Failure> {
         let plan = Plan {
             listed: Vec::new(),
             creates: 0,
@@ -182,7 +181,8 @@ impl Planner {
             closes: false,
             needs_identity: false,
         };
-        Ok(Planner { options, is_super, frames: Vec::new(), omitted: Omitted::default(), plan })
+        let marker = format!("{MARKER}-{fingerprint}");
+        Ok(Planner { options, is_super, marker, frames: Vec::new(), omitted: Omitted::default(), plan })
     }
 
     /// Whether an ACL might keep the importer from reading or writing. It cannot know which entries match it.
@@ -201,7 +201,7 @@ impl Planner {
             list.push(IMPORTER);
         }
         if is_working {
-            list.push(MARKER);
+            list.push(AclEntry { perms: 0, scheme: b"digest", id: self.marker.as_bytes() });
         }
         list
     }
@@ -372,8 +372,8 @@ impl Planner {
     fn change(&mut self, wanted: &Znode, found: &Znode, is_parent: bool) -> Result<Frame, Failure> {
         let (path, stat) = (absolute(&self.plan.top, &wanted.path), &found.stat);
         let (data, acl) = (wanted.data != found.data, wanted.acl != found.acl);
-        let mut frame =
-            Frame { is_unfinished: has_marker(&found.acl), counter: counter(stat), ..Frame::default() };
+        let is_unfinished = found.acl.last().is_some_and(|item| item.id == self.marker);
+        let mut frame = Frame { is_unfinished, counter: counter(stat), ..Frame::default() };
         let closing = |only_if| Some((Arc::clone(&wanted.acl), stat.aversion.wrapping_add(1), only_if));
         if data || acl {
             self.record(Action::Change { data, acl }, &path);

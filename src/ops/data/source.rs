@@ -32,6 +32,8 @@ pub struct Source {
     peeked: Option<Znode>,
     /// The descendants of this znode are left out.
     closed: Option<String>,
+    /// This znode is left out, with its descendants.
+    left_out: Option<String>,
     count: u64,
     progress: Progress,
 }
@@ -51,6 +53,7 @@ impl Source {
             input,
             peeked: None,
             closed: None,
+            left_out: None,
             count: 0,
             progress: Progress::new(&context.reporter, top),
         }
@@ -107,10 +110,17 @@ impl Source {
                 self.progress.report(|| format!("{} znodes read", self.count));
                 tokio::task::yield_now().await;
             }
-            if !self.closed.as_ref().is_some_and(|closed| is_below(closed, &znode.path)) {
+            if self.left_out.as_ref() == Some(&znode.path) {
+                self.skip_below(&znode);
+            } else if !self.closed.as_ref().is_some_and(|closed| is_below(closed, &znode.path)) {
                 return Ok(Some(znode));
             }
         }
+    }
+
+    /// Leaves out the subtree at an absolute path, if that is below the top.
+    pub fn leave_out(&mut self, path: &str) {
+        self.left_out = relative(&self.top, path).filter(|rest| !rest.is_empty()).map(str::to_owned);
     }
 
     /// Leaves out the descendants of the znode that `next` has just returned.
@@ -134,7 +144,7 @@ impl Source {
         if !self.skips_unreadable {
             let next = match self.is_export() {
                 true => "leave out --prune, or export again with an identity that may read it",
-                false => "pass an identity with --auth, or leave out such subtrees with --skip-unreadable",
+                false => "pass an identity (--auth, --user, --cert), or leave it out with --skip-unreadable",
             };
             return Err(Failure::new(exit::FAILED, format!("{path} {why}")).next(next));
         }

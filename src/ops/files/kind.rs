@@ -33,14 +33,19 @@ impl FileKind {
             _ => FileKind::Other,
         }
     }
+
+    /// `None` unless it is a regular file that can be read.
+    pub(crate) fn of_regular(file: &Path) -> Option<FileKind> {
+        let mut head = Vec::new();
+        let open = file.is_file().then(|| File::open(file))?.ok()?;
+        open.take(FileKind::HEAD).read_to_end(&mut head).ok()?;
+        Some(FileKind::of(file, &head))
+    }
 }
 
 /// Whether a regular file looks like a backup.
 pub fn is_backup(file: &Path) -> bool {
-    let mut head = Vec::new();
-    file.is_file()
-        && File::open(file).and_then(|open| open.take(FileKind::HEAD).read_to_end(&mut head)).is_ok()
-        && FileKind::of(file, &head) == FileKind::Backup
+    FileKind::of_regular(file) == Some(FileKind::Backup)
 }
 
 /// Decompresses the bytes of a file, if it is named like a compressed snapshot.

@@ -233,8 +233,9 @@ impl Opener<'_> {
 
     /// Two sources, of which one may lack its subtree.
     pub(super) async fn pair(&mut self) -> Result<[Source; 2], Failure> {
-        // An export knows its own path, so a file is opened before servers.
-        let at = usize::from(self.sides[0].access.is_some());
+        // An export knows its own path, so it is opened first.
+        let [a, b] = [0, 1].map(|at| self.sides[at].location.may_be_export());
+        let at = usize::from(self.sides[0].access.is_some() || b && !a);
         let one = self.open(at, None).await?;
         let other = self.open(1 - at, Some(&one.top)).await?;
         let (mut first, mut second) = if at == 0 { (one, other) } else { (other, one) };

@@ -40,6 +40,10 @@ pub(super) fn copy(
             let what = format!("--prune would delete the source {}, which is below the target", source.top);
             return Err(Failure::new(exit::USAGE, what).next("export the source to a file, and import that"));
         }
+        if opener.has_one_ensemble() {
+            // Otherwise a second run would copy what the first one wrote.
+            source.leave_out(&top);
+        }
         let servers = opener.connect(1).await?;
         let plan = data::plan(&reading, &mut source, (servers, &top), options).await?;
         drop(source);
