@@ -113,7 +113,11 @@ impl Founding<'_> {
             return Ok(Step::Changed("the ensemble exists, and keeps its data".into()));
         }
         let origin = match (takes_over(cluster, &pods)?, &self.restore) {
-            (true, _) => Origin::Volumes,
+            (true, None) => Origin::Volumes,
+            (true, Some(_)) => {
+                let why = "restoreFrom is set, but the volumes are not empty; delete their claims, also those of the log, or unset it";
+                return Err(Halt::Wait(why.into()));
+            }
             (false, Some(restore)) => Origin::Backup(restore.file.display().to_string()),
             (false, None) => Origin::Empty,
         };
@@ -146,8 +150,7 @@ impl Founding<'_> {
         pods: &Pods,
         epoch: Epoch,
     ) -> Result<Epoch, Halt> {
-        let restore = self.restore.as_ref().filter(|_| ticket.origin != Origin::Volumes);
-        let written = restore.map(|restore| restored(restore, epoch)).transpose()?;
+        let written = self.restore.as_ref().map(|restore| restored(restore, epoch)).transpose()?;
         let (file, snapshot) = written.unzip();
         let request = PodRequest::Prepare { ticket: ticket.clone(), snapshot: snapshot.clone() };
         for (ordinal, pod) in pods.iter().flatten().enumerate() {

@@ -44,8 +44,13 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
     let mut search: Option<thread::JoinHandle<Option<MemberList>>> = None;
     let members = loop {
         let volume = Volume::lock(release).map_err(on_volume)?;
-        if let Some(list) =
-            search.take_if(|search| search.is_finished()).and_then(|search| search.join().ok()?)
+        // The leader of a list without another voter is this pod's predecessor, which a forced deletion has left running.
+        let has_other_voter =
+            |list: &MemberList| list.voters().any(|voter| voter.sid != release.sid(ordinal));
+        if let Some(list) = search
+            .take_if(|search| search.is_finished())
+            .and_then(|search| search.join().ok()?)
+            .filter(has_other_voter)
         {
             volume.join(&joining(release, ordinal, list)).map_err(on_volume)?;
         }
@@ -196,7 +201,7 @@ fn advice(release: &Release, content: Content, members: Option<MemberList>) -> O
     Some(match content {
         Content::Empty => format!(
             "the volume is empty and no pod leads, so this pod waits. An ensemble is founded only once: if its data are \
-             permanently lost, delete its remaining claims and raise the Helm value `generation` to start anew, with \
+             permanently lost, take a backup in any pod that still has data, delete the remaining claims and raise the Helm value `generation` to start anew, with \
              `restoreFrom` for a backup. On a first install, `{job}` says what is missing"
         ),
         Content::Foreign { .. } => format!(
