@@ -153,7 +153,14 @@ impl WebUi {
         match what {
             "about" => {
                 let name = self.name()?;
-                Ok(json!({ "cluster": name, "changes": false, "user": null, "can_log_in": false }))
+                Ok(json!({
+                    "cluster": name,
+                    "changes": false,
+                    "user": null,
+                    "can_log_in": false,
+                    "top": false,
+                    "sizes": false,
+                }))
             }
             "ensemble" => self.status.with(FRESH, || Ok(self.status()?), |status| json!(status)),
             "history" => self.history(&wanted(query)?),
