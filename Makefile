@@ -116,7 +116,7 @@ soak: soak-clients soak-containers soak-kubernetes soak-openssh soak-packages so
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words
 	POWER_CUTS=$${POWER_CUTS:-300} CORRUPTION_FLIPS=$${CORRUPTION_FLIPS:-1000} \
 		DISK_FAULT_ROUNDS=$${DISK_FAULT_ROUNDS:-20} cargo test --locked --test system torture -- --nocapture
-	cargo test --locked --test system -- --ignored while_its_disk_hangs
+	cargo test --locked --test system -- --ignored --test-threads 1 while_its_disk_hangs reads_beside_a_writer
 	DATA_TREES=$${DATA_TREES:-300} cargo test --locked --test local --test system -- --include-ignored the_subtree_commands
 	HISTORY_SECONDS=$${HISTORY_SECONDS:-1800} \
 		cargo test --locked --test system -- --ignored --nocapture histories_of_all_sizes

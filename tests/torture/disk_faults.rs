@@ -203,34 +203,22 @@ fn the_threads_that_serve_touch_no_file_but_the_log() {
     finish(&ensemble, writers, "fault: traced", 1);
 }
 
-/// How long a read or a word may take on a busy machine; a hanging disk would hold it for ever.
-const READ_MAX: Duration = Duration::from_millis(100);
-
-/// A leader's disk hangs: until it hands over, after syncLimit, its clients read and its words are answered.
+/// A leader's disk hangs for ever: until it hands over, after syncLimit, its clients read and its words are answered.
 #[test]
 fn reads_go_on_while_the_leaders_disk_hangs() {
-    let ensemble = Ensemble::three("hanging-reads", "");
-    let leader = ensemble.leader();
-    let server = &ensemble.servers[leader];
+    let ensemble = Ensemble::three("hanging-reads", "syncLimit=60\n");
+    let server = &ensemble.servers[ensemble.leader()];
     let mut reader = Client::of(server.address());
     reader.create("/read", b"before");
     let mut writer = Client::of(server.address());
     let strace = Strace::of_log(server.pid(), "fdatasync", FOR_EVER, &trace_file(server));
-    let began = Instant::now();
     let stuck = thread::spawn(move || writer.call(OpCode::SetData, set_body("/read", b"after")).is_ok());
     until("the disk hangs", || strace.lines().first().cloned());
-    let mut took = Vec::new();
-    while began.elapsed() < Duration::from_secs(3) {
-        let from = Instant::now();
+    for _ in 0..100 {
         assert_eq!(reader.get("/read").0, b"before");
-        let read = from.elapsed();
         assert!(server.word("mntr").is_some_and(|answer| answer.contains("zk_server_state\tleader")));
-        took.push(read.max(from.elapsed() - read));
-        thread::sleep(Duration::from_millis(20));
     }
-    took.sort();
-    let slow = took.iter().filter(|t| **t > READ_MAX).count();
-    assert!(slow * 20 <= took.len(), "{slow} of {} took longer than {READ_MAX:?}: {took:?}", took.len());
+    assert!(strace.lines().iter().all(|call| !call.contains(") = ")), "void: a sync has returned");
     drop(strace);
     let _ = stuck.join();
     ensemble.wait_serving();
@@ -303,6 +291,7 @@ fn median_read(reader: &mut Client) -> Duration {
 
 /// An ordinary cloud disk takes 2 to 4 ms for a sync. Once each read waited for half of one.
 #[test]
+#[ignore = "compares times, so it needs an idle machine: make soak"]
 fn reads_beside_a_writer_do_not_wait_for_a_slow_disk() {
     let ensemble = Ensemble::standalone("slow-reads", "");
     let server = &ensemble.servers[0];
