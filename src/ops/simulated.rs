@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
 use crate::agent::protocol::{
     Answer, ApplyRequest, AwaitRequest, Awaited, HostFacts, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts,
     Request, Response, SCHEMA, Started,
@@ -537,6 +540,11 @@ impl State {
     }
 }
 
+/// The one file that every host has, for authentication between servers.
+const JAAS_PATH: &str = "/jaas";
+const JAAS: &str = r#"QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_zk="a"; };
+QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="zk" password="a"; };"#;
+
 /// Who is a member, and who votes.
 fn roles_of(list: &MemberList) -> Vec<(Sid, bool)> {
     list.members.iter().map(|member| (member.sid, member.votes())).collect()
@@ -705,6 +713,9 @@ impl Host for SimHost {
         Box::pin(async move {
             self.is_reachable()?;
             self.answers()?;
+            if command.words.iter().any(|word| word == JAAS_PATH) {
+                return Ok(Output::example(0, &format!("zkctl-file ={}\n", STANDARD.encode(JAAS)), ""));
+            }
             let shell = self.hosts.state().shell.clone();
             Ok(shell.map_or_else(|| self.hosts.state().dial(&command), |shell| shell(&self.name, &command)))
         })
