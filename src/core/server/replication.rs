@@ -17,10 +17,11 @@ const EXIT_UNMATCHED: u8 = 12;
 impl Server {
     /// Executes Zab's actions until there are none left; executing one may cause others.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Action>) {
-        while let Some(actions) = self.replica.take_actions() {
-            for action in actions {
+        while let Some(mut actions) = self.replica.take_actions() {
+            for action in actions.drain(..) {
                 self.execute(now, action, out);
             }
+            self.replica.reuse(actions);
         }
     }
 

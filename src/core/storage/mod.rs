@@ -619,14 +619,19 @@ impl Storage {
     pub fn wants_snapshot(&self, tree: u64) -> bool {
         let can_begin =
             self.snapshot.is_none() && self.gauge.as_ref().is_none_or(DiskSpaceGauge::fits_snapshot);
-        let share_of = |limit: u64| {
-            (limit / 1024 * self.snapshot_share + limit % 1024 * self.snapshot_share / 1024).max(1)
-        };
         let log_max = (2 * tree).clamp(limits::SNAPSHOT_LOG_MIN, limits::SNAPSHOT_LOG_MAX);
-        can_begin
-            && (self.is_snapshot_ordered
-                || self.options.snap_count.is_some_and(|count| self.since_snapshot.txns >= share_of(count))
-                || self.since_snapshot.bytes >= share_of(self.options.snap_bytes.min(log_max)))
+        can_begin && (self.is_snapshot_demanded() || self.since_snapshot.bytes >= self.share_of(log_max))
+    }
+
+    /// Whether the operator or the settings ask for a snapshot now.
+    fn is_snapshot_demanded(&self) -> bool {
+        self.is_snapshot_ordered
+            || self.options.snap_count.is_some_and(|count| self.since_snapshot.txns >= self.share_of(count))
+            || self.since_snapshot.bytes >= self.share_of(self.options.snap_bytes)
+    }
+
+    fn share_of(&self, limit: u64) -> u64 {
+        (limit / 1024 * self.snapshot_share + limit % 1024 * self.snapshot_share / 1024).max(1)
     }
 
     /// The next snapshot is due at once. False if the disk has no space for it.
@@ -635,12 +640,15 @@ impl Storage {
         self.is_snapshot_ordered
     }
 
-    /// Begins a snapshot of the tree at `zxid`. The next record begins a new log segment.
+    /// Begins a snapshot of the tree at `zxid`. The next record begins a new log segment, as in Apache ZooKeeper. But
+    /// if only the log's size made it due, a preallocated segment is used up first, or a quarter of each would be wasted.
     pub fn begin_snapshot(&mut self, zxid: Zxid) {
         assert!(self.snapshot.is_none(), "one snapshot at a time");
+        let is_preallocated = self.log.segment.is_some_and(|segment| segment.zeroed.is_some());
+        let is_due_by_size = self.since_snapshot.bytes >= self.share_of(limits::SNAPSHOT_LOG_MIN);
+        self.log.roll |= self.is_snapshot_demanded() || !is_due_by_size || !is_preallocated;
         self.reset_snapshot_counters();
         self.is_snapshot_ordered = false;
-        self.log.roll = true;
         let name = SnapshotName { zxid, compression: self.options.compression };
         let (sink, ops) = SnapshotSink::begin(name, snapshot_file::OUTGOING);
         self.snapshot = Some(sink);
@@ -831,6 +839,24 @@ mod tests {
         assert_eq!(prepared, ["begin", "reserve", "reserve", "begin", "reserve", "reserve"]);
         let prepared: Vec<_> = (0..40).flat_map(|_| write(100)).collect();
         assert_eq!(prepared, ["zero", "zero", "begin", "zero", "zero"], "the reserved file is left");
+    }
+
+    #[test]
+    fn only_a_snapshot_that_is_demanded_leaves_a_preallocated_segment() {
+        // snapCount, whether it is ordered, the preallocated length, and whether a new segment begins.
+        let cases = [
+            (None, false, Some(MB), false),
+            (None, false, None, true),
+            (None, true, Some(MB), true),
+            (Some(10), false, Some(MB), true),
+        ];
+        for (snap_count, is_ordered, zeroed, rolls) in cases {
+            let mut storage = Storage { is_snapshot_ordered: is_ordered, ..storage(snap_count) };
+            storage.log.segment = Some(Segment { first: Zxid(1), offset: 100, zeroed, checksum: 0 });
+            storage.since_snapshot = LogAmount { txns: 100, bytes: 64 * MB };
+            storage.begin_snapshot(Zxid(1));
+            assert_eq!(storage.log.roll, rolls, "{snap_count:?}, {is_ordered}, {zeroed:?}");
+        }
     }
 
     #[test]

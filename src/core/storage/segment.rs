@@ -7,7 +7,7 @@
 use super::disk::{Dir, DiskOp, FileRef};
 use super::durable_mark::DurableMark;
 use super::names;
-use crate::zab::Proposal;
+use crate::zab::{Proposal, TurnCapacity};
 use zkctl_proto::format::txn_log;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -70,6 +70,7 @@ pub(super) struct LogEnd {
     /// The last txn of the history.
     pub(super) last: Zxid,
     pending: PendingWrite,
+    capacity: TurnCapacity,
     /// Moving average of the size of writes, in bytes.
     write_size: u64,
 }
@@ -91,6 +92,7 @@ impl LogEnd {
             bytes_max,
             last,
             pending: PendingWrite::default(),
+            capacity: TurnCapacity::default(),
             write_size: 0,
         }
     }
@@ -140,8 +142,7 @@ impl LogEnd {
     pub(super) fn write_pending(&mut self, ops: &mut Vec<DiskOp>) {
         let pending = std::mem::take(&mut self.pending);
         let Some(segment) = self.segment.filter(|_| !pending.bytes.is_empty()) else { return };
-        // As in the links to peers, a buffer that is large enough from the beginning.
-        self.pending.bytes.reserve(pending.bytes.len().min(limits::BUFFER_KEPT));
+        self.pending.bytes = self.capacity.next_buffer(pending.bytes.len());
         self.write_size = (7 * self.write_size + pending.bytes.len() as u64) / 8;
         let name = names::log_name(segment.first);
         if !pending.is_new {

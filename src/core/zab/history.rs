@@ -104,15 +104,23 @@ impl History {
         Ok(true)
     }
 
+    /// How many txns in memory are at or below `zxid`. Within an epoch its counter tells, which saves the cache misses of a search.
+    fn count_upto(&self, zxid: Zxid) -> usize {
+        let later = usize::try_from(self.last.0.saturating_sub(zxid.0)).unwrap_or(usize::MAX);
+        match self.window.len().saturating_sub(later) {
+            count @ 1.. if self.window[count - 1].zxid == zxid => count,
+            _ => self.window.partition_point(|p| p.zxid <= zxid),
+        }
+    }
+
     /// The txns after `after`, in order. Panics if `after` is below `base`.
     pub fn behind(&self, after: Zxid) -> impl Iterator<Item = &Proposal> {
         assert!(after >= self.base, "{after} is no longer in memory (base {})", self.base);
-        let from = self.window.partition_point(|p| p.zxid <= after);
-        self.window.range(from..)
+        self.window.range(self.count_upto(after)..)
     }
 
     pub fn get(&self, zxid: Zxid) -> Option<&Proposal> {
-        self.window.binary_search_by_key(&zxid, |p| p.zxid).ok().map(|at| &self.window[at])
+        self.window.get(self.count_upto(zxid).checked_sub(1)?).filter(|p| p.zxid == zxid)
     }
 
     /// Whether a counter is skipped among the txns after `after`. They must not be sent as a DIFF: the learner could not
@@ -127,7 +135,7 @@ impl History {
         if zxid < self.base {
             return None;
         }
-        match self.window.partition_point(|p| p.zxid <= zxid) {
+        match self.count_upto(zxid) {
             0 => Some(self.base),
             n => Some(self.window[n - 1].zxid),
         }
@@ -139,8 +147,7 @@ impl History {
         if upto <= self.delivered {
             return Vec::new();
         }
-        let from = self.window.partition_point(|p| p.zxid <= self.delivered);
-        let to = self.window.partition_point(|p| p.zxid <= upto);
+        let (from, to) = (self.count_upto(self.delivered), self.count_upto(upto));
         let out: Vec<_> = self.window.range(from..to).cloned().collect();
         if let Some(end) = out.last() {
             self.delivered = end.zxid;
@@ -215,6 +222,17 @@ mod tests {
         h.accept(p(2, 1)).unwrap();
         let gaps = [Zxid::ZERO, p(1, 1).zxid, p(1, 3).zxid].map(|after| h.has_gap_after(after));
         assert_eq!(gaps, [true, true, false]);
+    }
+
+    #[test]
+    fn txns_are_found_across_skipped_counters_and_epochs() {
+        let txns = [p(1, 1), p(1, 2), p(1, 4), p(2, 1), p(2, 2), p(2, 5), p(2, 6)];
+        let mut h = History::recovered(Zxid::ZERO, Vec::new());
+        txns.iter().for_each(|txn| assert_eq!(h.accept_later(txn.clone()), Ok(true)));
+        for zxid in (0..4).flat_map(|epoch| (0..8).map(move |counter| p(epoch, counter).zxid)) {
+            assert_eq!(h.get(zxid), txns.iter().find(|txn| txn.zxid == zxid));
+            assert!(h.behind(zxid).eq(txns.iter().filter(|txn| txn.zxid > zxid)), "{zxid}");
+        }
     }
 
     #[test]

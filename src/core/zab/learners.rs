@@ -367,20 +367,18 @@ impl Learners {
         upto: Zxid,
         next_leader: impl Fn(&Proposal) -> Option<Sid>,
     ) {
-        let committed: Vec<Proposal> =
-            ctx.shared.history.behind(self.committed).take_while(|p| p.zxid <= upto).cloned().collect();
-        self.committed = upto;
+        let before = std::mem::replace(&mut self.committed, upto);
         for (link, learner) in self.by_link.iter_mut().filter(|(_, l)| l.is_forwarding()) {
             if learner.kind == Kind::Follower && learner.zkctl {
                 ctx.send(*link, Message::Commit(self.committed));
                 continue;
             }
-            for proposal in &committed {
+            for proposal in ctx.shared.history.behind(before).take_while(|p| p.zxid <= upto) {
                 let message = learner.commit_message(proposal, next_leader(proposal));
                 if learner.must_wait_for_sync(proposal.zxid) {
                     learner.held_commits.push_back((proposal.zxid, message));
                 } else {
-                    ctx.send(*link, message);
+                    ctx.out.push(Action::Send { link: *link, message });
                 }
             }
         }

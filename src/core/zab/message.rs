@@ -3,6 +3,7 @@
 //! Converts to and from the packets of `wire::quorum`. Packets with invalid contents are refused here, so the roles
 //! only see valid messages.
 
+use super::buffers::TxnBlocks;
 use super::history::Proposal;
 use super::votes::Appointment;
 use bytes::Bytes;
@@ -97,24 +98,31 @@ fn zxid_of(packet: &QuorumPacket<'_>) -> Result<Zxid, Error> {
 }
 
 /// Refuses an invalid txn, which could not be read back from the log, and one whose zxid is not the packet's.
-fn proposal_of(packet: &QuorumPacket<'_>) -> Result<Proposal, Error> {
-    txn_of(packet, packet.data.ok_or(Error::Length(-1))?)
+fn proposal_of(packet: &QuorumPacket<'_>, store: impl FnOnce(&[u8]) -> Bytes) -> Result<Proposal, Error> {
+    txn_of(packet, packet.data.ok_or(Error::Length(-1))?, store)
 }
 
 /// In INFORMANDACTIVATE the txn follows the id of the server that is to lead.
 fn inform_and_activate_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
     let mut reader = Reader::new(packet.data.unwrap_or_default());
     let leader = Sid(reader.i64()?);
-    Ok(Message::InformAndActivate { reconfig: txn_of(packet, reader.rest())?, leader })
+    Ok(Message::InformAndActivate {
+        reconfig: txn_of(packet, reader.rest(), Bytes::copy_from_slice)?,
+        leader,
+    })
 }
 
-fn txn_of(packet: &QuorumPacket<'_>, data: &[u8]) -> Result<Proposal, Error> {
+fn txn_of(
+    packet: &QuorumPacket<'_>,
+    data: &[u8],
+    store: impl FnOnce(&[u8]) -> Bytes,
+) -> Result<Proposal, Error> {
     let zxid = zxid_of(packet)?;
     let inside = TxnRecord::decode(data)?.header.zxid;
     if inside != zxid {
         return Err(Error::Value { field: "txn zxid", value: inside.wire() });
     }
-    Ok(Proposal { zxid, bytes: Bytes::copy_from_slice(data) })
+    Ok(Proposal { zxid, bytes: store(data) })
 }
 
 fn info_of(packet: &QuorumPacket<'_>, observer: bool) -> Result<Message, Error> {
@@ -151,7 +159,6 @@ fn request_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
     let cxid = reader.i32()?;
     let opcode = reader.i32()?;
     let body = Bytes::copy_from_slice(reader.rest());
-    quorum::decode_auth(packet.auth)?;
     Ok(Message::Request {
         session,
         cxid,
@@ -165,15 +172,32 @@ fn request_of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
 impl Message {
     /// Decodes the first message, whose body has at most `body_max` bytes. Returns it and its length in bytes.
     pub fn decode(bytes: &[u8], body_max: usize) -> Result<(Message, usize), Error> {
+        Message::decode_with(bytes, body_max, Bytes::copy_from_slice)
+    }
+
+    /// Like `decode`, with the txn of a proposal stored in `blocks`.
+    pub(crate) fn decode_into(
+        bytes: &[u8],
+        body_max: usize,
+        blocks: &mut TxnBlocks,
+    ) -> Result<(Message, usize), Error> {
+        Message::decode_with(bytes, body_max, |txn| blocks.store(txn))
+    }
+
+    fn decode_with(
+        bytes: &[u8],
+        body_max: usize,
+        store: impl FnOnce(&[u8]) -> Bytes,
+    ) -> Result<(Message, usize), Error> {
         let (packet, used) = quorum::decode(bytes, body_max)?;
         // The packet is complete, so a short body is invalid. `Error::Short` would make the caller wait for more.
-        match Message::of(&packet) {
+        match Message::of(&packet, store) {
             Err(Error::Short(_)) => Err(Error::Value { field: "packet body", value: packet.kind.into() }),
             message => Ok((message?, used)),
         }
     }
 
-    fn of(packet: &QuorumPacket<'_>) -> Result<Message, Error> {
+    fn of(packet: &QuorumPacket<'_>, store: impl FnOnce(&[u8]) -> Bytes) -> Result<Message, Error> {
         Ok(match packet.kind {
             kind::FOLLOWER_INFO => info_of(packet, false)?,
             kind::OBSERVER_INFO => info_of(packet, true)?,
@@ -189,14 +213,14 @@ impl Message {
             kind::SNAP => Message::Snap { zxid: zxid_of(packet)?, lists: bytes_of(packet) },
             kind::NEW_LEADER => Message::NewLeader { zxid: zxid_of(packet)?, config: bytes_of(packet) },
             kind::UP_TO_DATE => Message::UpToDate,
-            kind::PROPOSAL => Message::Propose(proposal_of(packet)?),
+            kind::PROPOSAL => Message::Propose(proposal_of(packet, store)?),
             kind::ACK => Message::Ack(zxid_of(packet)?),
             kind::COMMIT => Message::Commit(zxid_of(packet)?),
             kind::COMMIT_AND_ACTIVATE => Message::CommitAndActivate {
                 zxid: zxid_of(packet)?,
                 leader: Sid(Reader::new(packet.data.unwrap_or_default()).i64()?),
             },
-            kind::INFORM => Message::Inform(proposal_of(packet)?),
+            kind::INFORM => Message::Inform(proposal_of(packet, store)?),
             kind::INFORM_AND_ACTIVATE => inform_and_activate_of(packet)?,
             kind::PING => {
                 Message::Ping { zxid: packet.zxid, touched: packet.data.map(Bytes::copy_from_slice) }
@@ -274,13 +298,15 @@ impl Message {
             }
             Message::Ping { zxid, touched } => put(kind::PING, *zxid, touched.as_deref()),
             Message::Request { session, cxid, opcode, body, auth, observer } => {
-                let mut data = Vec::with_capacity(16 + body.len());
-                jute::put_i64(&mut data, session.0);
-                jute::put_i32(&mut data, *cxid);
-                jute::put_i32(&mut data, *opcode);
-                data.extend_from_slice(body);
-                let zxid = observer.map_or(-1, |sid| sid.0);
-                quorum::encode(out, &QuorumPacket { kind: kind::REQUEST, zxid, data: Some(&data), auth });
+                // As `quorum::encode` writes it, without joining the parts of the data first.
+                jute::put_i32(out, kind::REQUEST);
+                jute::put_i64(out, observer.map_or(-1, |sid| sid.0));
+                jute::put_vec_len(out, 16 + body.len());
+                jute::put_i64(out, session.0);
+                jute::put_i32(out, *cxid);
+                jute::put_i32(out, *opcode);
+                out.extend_from_slice(body);
+                if auth.is_empty() { jute::put_null(out) } else { out.extend_from_slice(auth) }
             }
             Message::Revalidate { body, observer } => {
                 put(kind::REVALIDATE, observer.map_or(-1, |sid| sid.0), Some(body));

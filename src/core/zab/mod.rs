@@ -5,6 +5,7 @@
 //! sockets, files, clocks, packet bytes, and what a txn means.
 
 mod action;
+mod buffers;
 mod disk_full;
 mod disk_space;
 mod election;
@@ -25,6 +26,7 @@ mod sync_plan;
 mod votes;
 
 pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
+pub(crate) use buffers::{TurnCapacity, TxnBlocks};
 pub use disk_space::DiskSpace;
 pub use history::{Gap, History, Proposal};
 pub use members::{MemberLists, Members, MembersDiffer};

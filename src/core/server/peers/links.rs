@@ -9,7 +9,7 @@ use super::transfers::{LogSearch, Sending};
 use crate::server::common::{Action, Level, PeerLogins, PeerPort, RareWarning, closed_text};
 use crate::server::database::IncomingSnapshot;
 use crate::tree::CursorId;
-use crate::zab::{Input, LearnerPort, Members, Message};
+use crate::zab::{Input, LearnerPort, Members, Message, TurnCapacity};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
@@ -57,6 +57,7 @@ pub(super) struct Link {
     pub(super) from: Option<IpAddr>,
     pub(super) inbound: Vec<u8>,
     pub(super) outbound: Vec<u8>,
+    capacity: TurnCapacity,
     pub(super) receiving: Option<IncomingSnapshot>,
     pub(super) sending: Option<Sending>,
     pub(super) log_search: Option<LogSearch>,
@@ -65,8 +66,18 @@ pub(super) struct Link {
 
 impl Link {
     fn new(kind: LinkKind, from: Option<IpAddr>, login: PeerLogin) -> Link {
-        let (inbound, outbound) = (Vec::new(), Vec::new());
-        Link { kind, from, inbound, outbound, receiving: None, sending: None, log_search: None, login }
+        let (inbound, outbound, capacity) = (Vec::new(), Vec::new(), TurnCapacity::default());
+        Link {
+            kind,
+            from,
+            inbound,
+            outbound,
+            capacity,
+            receiving: None,
+            sending: None,
+            log_search: None,
+            login,
+        }
     }
 
     /// The cursor of the SNAP that is being sent.
@@ -460,8 +471,7 @@ impl Links {
             let dialling = matches!(link.kind, LinkKind::ElectionDialling(_) | LinkKind::QuorumDialling(_));
             if !link.outbound.is_empty() && !dialling && link.login.is_over() {
                 let tell = link.sending.is_some();
-                // A buffer that has to grow copies its bytes each time. The next turn sends about as much.
-                let next = Vec::with_capacity(link.outbound.len().min(limits::BUFFER_KEPT));
+                let next = link.capacity.next_buffer(link.outbound.len());
                 let bytes = std::mem::replace(&mut link.outbound, next);
                 out.push(Action::PeerSend { link: *id, bytes, tell });
             }

@@ -204,7 +204,8 @@ impl Peers {
                 }
             }
         }
-        match Message::decode(&bytes[*used..], ctx.settings.txn_max.max(limits::PEER_MESSAGE_BYTES_MIN)) {
+        let body_max = ctx.settings.txn_max.max(limits::PEER_MESSAGE_BYTES_MIN);
+        match Message::decode_into(&bytes[*used..], body_max, ctx.replica.txn_blocks()) {
             Ok((message, n)) => {
                 *used += n;
                 if ctx.replica.leader_link() == Some(link) {

@@ -4,7 +4,7 @@ mod read_only;
 mod warnings;
 
 use crate::server::common::{Action, RareWarning, Settings};
-use crate::zab::{self, Input, Service, Zab};
+use crate::zab::{self, Input, Service, TxnBlocks, Zab};
 use bytes::Bytes;
 use read_only::ReadOnly;
 use std::collections::BTreeSet;
@@ -12,10 +12,16 @@ use zkctl_proto::ids::LinkId;
 use zkctl_proto::limits;
 use zkctl_proto::time::{Millis, Now};
 
+/// A longer list of actions, as after a DIFF, is freed.
+const ACTIONS_KEPT: usize = 4096;
+
 pub(crate) struct Replica {
     zab: Zab,
     /// What Zab has asked for and the server has not executed yet.
     actions: Vec<zab::Action>,
+    /// An empty list that takes the place of `actions` while those are executed.
+    spare_actions: Vec<zab::Action>,
+    txn_blocks: TxnBlocks,
     service: Service,
     /// False from a change of `service` until the other parts are ready for it, and permanently if the server stops instead.
     has_role: bool,
@@ -36,6 +42,8 @@ impl Replica {
         Replica {
             zab,
             actions: Vec::new(),
+            spare_actions: Vec::new(),
+            txn_blocks: TxnBlocks::default(),
             service: Service::Down,
             has_role: false,
             read_only: ReadOnly::Off,
@@ -62,7 +70,19 @@ impl Replica {
 
     /// Takes the queued actions; `None` if there are none.
     pub(crate) fn take_actions(&mut self) -> Option<Vec<zab::Action>> {
-        (!self.actions.is_empty()).then(|| std::mem::take(&mut self.actions))
+        (!self.actions.is_empty())
+            .then(|| std::mem::replace(&mut self.actions, std::mem::take(&mut self.spare_actions)))
+    }
+
+    /// Takes back the emptied result of `take_actions`, so that a write allocates no list.
+    pub(crate) fn reuse(&mut self, emptied: Vec<zab::Action>) {
+        if emptied.capacity() <= ACTIONS_KEPT {
+            self.spare_actions = emptied;
+        }
+    }
+
+    pub(crate) fn txn_blocks(&mut self) -> &mut TxnBlocks {
+        &mut self.txn_blocks
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {

@@ -76,8 +76,15 @@ impl WritePath {
                     ctx.metrics.tally().refused += 1;
                     return ctx.replica.send_refusal(ctx.now, link, encode_session_pairs([(session, cxid)]));
                 }
-                let identities = &quorum::decode_auth(&auth).unwrap_or_default();
-                self.propose(ctx, &WriteRequest { session, cxid, op, body: &body, identities, owner });
+                let (last, mut identities) = std::mem::take(&mut self.last_identities);
+                if last != auth {
+                    identities = quorum::decode_auth(&auth).unwrap_or_default();
+                }
+                self.propose(
+                    ctx,
+                    &WriteRequest { session, cxid, op, body: &body, identities: &identities, owner },
+                );
+                self.last_identities = (auth, identities);
             }
             Message::Revalidate { body, observer } => {
                 ctx.metrics.tally().count(Counter::RevalidationAsked, 1);

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
 use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::quorum::AuthInfo;
 use zkctl_proto::zxid::Zxid;
 
 /// How often exceeded quotas are reported, in milliseconds.
@@ -75,8 +76,8 @@ impl Ctx<'_> {
     fn broadcast(&mut self, zxid: Zxid, bytes: Vec<u8>) {
         self.metrics.tally().proposal.record(bytes.len());
         self.metrics.tally().proposals += 1;
-        self.replica
-            .drive(|zab, out| zab.propose(self.now.mono, Proposal { zxid, bytes: bytes.into() }, out));
+        let bytes = self.replica.txn_blocks().store(bytes);
+        self.replica.drive(|zab, out| zab.propose(self.now.mono, Proposal { zxid, bytes }, out));
     }
 }
 
@@ -129,6 +130,8 @@ pub(crate) struct WritePath {
     revalidations: VecDeque<(SessionId, Asker)>,
     /// Requests that learners have forwarded during a leadership transfer.
     held: Vec<(LinkId, Sid, Message)>,
+    /// The identities of the last forwarded write, encoded and decoded. Most writes have those of the one before.
+    last_identities: (Bytes, Vec<AuthInfo>),
 }
 
 impl WritePath {
