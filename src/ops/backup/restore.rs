@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use tokio::task::JoinSet;
 
@@ -11,7 +11,7 @@ use super::replace;
 use super::source::zxid_of;
 use crate::agent::protocol::Answer;
 use crate::clock::utc_now;
-use crate::event::{Event, Question, Reporter};
+use crate::event::{Event, Question, Reporter, StepCounter};
 use crate::execute::{Executor, Planner, keeps_locks};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
@@ -70,7 +70,7 @@ async fn carry_out(
     let nodes: Vec<Node> =
         views.iter().filter(|v| v.in_inventory && v.facts.is_ok()).map(|v| v.node.clone()).collect();
     let reporter = Arc::clone(&job.context.reporter);
-    let steps = Arc::new(StepCounter { reporter, begun: AtomicUsize::new(0), of: plan.steps.len() });
+    let steps = Arc::new(StepCounter::new(reporter, plan.steps.len()));
     let work = Restore { job, wanted, nodes, steps };
     work.replace(&views, manifest.epoch, write).await?;
     drop(locks);
@@ -113,25 +113,6 @@ fn question(name: &str, views: &[NodeView]) -> Question {
     match views.iter().all(is_empty) {
         true => Question::plain(format!("Restore the backup to the empty cluster {name}?")),
         false => Question::certain(format!("This replaces all data of cluster {name}."), name),
-    }
-}
-
-/// Numbers the steps consecutively across the several executors of a restore.
-struct StepCounter {
-    reporter: Arc<dyn Reporter>,
-    begun: AtomicUsize,
-    of: usize,
-}
-
-impl Reporter for StepCounter {
-    fn report(&self, event: &Event<'_>) {
-        match event {
-            Event::Step { text, .. } => {
-                let number = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
-                self.reporter.report(&Event::Step { number, of: self.of.max(number), text: text.clone() });
-            }
-            other => self.reporter.report(other),
-        }
     }
 }
 

@@ -5,13 +5,13 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::trust::Trust;
 use super::{in_use, keyring};
 use crate::agent::protocol::{NodeSpec, Request, Response};
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Reporter, StepCounter};
 use crate::execute::{Executor, Planner, keeps_locks};
 use crate::facts::{NodeView, live_members};
 use crate::failure::{Failure, exit};
@@ -250,7 +250,7 @@ impl Rollout<'_> {
         }
         still_holds(&now)?;
         let inner = Arc::clone(&job.context.reporter);
-        let reporter = Arc::new(Numbered { inner, done: AtomicUsize::new(0), of: plan.steps.len() });
+        let reporter = Arc::new(StepCounter::new(inner, plan.steps.len()));
         let agreed = Agreed { plan: &plan, survey: &survey, reporter };
         now = self.settle(now, &agreed).await?;
         for stage in &self.stages {
@@ -332,25 +332,10 @@ impl Rollout<'_> {
 struct Agreed<'a> {
     plan: &'a Plan,
     survey: &'a Survey,
-    reporter: Arc<Numbered>,
+    reporter: Arc<StepCounter>,
 }
 
 /// A failure in the middle of a rollout.
 pub(super) fn unfinished(what: String) -> Failure {
     Failure::new(exit::PARTIAL, what).state("no further step was begun").next(AGAIN)
-}
-
-/// Numbers the steps across all stages and the restarts between them.
-struct Numbered {
-    inner: Arc<dyn Reporter>,
-    done: AtomicUsize,
-    of: usize,
-}
-
-impl Reporter for Numbered {
-    fn report(&self, event: &Event<'_>) {
-        let Event::Step { text, .. } = event else { return self.inner.report(event) };
-        let number = self.done.fetch_add(1, Ordering::Relaxed) + 1;
-        self.inner.report(&Event::Step { number, of: self.of.max(number), text: text.clone() });
-    }
 }
