@@ -206,7 +206,19 @@ fn the_threads_that_serve_touch_no_file_but_the_log() {
 /// A leader's disk hangs for ever: until it hands over, after syncLimit, its clients read and its words are answered.
 #[test]
 fn reads_go_on_while_the_leaders_disk_hangs() {
-    let ensemble = Ensemble::three("hanging-reads", "syncLimit=60\n");
+    reads_beside_a_hanging_disk("hanging-reads");
+}
+
+#[test]
+#[ignore = "limits times, so it needs an idle machine: make soak"]
+fn a_leader_reads_quickly_while_its_disk_hangs() {
+    let took = reads_beside_a_hanging_disk("hanging-timed-reads");
+    assert!(took.iter().all(|took| *took < Duration::from_millis(100)), "{took:?}");
+}
+
+/// The times of 100 reads, each with an `mntr`.
+fn reads_beside_a_hanging_disk(name: &str) -> Vec<Duration> {
+    let ensemble = Ensemble::three(name, "syncLimit=60\n");
     let server = &ensemble.servers[ensemble.leader()];
     let mut reader = Client::of(server.address());
     reader.create("/read", b"before");
@@ -214,14 +226,18 @@ fn reads_go_on_while_the_leaders_disk_hangs() {
     let strace = Strace::of_log(server.pid(), "fdatasync", FOR_EVER, &trace_file(server));
     let stuck = thread::spawn(move || writer.call(OpCode::SetData, set_body("/read", b"after")).is_ok());
     until("the disk hangs", || strace.lines().first().cloned());
+    let mut took = Vec::new();
     for _ in 0..100 {
+        let began = Instant::now();
         assert_eq!(reader.get("/read").0, b"before");
         assert!(server.word("mntr").is_some_and(|answer| answer.contains("zk_server_state\tleader")));
+        took.push(began.elapsed());
     }
     assert!(strace.lines().iter().all(|call| !call.contains(") = ")), "void: a sync has returned");
     drop(strace);
     let _ = stuck.join();
     ensemble.wait_serving();
+    took
 }
 
 #[test]
