@@ -11,6 +11,7 @@
 mod containers;
 mod differential;
 mod hosts;
+mod kerberos;
 mod kubernetes;
 mod mixed;
 mod operate;

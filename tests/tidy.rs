@@ -12,10 +12,11 @@ const CRATES: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("core", &["proto"]),
     ("security", &["proto"]),
+    ("gssapi", &[]),
     ("web/assets", &["proto"]),
-    ("runtime", &["proto", "core", "security", "web-assets"]),
-    ("client", &["proto", "security"]),
-    ("ops", &["proto", "security", "client", "web-assets"]),
+    ("runtime", &["proto", "core", "security", "gssapi", "web-assets"]),
+    ("client", &["proto", "security", "gssapi"]),
+    ("ops", &["proto", "security", "gssapi", "client", "web-assets"]),
     ("web/server", &["proto", "ops", "client", "web-assets"]),
 ];
 
@@ -183,6 +184,17 @@ fn a_crate_uses_only_the_crates_that_it_may() {
             assert!(allowed.contains(&used), "src/{folder} may not use zkctl-{used}");
         }
     }
+}
+
+#[test]
+fn only_the_calls_of_the_gssapi_library_are_unsafe() {
+    for (folder, _) in CRATES.iter().filter(|(folder, _)| *folder != "gssapi") {
+        let manifest = fs::read_to_string(src().join(folder).join("Cargo.toml")).unwrap();
+        assert!(manifest.contains("[lints]\nworkspace = true"), "src/{folder} does not forbid unsafe code");
+    }
+    let folder = src().join("gssapi");
+    let allowed = sources(&folder).map(|(_, text)| text.matches("unsafe_code").count());
+    assert_eq!(allowed.sum::<usize>(), 1, "only src/gssapi/ffi.rs may have unsafe code");
 }
 
 #[test]

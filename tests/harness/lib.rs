@@ -7,7 +7,7 @@
 //! | `server` `ensemble` `engine` | `zkctl serve` and Apache ZooKeeper as processes on loopback |
 //! | `project` | a directory with an inventory, and the operator's commands in it |
 //! | `client` `framed` `writers` `write_latency` `trees` `generate` | blocking clients, loads and their checks |
-//! | `script` `dialogue` `kafka` `apache` `certificates` `strace` `command` | other programs |
+//! | `script` `dialogue` `kafka` `kdc` `apache` `certificates` `strace` `command` | other programs |
 //! | `examples` | the manual's `console` blocks |
 //! | `paths` `ports` `run_dir` `wait` `ledger` | the environment of a run |
 //!
@@ -30,6 +30,7 @@ pub mod generate;
 pub mod history;
 pub mod installation;
 pub mod kafka;
+pub mod kdc;
 pub mod ledger;
 pub mod memory;
 pub mod paths;

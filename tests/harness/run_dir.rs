@@ -44,7 +44,7 @@ pub fn kill_processes_in(dir: &Path) {
     let server = |process: fs::DirEntry| {
         let pid = process.file_name().to_str()?.parse().ok()?;
         let read = |file: &str| fs::read(process.path().join(file)).unwrap_or_default();
-        let is_server = matches!(&read("comm")[..], b"zkctl\n" | b"java\n");
+        let is_server = matches!(&read("comm")[..], b"zkctl\n" | b"java\n" | b"krb5kdc\n");
         Pid::from_raw(pid).filter(|_| is_server && String::from_utf8_lossy(&read("cmdline")).contains(&below))
     };
     // A server may have been restarted meanwhile. Those of another user cannot be killed, and do not count.

@@ -1,0 +1,3 @@
+//! Kerberos, against Debian's MIT KDC on loopback.
+
+mod library;
