@@ -1,4 +1,4 @@
-//! Parses a JAAS login configuration file. Only DIGEST-MD5 authentication is supported.
+//! Parses a JAAS login configuration file. Its sections give passwords for DIGEST-MD5, or Kerberos credentials.
 //!
 //! ```text
 //! Server {
@@ -14,6 +14,7 @@
 use super::error::Problem;
 use super::jaas_tokens::{Token, Tokens};
 use super::java_properties::{Lookup, expand, jaas_path};
+use super::kerberos::KerberosLogin;
 use crate::text::{Encoding, Text, latin1, suspects};
 use std::collections::BTreeMap;
 
@@ -23,12 +24,16 @@ const ITEMS_MAX: usize = 100_000;
 /// Login modules that only carry their options. The last two are Kafka's.
 const PASSWORD_MODULES: [&str; 3] = [".DigestLoginModule", ".PlainLoginModule", ".ScramLoginModule"];
 
+/// OpenJDK and IBM each have a module of this name.
+const KERBEROS_MODULE: &str = ".Krb5LoginModule";
+
 const PROPERTY_FIX: &str = "set it: zkctl serve -D NAME=VALUE";
 
 /// One section of the file: the options of all its login modules.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct JaasSection {
     options: BTreeMap<String, String>,
+    kerberos: Option<KerberosLogin>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,6 +59,11 @@ impl JaasSection {
     /// The credentials with which the file's owner authenticates (`username` and `password`).
     pub fn own_login(&self) -> Option<(&str, &str)> {
         Some((self.options.get("username")?, self.options.get("password")?))
+    }
+
+    /// The section's first `Krb5LoginModule`. If there is one, Apache ZooKeeper uses only Kerberos.
+    pub fn kerberos(&self) -> Option<&KerberosLogin> {
+        self.kerberos.as_ref()
     }
 }
 
@@ -114,7 +124,7 @@ impl Jaas {
         Ok(jaas_path(&path))
     }
 
-    /// The section with this name, if there is one. Fails if it does not use DIGEST-MD5.
+    /// The section with this name, if there is one. Fails if it uses neither DIGEST-MD5 nor Kerberos.
     pub fn section(&self, name: &str) -> Result<Option<&JaasSection>, Problem> {
         self.sections.get(name).map(Result::as_ref).transpose().map_err(Clone::clone)
     }
@@ -160,11 +170,11 @@ impl Parser<'_> {
 
     /// Parses a section up to its closing brace. The inner error matters only if the section is used.
     fn section(&mut self, name: &str) -> Result<Result<JaasSection, Problem>, Problem> {
-        let (mut options, mut unusable) = (BTreeMap::new(), None);
+        let (mut options, mut kerberos, mut unusable) = (BTreeMap::new(), None, None);
         loop {
             let token = self.tokens.next()?;
             if token == Some(Token::Symbol('}')) {
-                return Ok(unusable.map_or(Ok(JaasSection { options }), Err));
+                return Ok(unusable.map_or(Ok(JaasSection { options, kerberos }), Err));
             }
             let module = self.item(token, "a login module or `}`")?;
             if !self.tokens.as_it_looks && self.is_used(name) && suspects(&module).next().is_some() {
@@ -172,7 +182,13 @@ impl Parser<'_> {
             }
             unusable = unusable.or_else(|| self.refusal_of(name, &module));
             self.flag()?;
-            for (key, value) in self.options(&mut unusable)? {
+            if module.ends_with(KERBEROS_MODULE) {
+                kerberos = kerberos.or(self.kerberos(name, &mut unusable)?);
+                continue;
+            }
+            let is_credential =
+                |key: &str| key.starts_with("user_") || key == "username" || key == "password";
+            for (key, value) in self.options(is_credential, &mut unusable)? {
                 // Apache ZooKeeper authenticates with the credentials of the first module.
                 if key.starts_with("user_") || !options.contains_key(&key) {
                     options.insert(key, value);
@@ -181,12 +197,32 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses the options of a `Krb5LoginModule`. `None` if it yields no principal.
+    fn kerberos(
+        &mut self,
+        section: &str,
+        unusable: &mut Option<Problem>,
+    ) -> Result<Option<KerberosLogin>, Problem> {
+        let mut login =
+            KerberosLogin::of(&self.options(|key| KerberosLogin::OPTIONS.contains(&key), unusable)?);
+        login.principal = login.principal.or_else(|| (self.property)("sun.security.krb5.principal"));
+        if login.principal.as_deref() != Some("*") {
+            return Ok(Some(login));
+        }
+        let reason = format!(
+            "with principal=\"*\", section {section} uses DIGEST-MD5 and not Kerberos, as in Apache ZooKeeper"
+        );
+        let warning =
+            self.tokens.problem(reason).fix("for Kerberos, write principal=\"zookeeper/HOST@REALM\"");
+        self.tokens.warnings.push(warning);
+        Ok(None)
+    }
+
     fn refusal_of(&self, section: &str, module: &str) -> Option<Problem> {
-        let reason = match module.contains("Krb5") {
-            _ if PASSWORD_MODULES.iter().any(|known| module.ends_with(known)) => return None,
-            true => format!("section {section} uses Kerberos, which zkctl does not support"),
-            false => format!("section {section} names the Java class {module}, which zkctl cannot run"),
-        };
+        if PASSWORD_MODULES.iter().chain([&KERBEROS_MODULE]).any(|known| module.ends_with(known)) {
+            return None;
+        }
+        let reason = format!("section {section} names the Java class {module}, which zkctl cannot run");
         let fix = "give each user a password: org.apache.zookeeper.server.auth.DigestLoginModule required user_NAME=\"PASSWORD\";";
         Some(self.tokens.problem(reason).fix(fix))
     }
@@ -202,8 +238,13 @@ impl Parser<'_> {
         Err(self.tokens.problem("`required` is expected after the login module"))
     }
 
-    /// Parses the options of a module up to their semicolon. A credential that cannot be expanded makes the section `unusable`.
-    fn options(&mut self, unusable: &mut Option<Problem>) -> Result<BTreeMap<String, String>, Problem> {
+    /// Parses the options of a module up to their semicolon, and returns those that are wanted. One that cannot be expanded
+    /// makes the section `unusable`.
+    fn options(
+        &mut self,
+        is_wanted: fn(&str) -> bool,
+        unusable: &mut Option<Problem>,
+    ) -> Result<BTreeMap<String, String>, Problem> {
         let mut options = BTreeMap::new();
         loop {
             let token = self.tokens.next()?;
@@ -214,7 +255,7 @@ impl Parser<'_> {
             self.symbol('=')?;
             let token = self.tokens.next()?;
             let value = self.word(token, "a value")?;
-            if !key.starts_with("user_") && key != "username" && key != "password" {
+            if !is_wanted(&key) {
                 continue;
             }
             match expand(&value, self.property) {
@@ -275,9 +316,9 @@ mod tests {
         Client {
             org.apache.zookeeper.server.auth.DigestLoginModule required username="bob" password="bobsecret";
         };
-        Kerberos {
-            com.sun.security.auth.module.Krb5LoginModule required
-            useKeyTab=true principal="zookeeper/host@REALM";
+        Ldap {
+            com.sun.security.auth.module.LdapLoginModule required
+            useSSL=true;
         };"#;
 
     #[test]
@@ -293,9 +334,9 @@ mod tests {
     }
 
     #[test]
-    fn kerberos_is_refused_where_it_is_asked_for() {
-        let refused = Jaas::parse("jaas.conf", FILE).unwrap().section("Kerberos").unwrap_err();
-        assert!(refused.to_string().contains("Kerberos, which zkctl does not support"), "{refused}");
+    fn another_module_is_refused_where_it_is_asked_for() {
+        let refused = Jaas::parse("jaas.conf", FILE).unwrap().section("Ldap").unwrap_err();
+        assert!(refused.to_string().contains("LdapLoginModule, which zkctl cannot run"), "{refused}");
         assert_eq!(refused.line, Some(12));
     }
 

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use super::appearance;
 use super::defaults::{ABSENT, DEFAULTS, FOUR_LETTER_WORDS, KNOWN, WITHOUT_EFFECT, listed};
 use super::error::Problem;
+use super::kerberos;
 use super::logins;
 use super::members;
 use super::nearest::nearest;
@@ -94,6 +95,9 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
     // `client.portUnification` and `client.certReload`.
     s.is_property = s.key.starts_with("client.");
     if zkctl_key(&mut c.zkctl, s) || file_key(c, s) || c.tls.apply(s) {
+        return;
+    }
+    if kerberos::apply(&mut c.properties, s) {
         return;
     }
     s.is_property = true;
@@ -418,7 +422,7 @@ impl Setting<'_> {
     }
 
     /// Parses a switch that only one `word` flips. Warns of other values, unless they are a spelling of the `default`.
-    fn is_exactly(&mut self, word: &str, default: [&str; 2]) -> bool {
+    pub(super) fn is_exactly(&mut self, word: &str, default: [&str; 2]) -> bool {
         if self.value != word && !default.iter().any(|same| same.eq_ignore_ascii_case(self.value)) {
             let reason =
                 format!("`{}` has no effect: only `{word}` counts, as in Apache ZooKeeper", self.value);

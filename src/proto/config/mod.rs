@@ -4,12 +4,15 @@
 //! (`ops::render`).
 
 mod appearance;
+mod auth_to_local;
 mod defaults;
 mod error;
 mod groups;
 mod jaas;
 mod jaas_tokens;
 mod java_properties;
+mod java_regex;
+mod kerberos;
 mod keys;
 pub mod lint;
 mod logins;
@@ -28,10 +31,12 @@ mod as_saved_tests;
 #[cfg(test)]
 mod tests;
 
+pub use auth_to_local::NameMapping;
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
 pub use error::{ConfigErrors, Problem};
 pub use groups::{Groups, is_quorum, weights_of};
 pub use jaas::{Jaas, JaasSection};
+pub use kerberos::{KerberosLogin, KerberosSettings, Principal};
 pub use keys::{SESSION_KEY_MIN, is_secret};
 pub use logins::{DigestAlgorithm, Logins, PeerLoginSettings};
 pub use members::{MemberList, names_members, version_of_file_name};

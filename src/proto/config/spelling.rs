@@ -61,6 +61,7 @@ impl Draft {
             }
         }
         find("java.security.auth.login.config", config.logins.jaas_file.as_mut(), false)?;
+        find("java.security.krb5.conf", config.properties.get_mut("java.security.krb5.conf"), false)?;
         find("zkctl.session.keyFile", config.zkctl.session_key_file.as_mut(), false)
     }
 }

@@ -5,7 +5,8 @@ use crate::jute::{self, Error, Reader};
 
 /// Begins each packet. No other message begins so: the first four bytes would be an unknown type, or a length of a gigabyte.
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;
-const TOKEN_MAX: usize = 4096;
+/// Tickets of Active Directory carry group memberships, and reach 64 KB. A longer token ends the link.
+const TOKEN_MAX: usize = 1 << 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
