@@ -6,7 +6,8 @@ use zkctl_proto::config::DEFAULTS;
 const FEATURES: &str = "docs/reference/feature-tables.md";
 const SETTINGS: &str = "docs/reference/configuration.md";
 /// Keys that the parser recognizes by their prefix.
-const NUMBERED: [&str; 5] = ["server.N", "group.N", "weight.N", "authProvider.N", "zkctl.joined.N"];
+const NUMBERED: [&str; 6] =
+    ["server.N", "group.N", "weight.N", "authProvider.N", "zkctl.jaas.NAME", "zkctl.joined.N"];
 
 /// The rows below a heading of the page and its subheadings: the names in the first cell, and the last cell.
 fn rows(page: &str, heading: &str) -> Vec<(Vec<String>, String)> {

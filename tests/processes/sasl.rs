@@ -67,9 +67,9 @@ fn the_java_client_logs_in_by_sasl() {
 
 #[test]
 fn users_that_cannot_log_in_are_refused_at_the_start() {
-    let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;";
+    let ldap = "com.sun.security.auth.module.LdapLoginModule required useSSL=true;";
     for (users, named) in [
-        (format!("Server {{ {kerberos} }};"), "Kerberos, which zkctl does not support"),
+        (format!("Server {{ {ldap} }};"), "LdapLoginModule, which zkctl cannot run"),
         (format!("Client {{ {MODULE} username=bob password=x; }};"), "there is no section Server"),
         ("Server {".into(), "jaas.conf:1: the file ends"),
     ] {
