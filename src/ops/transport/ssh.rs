@@ -84,6 +84,8 @@ impl Remote {
             }
             Target::Local => None,
             Target::Ssh(host, ssh) => {
+                // The first question to a host names this release.
+                Program::read_own_ahead();
                 let opened = Connection::open(client, host, ssh, within).await;
                 Some(opened.map_err(|reason| RemoteError::Connect { host: host.clone(), reason })?)
             }

@@ -58,7 +58,14 @@ impl<'a> Settings<'a> {
         let dir = private_dir()?;
         let config = write(dir.path(), &includes(ssh, dir.path())?)?;
         let arguments = destination(host, ssh);
-        let host = Hop::resolve(client, ssh, &config, host, &arguments).await?;
+        let probe = async || {
+            let arguments = ["-o", "StrictHostKeyChecking=accept-new", "host"].map(OsString::from);
+            Ok::<_, String>(dump(Path::new("/dev/null"), &arguments).await?.status.success())
+        };
+        let (host, &has_accept_new) = tokio::try_join!(
+            Hop::resolve(client, ssh, &config, host, &arguments),
+            client.memory.has_accept_new.get_or_try_init(probe)
+        )?;
         let mut jumps = Vec::new();
         for jump in &ssh.jump {
             let (user, name, port) = parts(jump);
@@ -68,11 +75,6 @@ impl<'a> Settings<'a> {
             arguments.extend(["--".into(), name.into()]);
             jumps.push(Hop::resolve(client, ssh, &config, name, &arguments).await?);
         }
-        let probe = async || {
-            let arguments = ["-o", "StrictHostKeyChecking=accept-new", "host"].map(OsString::from);
-            Ok::<_, String>(dump(Path::new("/dev/null"), &arguments).await?.status.success())
-        };
-        let has_accept_new = *client.memory.has_accept_new.get_or_try_init(probe).await?;
         Ok(Settings { ssh, host, jumps, has_accept_new, can_ask: client.terminal.helper().is_some() })
     }
 

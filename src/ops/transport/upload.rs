@@ -7,7 +7,7 @@
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use memchr::memmem;
@@ -106,12 +106,18 @@ impl Program {
 
     /// The running binary. Its file is read once.
     pub fn own() -> Result<Arc<Program>, ProgramError> {
-        static OWN: OnceLock<Arc<Program>> = OnceLock::new();
-        if let Some(own) = OWN.get() {
-            return Ok(Arc::clone(own));
+        static OWN: Mutex<Option<Arc<Program>>> = Mutex::new(None);
+        let mut own = OWN.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*own {
+            Some(own) => Ok(Arc::clone(own)),
+            None => Ok(Arc::clone(own.insert(Arc::new(Program::of(None)?)))),
         }
-        let own = Arc::new(Program::of(None)?);
-        Ok(Arc::clone(OWN.get_or_init(|| own)))
+    }
+
+    /// Begins to read the running binary in another thread. If that fails, `own` tries again and reports it.
+    pub(super) fn read_own_ahead() {
+        static BEGUN: Once = Once::new();
+        BEGUN.call_once(|| drop(std::thread::Builder::new().name("checksum".into()).spawn(Program::own)));
     }
 
     /// Reads a zkctl binary, or the one in a release archive; the running one if none is named.
