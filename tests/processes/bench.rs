@@ -7,6 +7,8 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 use zkctl::tools::bench::{BenchOptions, BenchReport, Length, Mix, run};
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::reply::Stat;
 
 fn options(ensemble: &Ensemble, mix: Mix) -> BenchOptions {
     BenchOptions {
@@ -73,6 +75,35 @@ fn sessions_that_open_watch_and_idle_are_measured() {
     assert!(idle.to_table().contains("memory for each session"), "{grown} KiB for 300 sessions");
     assert!(idle.to_table().contains("too short for CPU times"), "no session has pinged in 200 ms");
     assert_clean(&ensemble);
+}
+
+/// A failed multi has no error code in its header, so the parents' counts of changes show that every one succeeded.
+#[test]
+fn the_sessions_of_an_application_fill_and_empty_their_queues() {
+    const SESSIONS: i32 = 3;
+    let ensemble = Ensemble::standalone("bench-app", "");
+    let address = ensemble.servers[0].address();
+    let count = (SESSIONS * 253).to_string();
+    let arguments =
+        ["bench", "-m", "app", "-p", "8", "-k", "5", "--warm-up", "0", "-o", "json", "-n", &count];
+    let bench = |more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
+        let done = command.args(arguments).args(more).arg(address.to_string()).output().unwrap();
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+        let report: serde_json::Value = serde_json::from_slice(&done.stdout).unwrap();
+        assert_eq!((report["mix"].as_str(), report["errors"].as_object().unwrap().len()), (Some("app"), 0));
+    };
+    bench(&["-c", "4"]);
+    assert_clean(&ensemble);
+    bench(&["-c", "1", "--keep"]);
+    let tree = dump(&mut Client::of(address));
+    let changes = |name: &str| {
+        let body = tree.iter().find(|(path, _)| path.ends_with(name)).unwrap().1;
+        Stat::read(&mut Reader::new(&body[body.len() - Stat::LEN..])).unwrap().cversion
+    };
+    // Each session creates and deletes its member and 120 tasks. The warm-up may add the beginning of one more.
+    assert!(changes("/members") >= 2 * SESSIONS, "{}", changes("/members"));
+    assert!(changes("/made-00000") >= 2 * 120 * SESSIONS, "{}", changes("/made-00000"));
 }
 
 /// It once tried for 30 s, thousands of times a second, and then said only that the connection was reset.

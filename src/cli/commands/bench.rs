@@ -12,7 +12,7 @@ use signal_hook::iterator::Signals;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
-use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_as};
+use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_app, run_as};
 use zkctl_client::{ServerList, Tls, mismatch};
 use zkctl_ops::event::Question;
 use zkctl_ops::verbs::ClientPorts;
@@ -95,6 +95,8 @@ enum Operations {
     Create,
     /// Nine getData to one setData
     Mixed,
+    /// Like an application: multis of small creates and deletes, child lists, watches, sessions that come and go
+    App,
     /// Sessions that are opened and closed
     Connect,
     /// Changes of one znode that all sessions watch, until the last of them has heard
@@ -115,7 +117,7 @@ impl Bench {
                 Operations::Set => Mix::Set,
                 Operations::Get => Mix::Get,
                 Operations::Create => Mix::Create,
-                Operations::Mixed => Mix::Mixed,
+                Operations::Mixed | Operations::App => Mix::Mixed,
                 Operations::Connect => Mix::Connect,
                 Operations::Watch => Mix::Watch,
                 Operations::Idle => Mix::Idle,
@@ -219,7 +221,10 @@ impl Run for Bench {
         if let Err(error) = stop_on_interrupt(&options.stop) {
             return fail(&error.to_string(), 1);
         }
-        if self.scaling {
+        let is_app = self.mix == Operations::App;
+        if self.scaling && is_app {
+            return fail("--scaling does not run `app`; use -m get, set, create or mixed", 2);
+        } else if self.scaling {
             return compare(&options, cli.screen);
         }
         let lacks_servers = options.servers.is_empty() && !options.null;
@@ -251,7 +256,8 @@ impl Run for Bench {
         {
             return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
         }
-        match run_as(&options, sasl.as_ref()) {
+        let run = if is_app { run_app } else { run_as };
+        match run(&options, sasl.as_ref()) {
             Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
             Ok(report) => out(&report.to_table()),
             Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),

@@ -3,6 +3,7 @@
 //! To save CPU time, all replies that arrive in one read share one reading of the clock, and all requests of one turn
 //! of the loop are sent with one write per connection.
 
+use super::app::App;
 use super::connection::{Connection, InFlight, Kind, Received};
 use super::fan_out::{FanOut, Next};
 use super::replies::Head;
@@ -49,6 +50,8 @@ enum Phase {
 pub(super) struct Load<'a> {
     options: &'a BenchOptions,
     templates: Templates,
+    /// Chooses the requests instead of `options.mix`.
+    app: Option<App>,
     poll: Poll,
     timer: Timer,
     connections: Vec<Connection>,
@@ -94,6 +97,7 @@ impl<'a> Load<'a> {
         Ok(Load {
             options,
             templates: Templates::new(options, root),
+            app: None,
             poll,
             timer,
             connections: connections.collect(),
@@ -116,6 +120,16 @@ impl<'a> Load<'a> {
             used: Usage::default(),
             buffer: vec![0; BUFFER],
         })
+    }
+
+    pub(super) fn with_app(self, app: Option<App>) -> Load<'a> {
+        Load { app, ..self }
+    }
+
+    /// Whether a session has asked to be closed, so that it sends nothing more and a new one follows it.
+    fn is_leaving(&self, n: usize) -> bool {
+        let is_done = |app: &App| app.is_leaving(n, &self.connections[n]);
+        self.options.mix == Mix::Connect || self.app.as_ref().is_some_and(is_done)
     }
 
     fn now(&self) -> u64 {
@@ -391,8 +405,9 @@ impl<'a> Load<'a> {
     /// Handles the end of a connection. Its requests in flight count as errors, and the session tries the next server.
     fn lost(&mut self, n: usize, reason: String) -> Result<(), BenchError> {
         let (now, is_loading, retry_ns) = (self.now(), self.is_loading(), self.retry_ns());
+        let is_leaving = self.is_leaving(n);
         let connection = &mut self.connections[n];
-        if self.options.mix == Mix::Connect && connection.is_closed() {
+        if is_leaving && connection.is_closed() {
             connection.disconnect(now, reason);
             if is_loading {
                 connection.connect(self.poll.registry(), Token(n), now)?;
@@ -463,7 +478,7 @@ impl<'a> Load<'a> {
     }
 
     fn fill_pipeline(&mut self, n: usize, now: u64) {
-        while self.connections[n].in_flight.len() < self.options.pipeline {
+        while self.connections[n].in_flight.len() < self.options.pipeline && !self.is_leaving(n) {
             let at = if self.options.rate.is_some() {
                 let Some(due) = self.connections[n].due.pop_front() else { break };
                 due
@@ -492,6 +507,9 @@ impl<'a> Load<'a> {
 
     fn issue(&mut self, n: usize, at: u64) {
         let connection = &mut self.connections[n];
+        if let Some(app) = &mut self.app {
+            return app.issue(n, connection, at, &self.templates, self.prng.below(self.options.keys));
+        }
         let reads = match self.options.mix {
             Mix::Get => true,
             Mix::Mixed => self.prng.chance(9, 10),

@@ -192,6 +192,12 @@ impl Subtree {
         made.map(|()| subtree)
     }
 
+    /// Creates more parents below the root.
+    pub(super) fn add(&self, paths: impl Iterator<Item = String>) -> Result<(), BenchError> {
+        let mut session = open_any(&self.servers, &self.access, RETRY, None)?;
+        self.create_all(&mut session, paths, b"").map(|()| session.close())
+    }
+
     fn failed(&self, what: &str, reason: impl ToString) -> BenchError {
         BenchError::Subtree { what: format!("{what} {}", self.root), reason: reason.to_string() }
     }
