@@ -56,6 +56,9 @@ pub fn main() -> ExitCode {
         return ExitCode::from(code);
     }
     invocation::complete::answer(definition);
+    if let Some(code) = commands::run_alone(definition) {
+        return ExitCode::from(code);
+    }
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
     ExitCode::from(ran.unwrap_or_else(|error| {

@@ -103,6 +103,8 @@ pub const SESSIONLESS_MS: u64 = 10_000;
 pub const TLS_HANDSHAKE_MS: u64 = 10_000;
 /// Backlog of the listening sockets. With Apache's 50, clients that all reconnect at once have to repeat their SYNs.
 pub const LISTEN_BACKLOG: i32 = 4096;
+/// How long a starting server leaves its disk to the election and the synchronization, before it preallocates a log file.
+pub const PREALLOCATE_AFTER_MS: u64 = 1000;
 /// Default of `zookeeper.preAllocSize`: the size of a new log file, in bytes.
 pub const LOG_PREALLOC_BYTES: u64 = 64 << 20;
 /// Average size of log writes, in bytes, from which on new log files are reserved instead of filled with zeros.

@@ -21,6 +21,8 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use zkctl_core::server::Server;
 use zkctl_proto::ids::Sid;
+use zkctl_proto::limits::PREALLOCATE_AFTER_MS;
+use zkctl_proto::time::Millis;
 
 /// Runs a server until it exits; `Ok` if it was stopped as requested. The process should exit then: a server that was
 /// stopped while it was starting, or while its disk hung, leaves threads behind.
@@ -90,6 +92,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
         [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
     let server = Server::new(parts).with_disk_space_marks(startup::disk_space_marks(&config));
+    let server = server.preallocating_from(Millis(PREALLOCATE_AFTER_MS));
     let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
     let (inspector, looks) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();

@@ -40,9 +40,9 @@ mod upgrade;
 mod words;
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, Command};
+use clap::{ArgMatches, Args as _, Command};
 
-use crate::cli::invocation::{Invocation, Run};
+use crate::cli::invocation::{Globals, Invocation, Run};
 
 /// Every command, below its heading in the help.
 const GROUPS: &[(&str, &[Entry])] = &[
@@ -132,6 +132,19 @@ pub(super) fn add_to(mut root: Command) -> (Command, String) {
         }
     }
     (root, listing)
+}
+
+/// Runs a server or a probe without defining the other commands, whose code would stay resident in every server. `None` for
+/// any other command line, also one with an error or `--help`.
+pub(super) fn run_alone(definition: fn() -> Command) -> Option<u8> {
+    let entry = match std::env::args_os().nth(1)?.to_str()? {
+        "serve" => entry::<serve::Serve>(),
+        "probe" => entry::<agent::Probe>(),
+        _ => return None,
+    };
+    let root = Globals::augment_args(Command::new("zkctl").subcommand((entry.define)()));
+    let matches = root.try_get_matches().ok()?;
+    (entry.run)(matches.subcommand()?.1, Invocation::new(&matches, definition).ok()?).ok()
 }
 
 /// Runs the command that `matches` names. Returns its exit code.

@@ -138,6 +138,13 @@ impl Server {
         self
     }
 
+    /// Preallocates no large log segment before this time. Until then the log is a growing file.
+    #[must_use]
+    pub fn preallocating_from(mut self, from: Millis) -> Server {
+        self.db.preallocate_from(from);
+        self
+    }
+
     /// Turns on the metrics of up to `most` top-level znodes. Must be called before `add_front`.
     #[must_use]
     pub fn with_namespace_metrics(mut self, most: usize) -> Server {

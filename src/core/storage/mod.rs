@@ -173,6 +173,8 @@ pub struct Storage {
     /// The server stops: only durable marks are written on the bulk lane.
     stopping: bool,
     preparing_spare: bool,
+    /// No spare is begun before this time.
+    spare_from: Option<Millis>,
     /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
     spare_count: u64,
     spare_len: u64,
@@ -227,6 +229,7 @@ impl Storage {
             next_bulk_id: 1,
             stopping: false,
             preparing_spare: false,
+            spare_from: None,
             spare_count: 0,
             spare_len: 0,
             spare_is_reserved: false,
@@ -265,7 +268,10 @@ impl Storage {
         if self.log_in_flight.is_none() && !self.queue.is_empty() {
             self.flush_log(out);
         }
-        self.prepare_spare();
+        self.spare_from.take_if(|from| now >= *from);
+        if self.spare_from.is_none() {
+            self.prepare_spare();
+        }
         if now >= self.next_mark && self.durable != self.written_mark {
             self.next_mark = now + MARK_EVERY_MS;
             self.queue_mark();
@@ -299,7 +305,7 @@ impl Storage {
     pub fn next_deadline(&self) -> Option<Millis> {
         let mark = (self.durable != self.written_mark).then_some(self.next_mark);
         let measure = self.gauge.as_ref().and_then(DiskSpaceGauge::next_deadline);
-        mark.into_iter().chain(self.next_purge()).chain(measure).min()
+        mark.into_iter().chain(self.next_purge()).chain(measure).chain(self.spare_from).min()
     }
 
     fn next_purge(&self) -> Option<Millis> {
@@ -437,6 +443,11 @@ impl Storage {
 
     pub fn bulk_is_idle(&self) -> bool {
         self.bulk_in_flight.is_empty()
+    }
+
+    /// Puts off the first spare, unless it is small. Its zeros would delay each of the syncs that a server needs to join.
+    pub(crate) fn preallocate_from(&mut self, from: Millis) {
+        self.spare_from = (self.options.prealloc_bytes > ZERO_SLICE).then_some(from);
     }
 
     /// Begins to preallocate the next spare, if there is none yet and the disk has space for it. A spare that was
@@ -802,6 +813,19 @@ mod tests {
             assert_eq!(more, []);
         }
         assert!(storage.bulk_is_idle());
+    }
+
+    #[test]
+    fn only_a_large_spare_is_put_off() {
+        for (prealloc_bytes, waits) in [(ZERO_SLICE, false), (2 * ZERO_SLICE, true)] {
+            let mut storage = begin(StorageOptions { prealloc_bytes, ..storage(None).options });
+            storage.preallocate_from(Millis(1000));
+            let mut batches = Vec::new();
+            storage.flush(Millis(999), &mut batches);
+            assert_eq!((batches.is_empty(), storage.next_deadline()), (waits, waits.then_some(Millis(1000))));
+            storage.flush(Millis(1000), &mut batches);
+            assert!(matches!(batches[0].ops[0], DiskOp::Zero { .. }) && storage.next_deadline().is_none());
+        }
     }
 
     /// Zeros take half of the disk's bandwidth while much is written, and make small writes faster. "begin" stands for

@@ -17,7 +17,7 @@ use crate::zab::{DiskSpace, Ticket, Zab};
 use std::collections::VecDeque;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::LinkId;
-use zkctl_proto::time::Now;
+use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::txn::TxnRecord;
 use zkctl_proto::zxid::Zxid;
 
@@ -178,6 +178,10 @@ impl Database {
         }
         out.extend(self.batches.drain(..).map(Action::Disk));
         false
+    }
+
+    pub(crate) fn preallocate_from(&mut self, from: Millis) {
+        self.storage.preallocate_from(from);
     }
 
     pub(crate) fn watch_disk_space(&mut self, marks: DiskSpaceMarks) {
