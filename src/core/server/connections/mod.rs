@@ -24,6 +24,7 @@ use crate::server::front::AtFront;
 use crate::server::metrics::{Counter, Traffic};
 use crate::server::writes::Ctx;
 use crate::tree::WatchTable;
+use crate::zab::TxnBlocks;
 use audit::Audit;
 use client::ClientStage;
 use std::collections::BTreeMap;
@@ -57,6 +58,8 @@ pub(crate) struct Connections {
     outstanding: usize,
     /// Bytes of the large requests among them.
     large_bytes: usize,
+    /// Holds the bodies of writes that were forwarded to the leader.
+    forwarded: TxnBlocks,
     watches: WatchTable,
     /// False while the notes of fronts may hold watches that are not in `watches`.
     has_all_watches: bool,
@@ -88,6 +91,7 @@ impl Connections {
             closed: Vec::new(),
             outstanding: 0,
             large_bytes: 0,
+            forwarded: TxnBlocks::default(),
             watches: WatchTable::new(seed),
             has_all_watches: true,
             budget: TurnBudget::new(settings.turn_work),

@@ -70,6 +70,9 @@ impl Connections {
         let Some(client) = self.clients.get_mut(&conn) else { return };
         let xid = client.xid_of(record.header.cxid);
         let Some(at) = client.submitted_position(xid) else { return };
+        if at == 0 {
+            client.make_room();
+        }
         let PendingRequest { op, since, ref body, .. } = client.pending[at];
         if !is_txn_of(op, record.header.op) {
             return;

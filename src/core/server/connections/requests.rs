@@ -322,7 +322,7 @@ impl Connections {
             self.budget.add_close(ctx.db.tree().ephemeral_count_of(session));
         }
         if !ctx.replica.leads() {
-            let body = Bytes::copy_from_slice(body);
+            let body = self.forwarded.store(body);
             client.keep_body(xid, body.clone());
             return writes.submit(ctx, (session, cxid, op), body, client.identities_wire.clone());
         }
