@@ -18,6 +18,7 @@ use super::servers::name;
 use super::session::Options;
 use super::stream::Stream;
 use super::watches::{Effect, SharedWatches, WatchKind};
+use zkctl_gssapi::Cause;
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::limits;
 use zkctl_proto::wire::errcode::ErrorCode;
@@ -33,6 +34,9 @@ pub(super) const QUEUE: usize = 1024;
 const READ_BYTES: usize = 4 << 10;
 /// The same while the answers to a batch arrive.
 const BATCH_READ_BYTES: usize = 256 << 10;
+
+/// The pause after the client could get no Kerberos ticket.
+const TICKET_RETRY: Duration = Duration::from_secs(1);
 
 /// What a client reports without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +77,7 @@ pub enum Event {
 pub enum Link {
     /// The client is trying one server after the other. The text tells why the last attempt failed.
     Connecting(String),
-    /// Every server has rejected this client's TLS mode. The client keeps trying.
+    /// Every server has rejected this client's TLS mode, or SASL authentication has failed.
     Refused(String),
     /// Requests can be sent.
     Connected {
@@ -157,6 +161,10 @@ pub(super) struct Driver {
     pub(super) identities: Vec<Vec<u8>>,
     /// How each connection is authenticated, if by SASL.
     pub(super) sasl: Option<Sasl>,
+    /// Whether a server has accepted the client's SASL authentication, and none has refused it since.
+    was_authenticated: bool,
+    /// Whether the next authentication needs a new Kerberos ticket.
+    renews_ticket: bool,
     pub(super) watches: SharedWatches,
     /// A mismatch of TLS mode, which no retry can fix, and how many servers have shown it.
     mismatch: Option<(&'static str, usize)>,
@@ -180,6 +188,8 @@ impl Driver {
             xid: 0,
             identities: Vec::new(),
             sasl: None,
+            was_authenticated: false,
+            renews_ticket: false,
             watches,
             mismatch: None,
         }
@@ -197,7 +207,7 @@ impl Driver {
             return Err(ClientError::Malformed("no servers to connect to".into()));
         }
         loop {
-            let server = &self.servers[self.next % self.servers.len()];
+            let server = &self.servers[self.next % self.servers.len()].clone();
             let server_name = name(server);
             self.next = self.next.wrapping_add(1);
             match handshake(server, &self.identity, &self.options).await {
@@ -208,7 +218,7 @@ impl Driver {
                     self.granted_ms = response.timeout_ms;
                     let read_only = response.read_only == Some(true);
                     self.identity.has_written |= !read_only;
-                    if !self.authenticate(&mut stream, &server_name).await {
+                    if !self.authenticate(&mut stream, server).await? {
                         sleep(self.options.retry).await;
                         continue;
                     }
@@ -244,24 +254,43 @@ impl Driver {
         }
     }
 
-    /// Authenticates a new connection by SASL, if that is configured. Returns false if the connection was lost meanwhile. After a
-    /// refusal it never returns: another attempt would send the same password.
-    async fn authenticate(&self, stream: &mut Stream, server: &str) -> bool {
-        let Some(sasl) = &self.sasl else { return true };
-        let within = self.options.session;
-        match timeout(within, sasl.authenticate(stream)).await.unwrap_or(Err(SaslError::Lost)) {
-            Ok(()) => true,
-            Err(SaslError::Lost) => {
-                self.link
-                    .send_replace(Link::Connecting(format!("{server}: the connection was lost during SASL")));
-                false
+    /// Authenticates a new connection by SASL, if that is configured. Returns false if another attempt may succeed. Otherwise it fails,
+    /// or never returns if the client reports events: each attempt with a wrong password or key brings a lockout nearer.
+    async fn authenticate(
+        &mut self,
+        stream: &mut Stream,
+        server: &(String, u16),
+    ) -> Result<bool, ClientError> {
+        let Some(sasl) = &self.sasl else { return Ok(true) };
+        let attempt = sasl.authenticate(stream, &server.0, self.renews_ticket);
+        let Err(error) = timeout(self.options.session, attempt).await.unwrap_or(Err(SaslError::Lost)) else {
+            (self.was_authenticated, self.renews_ticket) = (true, false);
+            return Ok(true);
+        };
+        let why = format!("{}: {error}", name(server));
+        let cause = if let SaslError::Kerberos(error) = &error { Some(error.cause) } else { None };
+        let link = match (&error, cause) {
+            (SaslError::Lost, _) => Link::Connecting(why),
+            // The server's key may have been replaced since the ticket was issued.
+            (SaslError::Refused(_), _) if sasl.is_kerberos() && self.was_authenticated => {
+                (self.was_authenticated, self.renews_ticket) = (false, true);
+                Link::Connecting(why)
             }
-            Err(SaslError::Refused(why)) => {
+            (_, Some(Cause::KdcUnreachable)) if self.was_authenticated => Link::Connecting(why),
+            _ if self.events.is_none() => return Err(ClientError::Refused(why)),
+            (_, None | Some(Cause::WrongKey)) => {
                 self.report(Event::AuthFailed { scheme: "sasl".into() });
-                self.link.send_replace(Link::Refused(format!("{server}: SASL authentication failed: {why}")));
-                std::future::pending().await
+                self.link.send_replace(Link::Refused(why));
+                return std::future::pending().await;
             }
+            // The user may run kinit meanwhile.
+            _ => Link::Refused(why),
+        };
+        self.link.send_replace(link);
+        if cause.is_some() {
+            sleep(TICKET_RETRY).await;
         }
+        Ok(false)
     }
 
     /// Connects again after a loss. `None` if the client has to end: its session has expired and it opens no other, or

@@ -21,7 +21,7 @@ pub enum ClientError {
         /// Why the last attempt failed.
         last: String,
     },
-    /// No server accepts this client's TLS mode.
+    /// No server accepts this client's TLS mode, or SASL authentication has failed.
     #[error("{0}")]
     Refused(String),
     #[error("the client is closed")]

@@ -65,10 +65,21 @@ impl Client {
     /// Opens a session on the first server that grants one. This is a write, so it succeeds only if the ensemble has a
     /// quorum. When the connection is lost, calls in flight fail. The client ends with its session.
     pub async fn connect(servers: Vec<(String, u16)>, options: Options) -> Result<Client, ClientError> {
+        Client::connect_as(servers, options, None).await
+    }
+
+    /// Like `connect`. With `sasl`, each connection is authenticated before its first request.
+    #[doc(hidden)]
+    pub async fn connect_as(
+        servers: Vec<(String, u16)>,
+        options: Options,
+        sasl: Option<Sasl>,
+    ) -> Result<Client, ClientError> {
         let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
         let watches = SharedWatches::default();
         let open = options.open;
         let mut driver = Driver::new(servers, options, state, watches.clone());
+        driver.sasl = sasl;
         let stream = match timeout(open, driver.attach()).await {
             Ok(attached) => attached?,
             Err(_) => return Err(timed_out(open, &link.borrow())),

@@ -1,10 +1,9 @@
 //! One session of the load: its socket, the bytes to send, and the requests in flight.
 
-use super::login::Login;
 use super::replies::{Head, Replies};
 use super::requests::handshake;
 use super::socket::{Encryption, Socket};
-use crate::Sasl;
+use crate::sasl::{Login, Sasl};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use std::collections::VecDeque;
@@ -258,25 +257,28 @@ impl Connection {
             Err(jute::Error::Short(_)) => return None,
             Err(e) => return invalid(e),
         };
-        let is_done = match (&mut self.login, &self.sasl) {
-            (Some(login), Some(sasl)) => match login.on_reply(sasl, payload, &mut self.out) {
-                Ok(is_done) => is_done,
-                Err(why) => return Some(Received::End(why.into())),
-            },
-            _ => match ConnectResponse::decode(payload) {
+        let request = match &mut self.login {
+            Some(login) => login.on_reply(payload),
+            None => match ConnectResponse::decode(payload) {
                 Err(e) => return invalid(e),
                 Ok(response) if response.timeout_ms <= 0 => {
                     return Some(Received::End("the server opened no session".into()));
                 }
-                Ok(_) => {
-                    self.login = self.sasl.is_some().then(|| Login::begin(&mut self.out));
-                    self.login.is_none()
-                }
+                Ok(_) => self.sasl.as_ref().map_or(Ok(None), |sasl| {
+                    let (login, request) = Login::begin_at(sasl, self.server)?;
+                    self.login = Some(login);
+                    Ok(Some(request))
+                }),
             },
         };
-        if !is_done {
-            answer.clear();
-            return self.flush().err().map(|e| Received::End(e.to_string()));
+        match request {
+            Ok(None) => self.login = None,
+            Ok(Some(request)) => {
+                answer.clear();
+                self.out.extend(request);
+                return self.flush().err().map(|e| Received::End(e.to_string()));
+            }
+            Err(why) => return Some(Received::End(why.to_string())),
         }
         if let State::Opening(stream, _) = std::mem::replace(&mut self.state, State::Down { until: u64::MAX })
         {

@@ -4,7 +4,6 @@ mod app;
 mod connection;
 mod fan_out;
 mod load;
-mod login;
 mod null_server;
 mod replies;
 mod report;

@@ -1,11 +1,10 @@
 //! Creates the znodes of a run before it, and deletes them after it, through a blocking connection.
 
-use super::login::{Login, REFUSED};
 use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value};
 use super::socket::{Encryption, Socket};
 use super::{BenchError, BenchOptions, Mix};
-use crate::Sasl;
 use crate::operations::body;
+use crate::sasl::{Login, Sasl, SaslError};
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -56,21 +55,24 @@ impl SetupSession {
         if response.timeout_ms <= 0 {
             return Err(io::Error::other("the server opened no session"));
         }
-        sasl.iter().try_for_each(|sasl| session.authenticate(sasl))?;
+        sasl.iter().try_for_each(|sasl| session.authenticate(sasl, server))?;
         Ok(session)
     }
 
-    /// Fails with `PermissionDenied` if the server refuses.
-    fn authenticate(&mut self, sasl: &Sasl) -> io::Result<()> {
-        let denied = |why| io::Error::new(io::ErrorKind::PermissionDenied, why);
-        let mut out = Vec::new();
-        let mut login = Login::begin(&mut out);
+    /// Fails with `PermissionDenied` if the server refuses, or there is no ticket for it.
+    fn authenticate(&mut self, sasl: &Sasl, server: SocketAddr) -> io::Result<()> {
+        let failed = |error: SaslError| match error {
+            SaslError::Lost => io::Error::other(error.to_string()),
+            _ => io::Error::new(io::ErrorKind::PermissionDenied, error.to_string()),
+        };
+        let (mut login, mut request) = Login::begin_at(sasl, server).map_err(failed)?;
         loop {
-            self.stream.write_all(&std::mem::take(&mut out))?;
-            let is_refusal = |e: &io::Error| login.has_answered() && e.kind() == io::ErrorKind::UnexpectedEof;
-            let reply = self.frame().map_err(|e| if is_refusal(&e) { denied(REFUSED) } else { e })?;
-            if login.on_reply(sasl, &reply, &mut out).map_err(denied)? {
-                return Ok(());
+            self.stream.write_all(&request)?;
+            let is_closed = |e: &io::Error| e.kind() == io::ErrorKind::UnexpectedEof;
+            let reply = self.frame().map_err(|e| if is_closed(&e) { failed(login.on_close()) } else { e })?;
+            match login.on_reply(&reply).map_err(failed)? {
+                Some(next) => request = next,
+                None => return Ok(()),
             }
         }
     }

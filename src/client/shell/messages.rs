@@ -164,7 +164,7 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
         }
         (ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH, _) => failure.next(
             "these servers answer only clients that have proven who they are (enforce.auth.enabled): begin with `addauth digest \
-             USER:PASSWORD`",
+             USER:PASSWORD`, or for SASL start the shell with --kerberos or --user",
         ),
         (ErrorCode::AUTHFAILED, _) => {
             failure.next("the server does not know this scheme, or refuses the user or password")

@@ -153,7 +153,7 @@ pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
         }
         ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => (
             StatusCode::FORBIDDEN,
-            "These servers answer only authenticated clients; use `zkctl ui --user`".into(),
+            "These servers answer only authenticated clients; use `zkctl ui --user` or `--kerberos`".into(),
         ),
         ClientError::Path(why) => (StatusCode::BAD_REQUEST, why.clone()),
         ClientError::ConnectionLoss => (
