@@ -13,9 +13,10 @@ use thiserror::Error;
 
 use super::agent::protocol::{NodeFacts, NodeSpec};
 use super::engine::JVM_OPTIONS;
+use super::inventory::kerberos::{JAAS_FILE, OF_JAAS};
 use super::inventory::{Apache, Ensemble, Node, SETTINGS, Scope, secrets};
-use super::jvm_settings;
 use super::template::environment;
+use super::{jaas_file, jvm_settings};
 use zkctl_proto::config::{
     Draft, Member, MemberList, MyId, Problem, Properties, escaped, names_members, without,
 };
@@ -28,8 +29,8 @@ pub struct Rendered {
     pub my_id: String,
     /// The systemd unit, for hosts that have systemd.
     pub unit: String,
-    /// The files beside zoo.cfg for Apache ZooKeeper, by name: `Apache::FILES` if zkctl installs it, else the options of its JVM
-    /// if it needs any.
+    /// The files beside zoo.cfg, by name. For Apache ZooKeeper, `Apache::FILES` if zkctl installs it, else the options of its JVM
+    /// if it needs any. For either engine, the JAAS file of `kerberos`.
     pub apache: Vec<(&'static str, String)>,
 }
 
@@ -40,12 +41,13 @@ impl Rendered {
         let Some(facts) = facts.filter(|_| node.is_foreign()) else { return self };
         let has_options = facts.apache_files.contains_key(JVM_OPTIONS);
         if has_options {
-            self.apache = vec![(JVM_OPTIONS, jvm_settings::options_file(&node.config))];
+            self.apache.retain(|(name, _)| *name != JVM_OPTIONS);
+            self.apache.insert(0, (JVM_OPTIONS, jvm_settings::options_file(&node.config)));
         }
         let process = facts.process.as_ref().filter(|process| process.engine == node.engine);
         let (Some(process), Some(found)) = (process, &facts.zoo_cfg) else { return self };
         if !has_options && jvm_settings::lacking(&node.config, &process.jvm_settings).is_empty() {
-            self.apache.clear();
+            self.apache.retain(|(name, _)| *name != JVM_OPTIONS);
         }
         let lines = Properties::parse("zoo.cfg", found).unwrap_or_default();
         // Apache ZooKeeper reads zoo.cfg as Latin-1, so a path in UTF-8 names another directory than it seems to.
@@ -57,7 +59,7 @@ impl Rendered {
         let stays = |key: &str| match jvm_settings::is_jvm_only(key) {
             _ if key == "dataDir" => is_read_as(key, &node.paths.data),
             _ if key == "dataLogDir" => is_read_as(key, &node.paths.txlog),
-            true => self.apache.is_empty(),
+            true => self.apache.iter().all(|(name, _)| *name != JVM_OPTIONS),
             false => {
                 let is_there = |value: &String| jvm_settings::has(&process.jvm_settings, key, value);
                 lines.get(key).is_none() && node.config.get(key).is_some_and(is_there)
@@ -211,6 +213,7 @@ impl Renderer {
             }
             None => {}
         }
+        apache.extend(jaas_file::render(node).map(|text| (JAAS_FILE, text)));
         let rendered = Rendered { zoo_cfg: one(ZOO_CFG)?, my_id: one(MY_ID)?, unit: one(UNIT)?, apache };
         if node.engine.profile().reads_zkctl_settings {
             read_back(node, members, &rendered)?;
@@ -301,7 +304,8 @@ fn java(node: &Node) -> BTreeMap<&'static str, String> {
 pub fn settings(node: &Node) -> impl Iterator<Item = (&str, &str)> {
     let fixed =
         SETTINGS.iter().map(|(key, value)| (*key, node.config.get(*key).map_or(*value, String::as_str)));
-    let is_for = |key: &str| node.engine.profile().reads_zkctl_settings || !key.starts_with("zkctl.");
+    let is_ours = node.engine.profile().reads_zkctl_settings;
+    let is_for = move |key: &str| is_ours || !key.starts_with("zkctl.") || key.starts_with(OF_JAAS);
     let own = node.config.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let own = own.filter(move |(key, _)| is_for(key));
     fixed.chain(own.filter(|(key, _)| !SETTINGS.iter().any(|(fixed, _)| fixed == key)))

@@ -12,6 +12,7 @@ use crate::agent::protocol::{
     Request, Response, SCHEMA, Started,
 };
 use crate::agent::{Java, Mode, Srvr, allows_reconfig, client, configuration, settings_sha256, sha256};
+use crate::migration::host_files::READ;
 use crate::pem::certificates_in;
 use crate::plan::model::{Life, Model, Registry, bit};
 use crate::transport::{Command, Hold, Host, HostLock, LockError, Output, Program, Reply, Target, Transport};
@@ -713,7 +714,8 @@ impl Host for SimHost {
         Box::pin(async move {
             self.is_reachable()?;
             self.answers()?;
-            if command.words.iter().any(|word| word == JAAS_PATH) {
+            if matches!(&command.words[..], [_, _, script, _, path, _] if script == READ && path == JAAS_PATH)
+            {
                 return Ok(Output::example(0, &format!("zkctl-file ={}\n", STANDARD.encode(JAAS)), ""));
             }
             let shell = self.hosts.state().shell.clone();

@@ -2,10 +2,10 @@
 //! read its files from within the unit, and open its ports.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use super::Findings;
 use super::host::{NO_SYSTEMD, unwritable};
+use super::kerberos_script::KerberosReport;
 use crate::agent::is_server_file;
 use crate::facts::NodeView;
 use crate::facts::named_files::named;
@@ -29,6 +29,8 @@ pub(super) struct Conditions {
     of_node: BTreeMap<String, Vec<Condition>>,
     /// The nodes whose service user the deploy creates.
     pub(super) new_users: Vec<Node>,
+    /// Of the nodes that use Kerberos.
+    pub(super) kerberos: BTreeMap<String, KerberosReport>,
 }
 
 impl Conditions {
@@ -107,12 +109,8 @@ impl Conditions {
                 "SELinux is enforcing, and there is no `chcon` to label the binary for systemd".to_owned();
             out.blocks_start(node, what, "install coreutils");
         }
-        let is_in_tmp = |(_, path): &(&str, &str)| {
-            ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(path).starts_with(tmp))
-        };
-        for (key, path) in named(node).into_iter().filter(is_in_tmp) {
-            let files = out.goal.files(view, &out.goal.ensemble.members());
-            if files.is_ok_and(|files| files.unit.lines().any(|line| line == "PrivateTmp=yes")) {
+        for (key, path) in named(node) {
+            if out.hides(view, path) {
                 let what = format!(
                     "{path}, which `{key}` names, is hidden from the server: its unit has a /tmp of its own"
                 );

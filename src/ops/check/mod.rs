@@ -6,11 +6,15 @@
 mod conditions;
 mod host;
 mod host_scripts;
+mod kerberos;
+mod kerberos_script;
 mod network;
 mod preflight;
 mod run;
 #[cfg(test)]
 mod tests;
+
+use std::path::Path;
 
 use serde::Serialize;
 
@@ -108,6 +112,16 @@ struct Findings<'a> {
 }
 
 impl Findings<'_> {
+    /// Whether a node's unit hides this file from its server.
+    fn hides(&self, view: &NodeView, path: &str) -> bool {
+        let is_in_tmp = ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(path).starts_with(tmp));
+        let has_own_tmp = || {
+            let files = self.goal.files(view, &self.goal.ensemble.members());
+            files.is_ok_and(|files| files.unit.lines().any(|line| line == "PrivateTmp=yes"))
+        };
+        is_in_tmp && view.under_systemd() && view.host.systemd && !view.node.is_foreign() && has_own_tmp()
+    }
+
     /// Adds an error that keeps a node's files from being written.
     fn blocks_files(&mut self, node: &Node, what: String, fix: impl Into<String>) {
         let at = self.add_seen_from(&[], Severity::Error, std::slice::from_ref(&node.name), what, fix.into());
@@ -188,6 +202,7 @@ fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], c
         }
     }
     views.iter().filter(|view| view.in_inventory).for_each(|view| conditions.judge(out, view));
+    kerberos::judge(out, views, hosts, &conditions.kerberos);
     network::names(out, hosts);
     network::ports(out, hosts, views, conditions);
 }

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 
 use super::conditions::Conditions;
 use super::host_scripts::inspect;
+use super::kerberos_script::{self, KerberosReport};
 use super::{
     CheckedHost, Finding, HostReport, Reach, Severity, Trouble, all_findings, clock, exit_code, lacks_quorum,
     read, ways,
@@ -116,7 +117,8 @@ pub(super) async fn ask_all(
     }
     let (mut hosts, mut conditions) = (Vec::new(), Conditions::default());
     for (answer, nodes) in in_order(tasks).await {
-        let report = answer.map(|(report, text)| {
+        let report = answer.map(|(report, text, kerberos)| {
+            conditions.kerberos.extend(kerberos);
             conditions.read(&nodes, &text);
             report
         });
@@ -125,13 +127,13 @@ pub(super) async fn ask_all(
     (hosts, conditions)
 }
 
-/// Asks the host of these nodes. Returns its report, and the output that was read into it.
+/// Asks the host of these nodes. Returns its report, the output that was read into it, and the reports about Kerberos.
 async fn ask(
     fleet: &Fleet,
     ensemble: &Ensemble,
     here: &[Node],
     thorough: bool,
-) -> Result<(HostReport, String), Trouble> {
+) -> Result<(HostReport, String, BTreeMap<String, KerberosReport>), Trouble> {
     let run = async |command: Command| fleet.run(ensemble, &here[0], command).await.map_err(Trouble::Slow);
     fleet.reach(ensemble, &here[0]).await.map_err(Trouble::Unreachable)?;
     if thorough {
@@ -156,12 +158,13 @@ async fn ask(
     let text = format!("{}\n{}", disks?, network?);
     let mut report = HostReport::default();
     read(&mut report, &text);
-    if thorough {
+    let kerberos = kerberos_script::ask(fleet, ensemble, here, thorough).await;
+    if thorough || !kerberos.is_empty() {
         let before = now_ns();
         let output = run(clock()).await?;
         report.clock_ms = ahead_ms(&output, before, now_ns());
     }
-    Ok((report, text))
+    Ok((report, text, kerberos))
 }
 
 fn now_ns() -> i128 {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Found, Imported, Server, client_port, deployed_login};
 use crate::inventory::tls::own_authority;
-use crate::inventory::{ApacheStart, Destination, quoted, secrets};
+use crate::inventory::{ApacheStart, Destination, kerberos, quoted, secrets};
 use crate::jvm_settings;
 use crate::migration::carry::literal;
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
@@ -73,6 +73,10 @@ pub(super) fn text_with(
         ));
         line(&mut out, 0, &format!("tls: {tls}"), "");
     }
+    if let Some(entries) = take_kerberos(&mut nodes) {
+        out.push_str("\nkerberos:\n");
+        entries.iter().for_each(|entry| line(&mut out, 1, entry, ""));
+    }
     section(&mut out, "", "ssh", &ssh(imported, login));
     for (key, part) in [("service", Part::Service), ("paths", Part::Paths), ("defaults", Part::Ports)] {
         section(&mut out, "", key, &shared(&mut nodes, part));
@@ -117,6 +121,22 @@ fn take_tls(nodes: &mut [Node<'_>]) -> Option<&'static str> {
     }
     nodes.iter_mut().zip(rest).for_each(|(node, config)| node.config = config);
     Some(if is_required { "{ clients: required }" } else { "auto" })
+}
+
+/// Like `take_tls`, for a `kerberos` section that is the same for all nodes. Otherwise the lines stay, and have the same effect.
+fn take_kerberos(nodes: &mut [Node<'_>]) -> Option<Vec<String>> {
+    let (mut sections, mut rest) = (BTreeSet::new(), Vec::new());
+    for node in nodes.iter() {
+        let mut config = node.config.clone();
+        if let Ok(server) = &node.found.server {
+            let dir = server.own_dir().map_or_else(|| format!("{BASE}/{}", node.found.name), str::to_owned);
+            sections.insert(kerberos::take_section(&mut config, &dir, scalar)?);
+        }
+        rest.push(config);
+    }
+    let section = sections.pop_first().filter(|_| sections.is_empty())?;
+    nodes.iter_mut().zip(rest).for_each(|(node, config)| node.config = config);
+    Some(section)
 }
 
 /// Whether a reconfig must be requested by an authenticated client.

@@ -10,6 +10,7 @@ mod draft;
 mod earlier;
 mod edit;
 mod ensemble;
+pub(crate) mod kerberos;
 mod layout;
 mod limits;
 mod locate;

@@ -11,6 +11,7 @@ use super::earlier::Rereading;
 use super::ensemble::{
     Apache, ApacheStart, Become, Connection, Ensemble, HostKeys, Manager, Node, Scope, Service, Ssh,
 };
+use super::kerberos;
 use super::limits::{JUMPS_MAX, NODES_MAX, PROBLEMS_MAX, SETTINGS_BYTES_MAX, SETTINGS_MAX};
 use super::pasted;
 use super::paths::{PathContext, local, normal, separate_logs};
@@ -37,6 +38,7 @@ pub(super) const TOP: &[&str] = &[
     "apache",
     "reconfig_auth",
     "tls",
+    "kerberos",
     "connection",
     "ssh",
     "service",
@@ -73,6 +75,7 @@ pub(super) const NODE: &[&str] = &[
     "ssh",
     "service",
     "apache",
+    "kerberos",
     "config",
 ];
 pub(super) const SSH: &[&str] = &[
@@ -243,6 +246,7 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     separate_logs(&mut nodes);
     let name = name?;
     let tls = tls::read(top, &name, base, &mut nodes);
+    kerberos::read(top, connection, base, &mut nodes);
     let (file, leaving, removed) = (PathBuf::new(), Vec::new(), Vec::new());
     let reconfig_auth = top.get("reconfig_auth").and_then(|at| at.text().filter(|text| is_auth(&at, text)));
     let binary = top.get("binary").and_then(|at| read_binary(&at, base));

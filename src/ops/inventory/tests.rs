@@ -322,6 +322,8 @@ fn the_schema_has_the_keys_that_are_read() {
         ("/definitions/paths", parse::PATHS),
         ("/definitions/service", parse::SERVICE),
         ("/definitions/apache", parse::APACHE),
+        ("/properties/kerberos", kerberos::KEYS),
+        ("/properties/nodes/items/properties/kerberos", kerberos::NODE_KEYS),
         ("/properties/nodes/items/properties/apache", parse::NODE_APACHE),
     ] {
         let properties = schema.pointer(&format!("{place}/properties")).unwrap().as_object().unwrap();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{FIPS_MODE, JAAS, Place, Setting, place_of, plain};
 use crate::engine::JAVA_ENV_HEADING;
+use crate::inventory::kerberos::JAAS_FILE;
 
 /// A shell function. `jvm_words PID` prints the input of `of_command`, separated by NUL bytes, as base64.
 pub(crate) const JVM_WORDS: &str = r#"
@@ -72,9 +73,9 @@ fn flags(config: &BTreeMap<String, String>) -> Vec<String> {
         .collect()
 }
 
-/// Whether SASL is configured, and FIPS mode left at its default. From 3.9 on that is `true`, and forbids DIGEST-MD5.
+/// Whether SASL may use passwords, and FIPS mode left at its default. From 3.9 on that is `true`, and forbids DIGEST-MD5.
 fn blocks_digest_md5(config: &BTreeMap<String, String>) -> bool {
-    config.contains_key(JAAS) && !config.contains_key(FIPS_MODE)
+    config.get(JAAS).is_some_and(|file| !file.ends_with(JAAS_FILE)) && !config.contains_key(FIPS_MODE)
 }
 
 /// Whether a server has certificates that are not of the `tls` section. They may name no hosts, which only FIPS mode tolerates.

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 
 pub(crate) use command_line::{JVM_WORDS, fips_warning, java_env_lines, of_command, options_file};
 
+use super::inventory::kerberos::JAAS;
 use super::inventory::secrets;
-use zkctl_proto::config::{Draft, MyId, Properties, ServerConfig, names_members, without};
+use zkctl_proto::config::{Draft, KerberosSettings, MyId, Properties, ServerConfig, names_members, without};
 
-/// The property that names the JAAS file, which lists the SASL users.
-const JAAS: &str = "java.security.auth.login.config";
+pub(crate) const KDC: &str = "java.security.krb5.kdc";
 const FIPS_MODE: &str = "fips-mode";
 const WHITELIST: &str = "4lw.commands.whitelist";
 
@@ -128,7 +128,8 @@ pub(crate) fn hidden(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
         if let Some(reason) = missing_feature(alone) {
             out.unsupported.push(format!("-Dzookeeper.{key}={}: {reason}", shown(key, value)));
         } else if config.get(key) != Some(value)
-            && (all.is_none() || effect(&file, alone) != none || effect(&file, &others) != all)
+            // Apache ZooKeeper needs its KDC again after a migration back.
+            && (all.is_none() || key == KDC || effect(&file, alone) != none || effect(&file, &others) != all)
         {
             out.portable.push(setting.clone());
         }
@@ -137,11 +138,12 @@ pub(crate) fn hidden(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
 }
 
 /// What zkctl's server makes of a zoo.cfg and properties; `None` if it refuses them.
-fn effect(zoo_cfg: &str, settings: &[Setting]) -> Option<ServerConfig> {
+fn effect(zoo_cfg: &str, settings: &[Setting]) -> Option<(ServerConfig, KerberosSettings)> {
     let (mut config, _) = Draft::read("zoo.cfg", zoo_cfg, settings).finish(MyId::Unchecked, None).ok()?;
-    // Of the keys that the parser does not know, only this one has an effect: it forbids DIGEST-MD5.
+    let kerberos = config.kerberos();
+    // Of the other keys that the parser does not know, only this one has an effect: it forbids DIGEST-MD5.
     config.properties.retain(|key, value| key == FIPS_MODE && value.eq_ignore_ascii_case("true"));
-    Some(ServerConfig { unused: Vec::new(), ..config })
+    Some((ServerConfig { unused: Vec::new(), ..config }, kerberos))
 }
 
 /// The parser's warning, if a setting belongs to a feature that zkctl lacks.

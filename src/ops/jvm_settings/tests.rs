@@ -74,6 +74,23 @@ fn a_feature_that_zkctl_lacks_is_given_up_only_by_the_inventory() {
 }
 
 #[test]
+fn the_kerberos_flags_of_a_hadoop_site_are_carried() {
+    let carried = [
+        ("java.security.krb5.conf", "/etc/hadoop/krb5.conf"),
+        ("kerberos.removeHostFromPrincipal", "true"),
+        ("security.auth_to_local", "RULE:[2:$1@$0](hbase@R)s/.*/hbase/"),
+    ];
+    let flag = |(key, value): &(&str, &str)| {
+        format!("-D{}{key}={value}", if is_jvm_only(key) { "" } else { "zookeeper." })
+    };
+    let others = ["-Dsun.security.krb5.debug=true", "-Dzookeeper.sasl.client.username=zookeeper"];
+    let flags: Vec<String> = carried.iter().map(flag).chain(others.map(str::to_owned)).collect();
+    let found = hidden(&of_command(flags.iter().map(String::as_str)), "", &BTreeMap::new());
+    let portable = carried.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    assert_eq!(found, Hidden { portable, unsupported: Vec::new() });
+}
+
+#[test]
 fn fips_mode_is_left_to_the_operator_where_it_decides_more_than_sasl() {
     for (more, is_added, is_warned_of) in [
         (("ssl.quorum.keyStore.location", "/zk1/conf/tls/node.pem"), true, false),

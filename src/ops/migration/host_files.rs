@@ -11,7 +11,7 @@ use zkctl_proto::text::Kind;
 use zkctl_security::ReadFile;
 
 /// `$1` the path, `$2` how many bytes to read at most. The marker skips the output of login scripts.
-const READ: &str = r#"
+pub(crate) const READ: &str = r#"
 case $1 in /*) ;; *) echo "zkctl-file relative"; exit 0 ;; esac
 [ -f "$1" ] || exit 0
 [ -r "$1" ] || { echo "zkctl-file closed"; exit 0; }

@@ -6,6 +6,7 @@ pub(crate) mod carry;
 mod database;
 pub(crate) mod host_files;
 pub(crate) mod named_files;
+mod quorum_mechanism;
 
 use crate::agent::configuration;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
@@ -50,6 +51,10 @@ pub(crate) async fn prove(job: &Job<'_>, renderer: &Renderer, views: &mut [NodeV
         if let Ok(facts) = &mut view.facts {
             facts.named_files.extend(issues);
         }
+    }
+    for view in views.iter_mut().filter(|view| view.in_inventory) {
+        let issue = quorum_mechanism::issue(job, view).await;
+        view.facts.iter_mut().for_each(|facts| facts.named_files.extend(issue.clone()));
     }
 }
 
@@ -150,7 +155,10 @@ async fn of_files(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resu
         if !is_pending {
             out.extend(named_files::of_stores(&mut files, node.engine, config, &node.address).await?);
         }
-        out.extend(named_files::of_jaas(&mut files, node.engine, config, node.needs_archive()).await?);
+        // The deploy writes the JAAS file of `kerberos`.
+        if node.principal().is_none() {
+            out.extend(named_files::of_jaas(&mut files, node.engine, config, node.needs_archive()).await?);
+        }
     }
     for mark in INCOMPLETE.iter().filter(|_| !node.engine.profile().reads_zkctl_settings) {
         let path = format!("{}/version-2/{mark}", node.paths.data);

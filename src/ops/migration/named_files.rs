@@ -4,7 +4,7 @@ use super::Issue;
 use super::host_files::HostFiles;
 use crate::clock::unix_seconds;
 use crate::engine::Engine;
-use zkctl_proto::config::{Jaas, ServerConfig, StoreKind, TlsSettings, text_of};
+use zkctl_proto::config::{Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, text_of};
 use zkctl_proto::time::rfc3339;
 use zkctl_security::{ReadFile, Secrets, certificates, member_name_problem};
 
@@ -84,6 +84,31 @@ fn sections(config: &ServerConfig) -> Vec<(&str, bool)> {
     out
 }
 
+/// What a section of the JAAS file is for, in the order of `sections`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Section {
+    Clients,
+    Peers,
+    /// The server's own credentials for its peers.
+    Own,
+}
+
+/// The sections that a server reads and that use Kerberos. Empty if the file cannot be parsed.
+pub(crate) fn kerberos_logins(
+    file: &str,
+    bytes: &[u8],
+    config: &ServerConfig,
+) -> Vec<(Section, KerberosLogin)> {
+    let Ok(jaas) = parse(file, bytes, config) else { return Vec::new() };
+    let login =
+        |(of, (name, _)): (Section, (&str, bool))| Some((of, jaas.section(name).ok()??.kerberos()?.clone()));
+    [Section::Clients, Section::Peers, Section::Own]
+        .into_iter()
+        .zip(sections(config))
+        .filter_map(login)
+        .collect()
+}
+
 /// Parses the file as zkctl's server does. The properties that it takes from its host get a placeholder.
 fn parse(file: &str, bytes: &[u8], config: &ServerConfig) -> Result<Jaas, String> {
     let of_host = [
@@ -158,8 +183,8 @@ mod tests {
         let kafka = |section| file(section, "org.apache.kafka.common.security.plain.PlainLoginModule");
         assert_eq!(for_zkctl("f", good.as_bytes(), &config("")), Ok(()));
         assert!(for_zkctl("f", good.as_bytes(), &config(required)).unwrap_err().contains("no section Zk"));
-        let kerberos = file("Server", "com.sun.security.auth.module.Krb5LoginModule");
-        assert!(for_zkctl("f", kerberos.as_bytes(), &config("")).unwrap_err().contains("Kerberos"));
+        let ldap = file("Server", "com.sun.security.auth.module.LdapLoginModule");
+        assert!(for_zkctl("f", ldap.as_bytes(), &config("")).unwrap_err().contains("cannot run"));
         for (text, is_archive, expected) in [
             (kafka("KafkaServer") + &good, true, None),
             (kafka("Server"), false, None),

@@ -1,0 +1,225 @@
+//! Asks a host what its server needs for Kerberos. Keys stay there: of a keytab, only the names of principals are printed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::agent::configuration;
+use crate::facts::named_files::MAY;
+use crate::inventory::kerberos::KRB5_CONF;
+use crate::inventory::{Ensemble, Node};
+use crate::jaas_file;
+use crate::migration::host_files::HostFiles;
+use crate::migration::named_files::{Section, kerberos_logins};
+use crate::transport::{Command, Fleet, Target};
+use zkctl_proto::config::{escaped, names_members};
+
+/// `$1` the service user, `$2` the node's address, `$3` krb5.conf or nothing; then a keytab, a principal and whether to try them
+/// at the KDC, for each login.
+const SCRIPT: &str = r#"
+export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
+user=$1 address=$2 conf=${3:-${KRB5_CONFIG:-/etc/krb5.conf}}
+shift 3
+has() { command -v "$1" >/dev/null; }
+has_library() {
+  name=libgssapi_krb5.so.2
+  for file in $(ldconfig -p 2>/dev/null | awk -v name=$name '$1 == name { print $NF }'); do [ ! -f "$file" ] || return 0; done
+  for dir in /lib /lib64 /usr/lib /usr/lib64 /usr/local/lib /usr/lib/*-linux-* $(echo "$LD_LIBRARY_PATH" | tr : ' '); do
+    [ ! -f "$dir/$name" ] || return 0
+  done
+  return 1
+}
+# Without ldconfig, the loader may know other directories.
+if has_library; then echo "library yes"; elif has ldconfig; then echo "library no"; fi
+echo "clockskew $(sed -n 's/^[[:space:]]*clockskew[[:space:]]*=[[:space:]]*//p' "$conf" 2>/dev/null | head -n 1)"
+# As Java and MIT Kerberos do it: the name of the first address. getent exits with 2 if there is none.
+if has getent && ip=$(timeout 3 getent ahosts "$address" | awk 'NR == 1 || (ip ~ /:/ && $1 !~ /:/) { ip = $1 } END { print ip }') &&
+  [ -n "$ip" ]; then
+  names=$(timeout 3 getent hosts "$ip")
+  case $? in 0) echo "$names" | awk 'NR == 1 { print "canonical", $2 }' ;; 2) echo "canonical $address" ;; esac
+fi
+# A keytab of version 2 has entries with a length, which is negative for a hole. Each begins with its principal.
+principals() {
+  head -c 4000000 <"$1" | od -An -v -tu1 | awk -v login="$2" '
+    function number(size,  value) { for (value = 0; size > 0; size--) value = value * 256 + byte[at++]; return value }
+    function text(  size, out) {
+      for (size = number(2); size > 0; size--) { out = out (byte[at] > 32 && byte[at] != 127 ? sprintf("%c", byte[at]) : "?"); at++ }
+      return out
+    }
+    { for (i = 1; i <= NF; i++) byte[count++] = $i + 0 }
+    END {
+      at = 0
+      version = number(2)
+      if (version == 1281 || count >= 4000000) exit
+      if (version != 1282) { print "keytab", login, "other"; exit }
+      while (at + 4 <= count && (size = number(4)) != 0) {
+        if (size >= 2147483648) { at += 4294967296 - size; continue }
+        end = at + size
+        parts = number(2)
+        if (end > count || parts > 10) break
+        realm = text()
+        for (name = ""; parts > 0; parts--) name = name text() (parts > 1 ? "/" : "@")
+        # In a corrupt entry, the name could reach into the key.
+        at += 11
+        key = number(2)
+        if (at + key <= end && !seen[name realm]++) print "principal", login, name realm
+        at = end
+      }
+      print "keytab", login, "listed"
+    }'
+}
+# kinit would adopt the KDC's time, and so hide a clock skew.
+try() {
+  KRB5_CONFIG="/dev/fd/3:$conf" KRB5CCNAME=MEMORY:zkctl timeout 10 kinit -k -t "$1" -- "$2" 2>&1 </dev/null 3<<END
+[libdefaults]
+kdc_timesync = 0
+END
+}
+login=0
+while [ $# -gt 0 ]; do
+  if ! may "$user" -r "$1"; then
+    if [ -e "$1" ] || { [ -e "${1%/*}" ] && [ ! -x "${1%/*}" ]; }; then echo "keytab $login closed"; else echo "keytab $login missing"; fi
+  elif [ ! -f "$1" ]; then
+    echo "keytab $login other"
+  elif [ -r "$1" ]; then
+    has od && principals "$1" $login
+    [ -z "$3" ] || { said=$(try "$1" "$2"); echo "kinit $login $? $(echo "$said" | tail -n 1)"; }
+  fi
+  shift 3
+  login=$((login + 1))
+done
+"#;
+
+/// What is known of a keytab.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Keytab {
+    #[default]
+    Unknown,
+    Missing,
+    /// The server's user may not read it.
+    Closed,
+    /// It is another kind of file.
+    Other,
+    /// All its principals are known.
+    Listed,
+}
+
+/// A principal that a server has, with its keytab.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Login {
+    pub(super) principal: String,
+    pub(super) path: String,
+    pub(super) serves_clients: bool,
+    /// Whether the server authenticates to its peers with it, and so needs the KDC.
+    pub(super) initiates: bool,
+    pub(super) keytab: Keytab,
+    pub(super) principals: Vec<String>,
+    /// The exit code of `kinit` and its message, if it was tried.
+    pub(super) kinit: Option<(i32, String)>,
+}
+
+/// The answers about a node that uses Kerberos.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KerberosReport {
+    /// Those with an absolute path of a keytab.
+    pub(super) logins: Vec<Login>,
+    pub(super) has_library: Option<bool>,
+    /// The name that the node's address leads back to, on its own host.
+    pub(super) canonical_name: Option<String>,
+    /// `clockskew` of its krb5.conf, as written; empty if that has none.
+    pub(super) clock_skew: String,
+    /// Whether servers authenticate to each other by Kerberos.
+    pub(super) has_quorum: bool,
+    /// `kerberos.canonicalizeHostNames`.
+    pub(super) canonicalizes: bool,
+}
+
+/// The reports about those of a host's nodes that use Kerberos, by name. Unless `thorough`, the KDC is asked only for servers that
+/// need it.
+pub(super) async fn ask(
+    fleet: &Fleet,
+    ensemble: &Ensemble,
+    here: &[Node],
+    thorough: bool,
+) -> BTreeMap<String, KerberosReport> {
+    let mut out = BTreeMap::new();
+    for node in here {
+        let Some(mut report) = wanted(fleet, ensemble, node).await else { continue };
+        if let Ok(output) = fleet.run(ensemble, node, command(node, &report, thorough)).await {
+            report.read(&String::from_utf8_lossy(&output.stdout));
+        }
+        out.insert(node.name.clone(), report);
+    }
+    out
+}
+
+/// A report without answers, from the node's JAAS file. `None` if that is not known to ask for Kerberos.
+async fn wanted(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Option<KerberosReport> {
+    let lines = node.config.iter().filter(|(key, _)| !names_members(key));
+    let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
+    let config = configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))?;
+    let file = config.logins.jaas_file.as_ref()?;
+    let bytes = match jaas_file::render(node) {
+        Some(text) => text.into_bytes(),
+        None => HostFiles::new(fleet, Target::of(ensemble, node)).read(file).await.ok()?.ok()?,
+    };
+    let found = Some(kerberos_logins(file, &bytes, &config)).filter(|found| !found.is_empty())?;
+    let canonicalizes = config.kerberos().canonicalizes_hosts;
+    let mut report = KerberosReport { canonicalizes, ..KerberosReport::default() };
+    for (section, login) in found {
+        report.has_quorum |= section != Section::Clients;
+        let path = login.keytab.filter(|path| path.starts_with('/'));
+        let (Some(principal), Some(path)) = (login.principal, path) else { continue };
+        let logins = &mut report.logins;
+        let at = logins.iter().position(|known| known.principal == principal && known.path == path);
+        let at = at.unwrap_or_else(|| {
+            logins.push(Login { principal, path, ..Login::default() });
+            logins.len() - 1
+        });
+        logins[at].serves_clients |= section == Section::Clients;
+        logins[at].initiates |= section == Section::Own && config.logins.peers.logs_in;
+    }
+    Some(report)
+}
+
+fn command(node: &Node, report: &KerberosReport, thorough: bool) -> Command {
+    let conf = node.config.get(KRB5_CONF).cloned().unwrap_or_default();
+    // Such a JVM needs no krb5.conf, and kinit does.
+    let has_own_kdc = node.engine.profile().runs_on_jvm && node.config.contains_key(crate::jvm_settings::KDC);
+    let logins = report.logins.iter().flat_map(|login| {
+        let is_tried = (thorough || login.initiates) && !has_own_kdc;
+        [login.path.clone(), login.principal.clone(), if is_tried { "yes" } else { "" }.to_owned()]
+    });
+    let values = [node.service.user.clone().unwrap_or_default(), node.address.clone(), conf];
+    Command::script(&format!("{MAY}{SCRIPT}"), values.into_iter().chain(logins))
+        .timeout(Duration::from_secs(45))
+}
+
+impl KerberosReport {
+    pub(super) fn read(&mut self, text: &str) {
+        for line in text.lines() {
+            let line: String = line.chars().map(|c| if c.is_control() { '?' } else { c }).collect();
+            let (key, value) = line.split_once(' ').unwrap_or((&line, ""));
+            let (index, rest) = value.split_once(' ').unwrap_or((value, ""));
+            match (key, index.parse().ok().and_then(|index: usize| self.logins.get_mut(index))) {
+                ("library", _) => self.has_library = Some(value == "yes"),
+                ("clockskew", _) => self.clock_skew = value.trim().into(),
+                ("canonical", _) => self.canonical_name = Some(value.to_lowercase()),
+                ("principal", Some(login)) => login.principals.push(rest.into()),
+                ("keytab", Some(login)) => {
+                    login.keytab = match rest {
+                        "missing" => Keytab::Missing,
+                        "closed" => Keytab::Closed,
+                        "other" => Keytab::Other,
+                        "listed" => Keytab::Listed,
+                        _ => Keytab::Unknown,
+                    }
+                }
+                ("kinit", Some(login)) => {
+                    let (code, said) = rest.split_once(' ').unwrap_or((rest, ""));
+                    login.kinit = code.parse().ok().map(|code| (code, said.into()));
+                }
+                _ => {}
+            }
+        }
+    }
+}

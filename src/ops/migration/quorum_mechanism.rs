@@ -1,0 +1,46 @@
+//! Finds changes of quorum authentication that no rolling restart can make: servers negotiate neither the mechanism nor the
+//! service name, so a restarted one would be refused by the others.
+
+use super::Issue;
+use super::host_files::HostFiles;
+use super::named_files::{Section, kerberos_logins};
+use crate::agent::configuration;
+use crate::facts::NodeView;
+use crate::inventory::kerberos::{JAAS, SERVICE_PRINCIPAL};
+use crate::jaas_file;
+use crate::job::Job;
+use crate::transport::Target;
+
+/// `None` if there is no such change, or that is not known.
+pub(super) async fn issue(job: &Job<'_>, view: &NodeView) -> Option<Issue> {
+    let (node, process) = (&view.node, view.process()?);
+    let deployed = configuration(view.zoo_cfg()).filter(|config| config.logins.peers.enabled)?;
+    let of_jvm = process.jvm_settings.iter().find(|(key, _)| key == JAAS).map(|(_, file)| file);
+    let (old, new) = (of_jvm.or(deployed.logins.jaas_file.as_ref())?, node.config.get(JAAS)?);
+    let service = deployed.kerberos().service_principal;
+    let renamed = node.config.get(SERVICE_PRINCIPAL).filter(|name| **name != service);
+    if old == new && renamed.is_none() {
+        return None;
+    }
+    let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
+    let mechanism = |file: &str, bytes: &[u8]| {
+        let is_kerberos =
+            kerberos_logins(file, bytes, &deployed).iter().any(|(of, _)| *of != Section::Clients);
+        if is_kerberos { "Kerberos" } else { "DIGEST-MD5" }
+    };
+    let was = mechanism(old, &files.read(old).await.ok()?.ok()?);
+    let will = match jaas_file::render(node) {
+        Some(_) => "Kerberos",
+        None => mechanism(new, &files.read(new).await.ok()?.ok()?),
+    };
+    let change = match renamed {
+        _ if was != will => format!("from {was} to {will}"),
+        Some(name) if was == "Kerberos" => format!("from {service} to {name}"),
+        _ => return None,
+    };
+    let what = format!(
+        "authentication between servers would change {change}, and restarted servers could not join the others"
+    );
+    let fix = "first deploy the earlier inventory without quorum authentication, then this one; or `zkctl stop` all servers first";
+    Some((what, fix.into()))
+}

@@ -1,0 +1,55 @@
+//! With Kerberos between servers, Apache ZooKeeper admits only the hosts that were members when it started. So its servers must
+//! restart with a new host in their lists before the server there can join.
+
+use super::membership::Change;
+use super::{Observation, Obstacle, Step};
+use crate::facts::NodeView;
+use crate::inventory::kerberos::SERVICE_PRINCIPAL;
+use zkctl_proto::config::Properties;
+
+/// Whether a running Apache server would refuse the server that is to start on this node.
+fn is_refused(new: &NodeView, views: &[NodeView]) -> bool {
+    let refuses = |view: &NodeView| {
+        let Some(process) = view.process().filter(|process| !process.engine.profile().takes_admin_commands)
+        else {
+            return false;
+        };
+        let lines = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
+        let is_on =
+            lines.get("quorum.auth.enableSasl").is_some_and(|on| on.value.eq_ignore_ascii_case("true"));
+        let members = view.members().unwrap_or_default().members;
+        let is_listed =
+            members.iter().flat_map(|member| &member.addresses).any(|at| at.host == new.node.address);
+        // It may not have read the list in its zoo.cfg yet.
+        let is_unsure = process.config_sha256.is_empty() && !new.is_deployed();
+        view.in_inventory && is_on && lines.get(SERVICE_PRINCIPAL).is_some() && (!is_listed || is_unsure)
+    };
+    new.in_inventory && new.facts.is_ok() && !new.is_running() && views.iter().any(refuses)
+}
+
+/// The moves as steps, and the state after them. While the new hosts count as unreachable, the others get lists in which those
+/// observe.
+pub(super) fn steps(seen: &mut Observation, views: &[NodeView]) -> (Vec<Step>, Change) {
+    let new = seen.set_of(views.iter().filter(|view| is_refused(view, views)));
+    if new == 0 || seen.change.live {
+        return seen.steps(views);
+    }
+    let start = seen.change.clone();
+    seen.change.unreachable |= new;
+    let (mut steps, listed) = seen.steps(views);
+    seen.change = Change { unreachable: start.unreachable, ..listed };
+    let (more, end) = seen.steps(views);
+    steps.extend(more);
+    seen.change = start;
+    (steps, end)
+}
+
+/// With `reconfigEnabled`, a host is listed only after its server has joined.
+pub(super) fn obstacles(views: &[NodeView]) -> Vec<Obstacle> {
+    let what = "Apache's servers would refuse it: with Kerberos between servers, they admit only the hosts that were members at \
+                their start";
+    let fix =
+        "disable quorum authentication while the members change, or first run `zkctl migrate --to zkctl`";
+    let new = views.iter().filter(|view| is_refused(view, views));
+    new.map(|view| Obstacle::new(&view.node.name, what.into(), fix)).collect()
+}
