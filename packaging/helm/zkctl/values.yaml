@@ -68,6 +68,12 @@ sasl:
   # Whether clients that do not authenticate are rejected.
   required: true
 
+kerberos:
+  # A Secret with jaas.conf, krb5.conf and the keytab, for the authentication of clients. It is mounted at /etc/zkctl/kerberos.
+  secretName: ""
+  # Whether clients that do not authenticate are rejected.
+  required: true
+
 backup:
   # A CronJob that writes backups into the claim NAME-backups, which stays after an uninstall.
   enabled: false

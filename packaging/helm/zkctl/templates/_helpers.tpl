@@ -98,7 +98,7 @@ env:
 - {name: zkctl-run, mountPath: /run/zkctl}
 - {name: zkctl-tmp, mountPath: /tmp}
 - {name: zkctl-config, mountPath: /etc/zkctl/config, readOnly: true}
-{{- range $kind := list "tls" "sasl" }}
+{{- range $kind := list "tls" "sasl" "kerberos" }}
 {{- if (get $.Values $kind).secretName }}
 - {name: zkctl-{{ $kind }}, mountPath: /etc/zkctl/{{ $kind }}, readOnly: true}
 {{- end }}
@@ -109,7 +109,7 @@ env:
 - {name: zkctl-run, emptyDir: {medium: Memory}}
 - {name: zkctl-tmp, emptyDir: {}}
 - {name: zkctl-config, configMap: {name: {{ include "zkctl.fullname" . }}-config}}
-{{- range $kind := list "tls" "sasl" }}
+{{- range $kind := list "tls" "sasl" "kerberos" }}
 {{- with (get $.Values $kind).secretName }}
 - {name: zkctl-{{ $kind }}, secret: {secretName: {{ quote . }}, defaultMode: 288}}
 {{- end }}
@@ -166,6 +166,15 @@ spec:
 {{- if .Values.sasl.secretName -}}
   {{- $_ := set $own "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" -}}
   {{- $_ = set $own "sessionRequireClientSASLAuth" .Values.sasl.required -}}
+{{- end -}}
+{{- if .Values.kerberos.secretName -}}
+  {{- if .Values.sasl.secretName -}}
+    {{- fail "sasl.secretName and kerberos.secretName each bring a JAAS file; put the DIGEST-MD5 users into that of kerberos" -}}
+  {{- end -}}
+  {{- $_ := set $own "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" -}}
+  {{- $_ = set $own "sessionRequireClientSASLAuth" .Values.kerberos.required -}}
+  {{- $_ = set $own "java.security.auth.login.config" "/etc/zkctl/kerberos/jaas.conf" -}}
+  {{- $_ = set $own "java.security.krb5.conf" "/etc/zkctl/kerberos/krb5.conf" -}}
 {{- end -}}
 {{- if include "zkctl.hasMetrics" . -}}
   {{- $_ := set $own "metricsProvider.className" "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider" -}}
