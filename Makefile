@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
 # `make bench` measures zkctl beside Apache ZooKeeper, whose jars ZK_CLASSPATH names.
 
-.PHONY: test check deps dist image bench bench-operator soak soak-clients soak-containers soak-kubernetes soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist image bench bench-operator soak soak-clients soak-containers soak-kerberos soak-kubernetes soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
@@ -84,6 +84,11 @@ soak-containers:
 	./tests/install-deps soak
 	cargo test --locked --test system containers::dialects -- --ignored --test-threads 1
 
+# Kerberos under the systemd unit and in the image; Apache's servers imported and migrated, with a secured Kafka on them.
+soak-kerberos:
+	./tests/install-deps soak
+	cargo test --locked --test system kerberos:: -- --ignored --test-threads 1
+
 # The Helm chart on a one-node Kubernetes: scaling, interruptions, lost pods and volumes, DNS failures, backups, TLS.
 soak-kubernetes:
 	@set -e; if ! tests/kubernetes/node --check; then echo "SKIPPED: the Helm chart was not tested on Kubernetes"; exit 0; fi; \
@@ -110,7 +115,7 @@ soak-releases: deps
 # inputs for each fuzz target, and as many interleavings; then a hundred thousand seeds of the simulator. All SOAK_*, POWER_*, CORRUPTION_*,
 # DISK_FAULT_*, HISTORY_*, DIFFERENTIAL_*, FUZZ_* and SIM_* settings can be given; PROOF_LEDGER names the file in which each
 # run is written down.
-soak: soak-clients soak-containers soak-kubernetes soak-openssh soak-packages soak-releases
+soak: soak-clients soak-containers soak-kerberos soak-kubernetes soak-openssh soak-packages soak-releases
 	FAULT_STRIDE=1 MEMBERSHIP_CASES=$${MEMBERSHIP_CASES:-100000} cargo test --locked -p zkctl-ops
 	SOAK_KILLS=$${SOAK_KILLS:-50} SOAK_WRITES=$${SOAK_WRITES:-1000000} WORD_ROUNDS=$${WORD_ROUNDS:-1000} \
 		cargo test --locked --test local --test system -- --nocapture processes::kills four_letter_words

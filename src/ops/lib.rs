@@ -30,6 +30,7 @@ pub mod files;
 pub mod git_ignore;
 pub mod import;
 pub mod inventory;
+mod jaas_file;
 mod job;
 mod jvm_settings;
 pub mod kubernetes;

@@ -26,6 +26,8 @@ const WORDS_OF_FIRST: &[&str] = &["conf", "envi", "isro", "mntr", "ruok", "srvr"
 const SINCE: &[(&str, &str)] = &[
     ("zkctl.admin.", "0.2.0"),
     ("zkctl.clientOutputMb", "0.2.0"),
+    ("zkctl.jaas.", "0.2.0"),
+    ("zkctl.kerberos.", "0.2.0"),
     ("zkctl.metrics.", "0.2.0"),
     ("zkctl.ssl.", "0.2.0"),
 ];

@@ -1,7 +1,7 @@
 //! The image under real podman, built from the binary under test. `dialects` holds the long tests of `make soak`.
 
 mod dialects;
-mod podman;
+pub(crate) mod podman;
 
 use harness::client::Client;
 use harness::paths::root;

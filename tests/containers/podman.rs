@@ -12,20 +12,20 @@ use std::process::{Child, Command, Stdio};
 use std::{fs, thread};
 
 /// The container of a service of the compose project `zk`.
-pub(super) fn container(service: &str) -> String {
+pub(crate) fn container(service: &str) -> String {
     format!("zk_{service}_1")
 }
 
 /// Dropping it ends all containers.
-pub(super) struct Podman {
-    pub(super) dir: PathBuf,
+pub(crate) struct Podman {
+    pub(crate) dir: PathBuf,
     sandbox: Child,
     pid: String,
 }
 
 impl Podman {
     /// Builds the image. The calling thread, and all that it starts, is in the containers' network from then on.
-    pub(super) fn start(name: &str) -> Podman {
+    pub(crate) fn start(name: &str) -> Podman {
         require_root_and(&["podman", "podman-compose", "crun"]);
         let script = |name: &str| root().join(name).display().to_string();
         // It needs the network, unless tests/install-deps has run it.
@@ -54,21 +54,21 @@ impl Podman {
         Finished::of(&mut command, &format!("{program} {}", arguments.join(" ")))
     }
 
-    pub(super) fn run(&self, arguments: &[&str]) -> Finished {
+    pub(crate) fn run(&self, arguments: &[&str]) -> Finished {
         self.inside("podman", arguments)
     }
 
-    pub(super) fn compose(&self, file: &Path, command: &str) {
+    pub(crate) fn compose(&self, file: &Path, command: &str) {
         let project = ["-p", "zk", "-f", file.to_str().unwrap()];
         self.inside("podman-compose", &[&project[..], &command.split(' ').collect::<Vec<_>>()].concat())
             .expect(0);
     }
 
-    pub(super) fn exec(&self, service: &str, script: &str) -> Finished {
+    pub(crate) fn exec(&self, service: &str, script: &str) -> Finished {
         self.run(&["exec", &container(service), "sh", "-c", script])
     }
 
-    pub(super) fn log(&self, service: &str) -> String {
+    pub(crate) fn log(&self, service: &str) -> String {
         self.run(&["logs", &container(service)]).expect(0).both()
     }
 
@@ -76,18 +76,18 @@ impl Podman {
         self.run(&["inspect", "--format", format, &container(service)]).expect(0).stdout.trim().to_owned()
     }
 
-    pub(super) fn address(&self, service: &str) -> SocketAddr {
+    pub(crate) fn address(&self, service: &str) -> SocketAddr {
         let address = self.inspect(service, "{{.NetworkSettings.Networks.zk_default.IPAddress}}");
         SocketAddr::new(address.parse().unwrap(), 2181)
     }
 
     /// Sends SIGTERM, upon which the server must exit with 0.
-    pub(super) fn stop(&self, service: &str) {
+    pub(crate) fn stop(&self, service: &str) {
         self.run(&["stop", "--time", "60", &container(service)]).expect(0);
         assert_eq!(self.inspect(service, "{{.State.ExitCode}}"), "0");
     }
 
-    pub(super) fn wait_ready(&self, services: &[&str]) {
+    pub(crate) fn wait_ready(&self, services: &[&str]) {
         for service in services {
             // The waiting is inside, since each `podman exec` costs much more than a probe.
             let wait = "timeout 20 sh -c 'until zkctl health --ready; do sleep 0.2; done' >/dev/null";
@@ -95,7 +95,7 @@ impl Podman {
         }
     }
 
-    pub(super) fn leader<'a>(&self, services: &[&'a str]) -> &'a str {
+    pub(crate) fn leader<'a>(&self, services: &[&'a str]) -> &'a str {
         let leads = |service: &&str| self.exec(service, "zkctl health").stdout == "ready: leader\n";
         until("a server leads", || services.iter().copied().find(leads))
     }

@@ -19,11 +19,16 @@ pub struct Brokers {
 impl Brokers {
     /// Starts them below `dir`, and waits until all listen. `servers` are those of ZooKeeper.
     pub fn start(dir: &Path, servers: &str) -> Brokers {
+        Brokers::start_with(dir, servers, &[], "")
+    }
+
+    /// The same with further flags for their JVMs, and further lines of `server.properties`.
+    pub fn start_with(dir: &Path, servers: &str, flags: &[String], lines: &str) -> Brokers {
         let jars = crate::paths::root().join("target/originals/kafka-3.9");
         assert!(jars.exists(), "run tests/install-deps soak");
         let mut brokers = Brokers { jars, children: Vec::new(), addresses: Vec::new() };
         for id in 1..=3 {
-            brokers.start_one(id, &dir.join(id.to_string()), servers);
+            brokers.start_one(id, &dir.join(id.to_string()), servers, flags, lines);
         }
         let begun = Instant::now();
         for address in &brokers.addresses {
@@ -35,19 +40,20 @@ impl Brokers {
         brokers
     }
 
-    fn start_one(&mut self, id: u16, dir: &Path, servers: &str) {
+    fn start_one(&mut self, id: u16, dir: &Path, servers: &str, flags: &[String], lines: &str) {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         fs::create_dir_all(dir).unwrap();
         let settings = format!(
             "broker.id={id}\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\n\
              zookeeper.connect={servers}/kafka\nzookeeper.session.timeout.ms=6000\nmin.insync.replicas=2\n\
-             offsets.topic.replication.factor=3\noffsets.topic.num.partitions=6\ngroup.initial.rebalance.delay.ms=0\n",
+             offsets.topic.replication.factor=3\noffsets.topic.num.partitions=6\ngroup.initial.rebalance.delay.ms=0\n{lines}",
             dir.join("logs").display()
         );
         fs::write(dir.join("server.properties"), settings).unwrap();
         let said = File::create(dir.join("said")).unwrap();
         let mut java = Command::new("java");
-        java.args(["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"])
+        java.args(flags)
+            .args(["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"])
             .arg(self.jars.join("*"));
         java.arg("kafka.Kafka").arg(dir.join("server.properties")).stdin(Stdio::null());
         self.children.push(java.stdout(said.try_clone().unwrap()).stderr(said).spawn().unwrap());

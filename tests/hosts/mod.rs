@@ -8,9 +8,9 @@ mod check;
 mod doc_examples;
 mod import;
 pub(crate) mod load;
-mod manual_apache;
+pub(crate) mod manual_apache;
 mod releases;
-mod ssh_hosts;
+pub(crate) mod ssh_hosts;
 mod variants;
 mod web_ui;
 

@@ -1,3 +1,8 @@
 //! Kerberos, against Debian's MIT KDC on loopback.
 
+mod image;
 mod library;
+mod migrate;
+mod operate;
+mod operate_site;
+mod unit;

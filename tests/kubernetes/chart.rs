@@ -57,7 +57,7 @@ fn the_pod_template_does_not_depend_on_the_size_or_the_founding() {
 fn the_server_reads_the_zoo_cfg_without_a_warning() {
     let tls = ["disabled", "accepted", "used"]
         .map(|stage| format!("tls.secretName=t,tls.plaintext=true,tls.quorum={stage}"));
-    for values in tls.iter().map(String::as_str).chain(["replicas=1", EVERYTHING]) {
+    for values in tls.iter().map(String::as_str).chain(["replicas=1", "kerberos.secretName=k", EVERYTHING]) {
         let objects = render(&format!("{values},config.jute\\.maxbuffer=4000000"));
         let lines = object(&objects, "zoo.cfg: |").split_once("zoo.cfg: |").unwrap().1;
         let jaas = if values == EVERYTHING { "java.security.auth.login.config=/jaas.conf" } else { "" };
@@ -65,6 +65,12 @@ fn the_server_reads_the_zoo_cfg_without_a_warning() {
         let text = format!("{lines}\ndataDir=/data\n{voters}{jaas}\n");
         let (config, warnings) = Draft::read("zoo.cfg", &text, &[]).finish(MyId::Text("1"), None).unwrap();
         assert!(warnings.is_empty(), "{values}: {warnings:?}");
+        if values.starts_with("kerberos") {
+            assert_eq!(config.logins.jaas_file.as_deref(), Some("/etc/zkctl/kerberos/jaas.conf"));
+            assert!(
+                objects.contains("mountPath: /etc/zkctl/kerberos") && objects.contains("secretName: \"k\"")
+            );
+        }
         assert!(!config.skip_acl && !config.reconfig_enabled && !config.standalone_enabled);
         assert_eq!((config.jute_max_buffer, config.client.is_some()), (4_000_000, values != EVERYTHING));
     }
@@ -78,6 +84,7 @@ fn values_that_are_wrong_or_unsafe_are_refused() {
         ("replicaCount=3", "replicaCount"),
         ("persistence.dataPath=../data", "dataPath"),
         ("config.tickTime=2000\nskipACL=yes", "tickTime"),
+        ("sasl.secretName=s,kerberos.secretName=k", "each bring a JAAS file"),
         ("config.skipACL=yes", "skipACL belongs to the chart"),
         ("config.zookeeper\\.skipACL=yes", "skipACL belongs to the chart"),
         ("config.reconfigEnabled=true", "reconfigEnabled belongs to the chart"),

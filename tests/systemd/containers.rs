@@ -158,6 +158,11 @@ impl SystemdHosts {
         ip(&host, "link set eth0 up");
     }
 
+    /// Moves the calling thread, and all that it starts, into the operator's network.
+    pub(crate) fn enter(&self) {
+        harness::server::enter(Path::new(&format!("/proc/{}/ns/net", self.operator.0.id())));
+    }
+
     fn host(&self, name: &str) -> &Host {
         self.hosts.iter().find(|h| h.name == name).unwrap()
     }

@@ -1,6 +1,6 @@
 //! The life of an ensemble on hosts that boot systemd: deployed, rebooted, crashed, and operated by hand beside zkctl.
 
-mod containers;
+pub(crate) mod containers;
 mod unit_file;
 
 use crate::hosts::load::Operator;

@@ -9,7 +9,7 @@ mod ballast;
 mod byte_flips;
 mod disk_ensemble;
 mod images;
-mod name_server;
+pub(crate) mod name_server;
 mod power_switch;
 mod recovery_checks;
 

@@ -13,32 +13,32 @@ const NXDOMAIN: u8 = 3;
 
 /// How DNS fails for all names.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Outage {
+pub(crate) enum Outage {
     ServFail,
     NxDomain,
     Silence,
 }
 
 #[derive(Default)]
-pub(super) struct Zone {
-    pub(super) names: HashMap<String, Ipv4Addr>,
-    pub(super) outage: Option<Outage>,
+pub(crate) struct Zone {
+    pub(crate) names: HashMap<String, Ipv4Addr>,
+    pub(crate) outage: Option<Outage>,
     /// The names whose lookups were answered, each with the address at which it was asked for.
-    pub(super) resolved: HashSet<(Ipv4Addr, String)>,
+    pub(crate) resolved: HashSet<(Ipv4Addr, String)>,
 }
 
 #[derive(Default)]
-pub(super) struct NameServer {
+pub(crate) struct NameServer {
     zone: Arc<Mutex<Zone>>,
 }
 
 impl NameServer {
-    pub(super) fn zone(&self) -> MutexGuard<'_, Zone> {
+    pub(crate) fn zone(&self) -> MutexGuard<'_, Zone> {
         self.zone.lock().unwrap()
     }
 
     /// Listens at an address for this server alone, and makes it ask there, in a mount namespace of its own.
-    pub(super) fn serve(&self, server: &mut Server, at: Ipv4Addr) {
+    pub(crate) fn serve(&self, server: &mut Server, at: Ipv4Addr) {
         const SCRIPT: &str = r#"
 set -e
 for file in resolv.conf nsswitch.conf; do mount --bind "$file" "/etc/$file"; done
@@ -49,6 +49,10 @@ exec "$@"
         write("resolv.conf", &format!("nameserver {at}\nsearch .\noptions timeout:30 attempts:5\n"));
         write("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n");
         server.run_under(&["unshare", "--mount", "sh", "-c", SCRIPT, "sh"]);
+        self.listen_at(at);
+    }
+
+    pub(crate) fn listen_at(&self, at: Ipv4Addr) {
         let (socket, zone) = (UdpSocket::bind((at, 53)).unwrap(), Arc::downgrade(&self.zone));
         socket.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
         thread::spawn(move || listen(&socket, at, &zone));

@@ -10,6 +10,7 @@ use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{apache, owner, read_config, selinux, units};
 use crate::engine::ARCHIVE;
 use crate::files::file_system;
+use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::{Properties, bytes_like};
 use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
 use zkctl_proto::text::Encoding;
@@ -97,7 +98,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
         at(&key, "giving", chown(&key, None, Some(account.gid)))?;
     }
-    changed.extend(remove_unused_certificates(wanted)?);
+    changed.extend(remove_unused_files(wanted)?);
     if wanted.forget_members {
         changed.extend(forget_members(node)?);
     }
@@ -123,16 +124,17 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     Ok(changed)
 }
 
-/// Removes the node's key and certificates if its new zoo.cfg does not name them any more.
-fn remove_unused_certificates(wanted: &ApplyRequest) -> Done<Vec<String>> {
+/// Removes the node's key, certificates and JAAS file if its new zoo.cfg does not name them any more.
+fn remove_unused_files(wanted: &ApplyRequest) -> Done<Vec<String>> {
     let node = &wanted.node;
     let Some(zoo_cfg) = wanted.files.iter().find(|file| file.path == node.zoo_cfg()) else {
         return Ok(Vec::new());
     };
     let lines = Properties::parse("zoo.cfg", &zoo_cfg.content).map_err(|why| why.to_string())?;
     let mut changed = Vec::new();
-    for path in [node.certificate(), node.authority()] {
-        if !lines.entries.iter().any(|entry| entry.value == path) && remove(Path::new(&path))? {
+    for path in [node.certificate(), node.authority(), format!("{}/conf/{JAAS_FILE}", node.dir)] {
+        let is_sent = wanted.files.iter().any(|file| file.path == path);
+        if !is_sent && !lines.entries.iter().any(|entry| entry.value == path) && remove(Path::new(&path))? {
             changed.push(format!("removed {path}"));
             // This fails if the directory holds other files, which are not zkctl's.
             let _ = Path::new(&path).parent().map(fs::remove_dir);

@@ -16,6 +16,7 @@ use super::{Mode, apache, java, process, read_config, units};
 use crate::clock::unix_seconds;
 use crate::engine::{ARCHIVE, JVM_OPTIONS};
 use crate::inventory::Apache;
+use crate::inventory::kerberos::JAAS_FILE;
 use crate::pem::{certificates_in, seconds_left};
 use zkctl_proto::config::Tls;
 use zkctl_proto::format::files::SnapshotName;
@@ -113,7 +114,7 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         releases: releases_in(Path::new(&format!("{}/releases", node.dir))),
         apache_files: Apache::FILES
             .iter()
-            .chain(&[JVM_OPTIONS])
+            .chain(&[JVM_OPTIONS, JAAS_FILE])
             .filter_map(|name| {
                 Some(((*name).to_owned(), fs::read_to_string(format!("{}/conf/{name}", node.dir)).ok()?))
             })

@@ -11,7 +11,7 @@ use crate::inventory::{ApacheStart, Engine, Ensemble, Manager, Node, Scope, may_
 
 /// The version of these types. An agent of an earlier one is still asked, but it ignores fields that it does not know, so plans
 /// replace it before their first change. Raise it with each release that adds a field to a request.
-pub const SCHEMA: u32 = 4;
+pub const SCHEMA: u32 = 5;
 
 /// What a host needs to know about one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -221,7 +221,7 @@ pub struct NodeFacts {
     /// The completely installed releases.
     pub releases: Vec<String>,
     pub zoo_cfg: Option<String>,
-    /// The contents of `Apache::FILES`, and of the JVM options of a foreign server, by name.
+    /// The contents of `Apache::FILES`, of the JVM options of a foreign server and of zkctl's JAAS file, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub apache_files: BTreeMap<String, String>,
     /// The certificate chain that zkctl deployed, as PEM.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use crate::facts::NodeView;
+use crate::inventory::kerberos::{JAAS, KRB5_CONF};
 use crate::inventory::{Ensemble, Node};
 use crate::transport::{Command, Fleet, by_host};
 
@@ -58,13 +59,15 @@ const KEY_FILE: &str = "zkctl.session.keyFile";
 /// Keys whose value is the path of a file that the server reads.
 fn names_file(key: &str) -> bool {
     let ends = ["Store.location", "Store.passwordPath", ".crlFiles"];
-    let whole = ["java.security.auth.login.config", KEY_FILE];
+    let whole = [JAAS, KRB5_CONF, KEY_FILE];
     ends.iter().any(|end| key.ends_with(end)) || whole.contains(&key)
 }
 
 /// The (key, path) of each file that a node's settings name, except those that `deploy` installs.
 pub(crate) fn named(node: &Node) -> Vec<(&str, &str)> {
-    let brought = [node.paths.certificate(), node.paths.authority()];
+    let jaas = node.principal().map(|_| node.paths.jaas_file());
+    let brought: Vec<String> =
+        [node.paths.certificate(), node.paths.authority()].into_iter().chain(jaas).collect();
     let paths = node.config.iter().filter(|(key, _)| names_file(key)).flat_map(|(key, value)| {
         let is_list = key.ends_with(".crlFiles");
         value.split(move |c| is_list && c == ',').map(|path| (key.as_str(), path.trim_start()))

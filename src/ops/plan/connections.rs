@@ -9,6 +9,7 @@ use crate::agent::protocol::NodeFacts;
 use crate::agent::{settings_sha256, sha256};
 use crate::facts::NodeView;
 use crate::inventory::Node;
+use crate::inventory::kerberos::{JAAS, KEYTAB, KRB5_CONF, PRINCIPAL};
 use zkctl_proto::config::{Entry, Properties};
 use zkctl_proto::ids::Sid;
 use zkctl_security::check_chain;
@@ -59,7 +60,7 @@ const SASL: Protection = Protection {
         ("quorum.auth.learnerRequireSasl", [false, false, true, true]),
         ("quorum.auth.serverRequireSasl", [false, false, false, true]),
     ],
-    needs: &["quorum.auth.", "java.security.auth.login.config"],
+    needs: &["quorum.auth.", JAAS, KRB5_CONF, KEYTAB, PRINCIPAL, "kerberos.canonicalizeHostNames"],
 };
 
 pub const PROTECTIONS: [Protection; 2] = [TLS, SASL];

@@ -11,7 +11,7 @@ use super::model::{Effect, Registry, each, set_of};
 use super::reconfig_obstacles::{self, has_dynamic_file, must_rejoin};
 use super::zoo_cfg_edit::edited;
 use super::{
-    Action, Observation, Obstacle, Plan, Refusal, Step, arithmetic, first_on_each_host, identity,
+    Action, Observation, Obstacle, Plan, Refusal, Step, admission, arithmetic, first_on_each_host, identity,
     several_leaders, split,
 };
 use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
@@ -189,7 +189,7 @@ pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
     let (initialize, refused) = begins(goal, views);
     refusals.extend(refused);
     let cluster_file = goal.cluster_file(views).to_text();
-    let (steps, mut end) = seen.steps(views);
+    let (steps, mut end) = admission::steps(&mut seen, views);
     refusals.extend(refuse_new_list_outside(views, &steps));
     let last = lists(&seen.registry, &end);
     let list_of_node = |view: &NodeView| last.get(&view.node.sid).unwrap_or(&members);

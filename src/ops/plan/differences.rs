@@ -136,7 +136,8 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if process.engine == view.node.engine
         && !goal.files(view, &list).is_ok_and(|files| files.apache.iter().all(is_there))
     {
-        why.push("its settings of Java or of the log change".into());
+        let of = if process.engine.profile().runs_on_jvm { "of Java or of the log" } else { "of JAAS" };
+        why.push(format!("its settings {of} change"));
     }
     let lacking = crate::jvm_settings::lacking(&view.node.config, &process.jvm_settings);
     if view.node.is_foreign() && process.engine == view.node.engine && !lacking.is_empty() {

@@ -2,6 +2,7 @@
 //!
 //! Planning again after a step yields the rest of the plan, unless something else has changed.
 
+mod admission;
 pub mod connections;
 pub mod control;
 pub mod converge;

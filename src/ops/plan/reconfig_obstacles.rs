@@ -30,6 +30,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
                    `dynamicConfigFile`. Then start them";
         return vec![Obstacle { node: None, what: what.into(), fix: fix.into() }];
     }
+    out.extend(super::admission::obstacles(views));
     out.extend(views.iter().filter(|view| view.facts.is_ok()).filter_map(ignores_reconfigs));
     if goal.ensemble.reconfig_auth.is_none() && !views.iter().all(skips_acl) {
         let what = "Apache's servers let only some clients change their members, and the inventory names none of these";

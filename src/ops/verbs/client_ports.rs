@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::certificates::{client_tls, own_tls};
 use crate::failure::Failure;
+use crate::inventory::kerberos::CLIENTS;
 use crate::inventory::{Connection, Ensemble, Node};
 use crate::job::{Context, in_order};
 use crate::transport::Tunnel;
@@ -24,6 +25,15 @@ pub struct ClientPorts {
     seen: Ensemble,
     /// Empty if the ports are reached directly.
     tunnels: Vec<(Arc<Tunnel>, Route)>,
+}
+
+/// What a client must know to authenticate to an ensemble whose inventory has `kerberos`.
+#[derive(Clone, Debug)]
+pub struct ServerPrincipals {
+    /// The principal of each of `ClientPorts::servers`.
+    pub of_server: Vec<((String, u16), String)>,
+    /// Whether the servers reject clients that do not authenticate.
+    pub are_required: bool,
 }
 
 impl ClientPorts {
@@ -66,6 +76,17 @@ impl ClientPorts {
     /// Host and port of each node, in the inventory's order.
     pub fn servers(&self) -> Vec<(String, u16)> {
         self.seen.client_ports()
+    }
+
+    /// `None` unless the inventory lets clients use Kerberos.
+    pub fn kerberos(&self) -> Option<ServerPrincipals> {
+        let nodes = &self.seen.nodes;
+        let are_required = nodes.first()?.config.get(CLIENTS)? == "required";
+        let principals: Vec<String> = nodes.iter().map(Node::principal).collect::<Option<_>>()?;
+        Some(ServerPrincipals {
+            of_server: self.servers().into_iter().zip(principals).collect(),
+            are_required,
+        })
     }
 
     /// Loopback ports that lead to the servers, for a client with sockets of its own. Empty if the servers are reached directly.

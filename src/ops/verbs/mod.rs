@@ -17,7 +17,7 @@ pub(crate) mod tests;
 mod upgrade;
 
 pub use audit::audit;
-pub use client_ports::ClientPorts;
+pub use client_ports::{ClientPorts, ServerPrincipals};
 pub use control::{ControlOptions, control, left_over};
 pub use deploy::{ConvergeOptions, deploy};
 pub use destroy::destroy;

@@ -23,8 +23,16 @@ const SAVED: &str = "script-settings.json";
 
 const JAAS: &str = "java.security.auth.login.config";
 /// Prefixes of the properties that configure a server.
-const SETTINGS: [&str; 7] =
-    ["zookeeper.", "zkctl.", "jute.", "znode.", "readonlymode.", "fsync.warningthresholdms", JAAS];
+const SETTINGS: [&str; 8] = [
+    "zookeeper.",
+    "zkctl.",
+    "jute.",
+    "znode.",
+    "readonlymode.",
+    "fsync.warningthresholdms",
+    JAAS,
+    "java.security.krb5.",
+];
 /// Prefixes, after `zookeeper.`, of the properties that only the JVM's logging and monitoring read.
 const OF_THE_JVM: [&str; 7] =
     ["log.", "root.logger", "console.", "jmx.", "tracelog.", "auditlog.", "audit.log"];
@@ -203,7 +211,8 @@ fn json(settings: &Settings) -> String {
 /// Replaces the saved settings of a deployed node. Its server has another working directory, so file names are made absolute.
 pub(super) fn save(mut settings: Settings, run_dir: &Path) -> Result<(), String> {
     for (name, value) in &mut settings {
-        let is_file = name == JAAS || name.ends_with(".location") || name.ends_with(".passwordPath");
+        let is_file = name == JAAS
+            || [".location", ".passwordPath", ".krb5.conf"].iter().any(|end| name.ends_with(end));
         if is_file && let Some(path) = std::path::absolute(&*value).ok().filter(|path| path.exists()) {
             *value = path.display().to_string();
         }

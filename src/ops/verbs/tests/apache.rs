@@ -47,6 +47,22 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
     runs("apache-3.9.6-");
 }
 
+#[test]
+fn apache_servers_with_kerberos_learn_of_a_new_host_before_its_server_starts() {
+    use crate::plan::Action;
+    let world = World::new("apache-kerberos", "zk1 zk2 zk3");
+    with(&world, "3.9.6");
+    world.write(&(std::fs::read_to_string(world.file()).unwrap() + "kerberos: { keytab: /keytab }\n"));
+    deployed(&world);
+    let plan = world.run(&add("zk4", 4, Role::Observer)).unwrap().plan;
+    let starts =
+        plan.steps.iter().map(|step| step.action).filter(|it| matches!(it, Action::Start | Action::Restart));
+    assert_eq!(
+        starts.collect::<Vec<_>>(),
+        [Action::Restart, Action::Restart, Action::Restart, Action::Start]
+    );
+}
+
 /// Session passwords are derived from the key only once all servers know it.
 #[test]
 fn the_end_of_a_migration_waits_for_every_server() {

@@ -51,6 +51,22 @@ fn logins_between_servers_begin_and_end_after_any_fault() {
 }
 
 #[test]
+fn kerberos_between_servers_begins_and_ends_after_any_fault() {
+    begins_and_ends("kerberos", "kerberos: { keytab: /keytab }\n");
+}
+
+#[test]
+fn kerberos_does_not_replace_passwords_between_running_servers() {
+    let world = World::new("mechanism", "zk1 zk2 zk3");
+    world.write(&inventory("zk1 zk2 zk3", LOGINS));
+    deployed(&world);
+    for section in ["keytab: /keytab", "keytab: /keytab, quorum: false"] {
+        world.write(&inventory("zk1 zk2 zk3", &format!("kerberos: {{ {section} }}\n")));
+        world.refuses(&Invocation::Deploy, "would change from DIGEST-MD5 to Kerberos");
+    }
+}
+
+#[test]
 fn a_node_joins_a_locked_ensemble_after_any_fault() {
     let locked = |world: &World| {
         world.write(&inventory("zk1 zk2 zk3", "tls: auto\n"));
