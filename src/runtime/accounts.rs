@@ -1,13 +1,17 @@
-//! Reads the JAAS file (`java.security.auth.login.config`) with the SASL users: clients and other servers.
+//! Reads the JAAS file (`java.security.auth.login.config`) with the SASL users, or the Kerberos principals: for clients and other servers.
 
 use super::failure::{ServeFailure, exit_code};
+use super::kerberos::{Kerberos, KerberosSetup, Sections};
 use super::logging;
 use super::startup::user_name;
+use mio::Waker;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
 use uzers::os::unix::UserExt as _;
 use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
-use zkctl_core::server::PeerLogins;
+use zkctl_core::server::{PeerLogins, Server, ServerParts};
 use zkctl_proto::config::{Jaas, JaasSection, Problem, ServerConfig};
 use zkctl_proto::text::Kind;
 
@@ -25,9 +29,36 @@ fn secret() -> Result<[u8; 32]> {
     Ok(secret)
 }
 
-/// The accounts for client authentication and for quorum authentication. `None`: that kind is off.
-pub(super) fn read(config: &ServerConfig) -> Result<(Option<Accounts>, Option<PeerLogins>)> {
-    let Some(named) = &config.logins.jaas_file else { return Ok((None, None)) };
+/// What the JAAS file says. `None`: that kind is off.
+#[derive(Default)]
+pub(super) struct Authentication {
+    /// The DIGEST-MD5 users among clients.
+    clients: Option<Accounts>,
+    peers: Option<PeerLogins>,
+    kerberos: Option<KerberosSetup>,
+}
+
+impl Authentication {
+    /// Starts the threads for Kerberos, if it is used. The replay caches go into the run directory, or else into `dataDir`.
+    pub(super) fn start_kerberos(
+        &self,
+        run_dir: Option<&Path>,
+        config: &ServerConfig,
+        waker: &Arc<Waker>,
+    ) -> Result<Option<Kerberos>> {
+        let dir = run_dir.unwrap_or(config.data_dir.as_ref());
+        self.kerberos.as_ref().map(|setup| Kerberos::start(setup, dir, waker)).transpose()
+    }
+
+    /// A server that authenticates in these ways.
+    pub(super) fn server(self, mut parts: ServerParts) -> Server {
+        (parts.settings.accounts, parts.settings.peer_logins) = (self.clients, self.peers);
+        Server::new(parts).with_kerberos(self.kerberos.map(|setup| setup.roles).unwrap_or_default())
+    }
+}
+
+pub(super) fn read(config: &ServerConfig) -> Result<Authentication> {
+    let Some(named) = &config.logins.jaas_file else { return Ok(Authentication::default()) };
     let property = |name: &str| java_property(config, name);
     let file = &Jaas::path(&config.file, named, &property).map_err(|problem| refuse(&problem))?;
     let bytes = File::open(file).and_then(|file| Kind::Jaas.read_bytes(file)).map_err(|e| {
@@ -45,19 +76,32 @@ pub(super) fn read(config: &ServerConfig) -> Result<(Option<Accounts>, Option<Pe
     for warning in jaas.warnings() {
         logging::warn(&warning.to_string());
     }
+    let kerberos_of = |name| Some((name, jaas.section(name).ok()??.kerberos()?));
+    let between_servers =
+        |name| kerberos_of(name).filter(|_| config.logins.peers.enabled && !config.is_standalone());
+    let sections = Sections {
+        file,
+        clients: kerberos_of(clients),
+        peers: between_servers(users),
+        own: between_servers(own),
+    };
+    let peers_use_digest = kerberos_of(users).is_none() || kerberos_of(own).is_none();
     let (clients, peers) = (of_clients(config, file, &jaas)?, of_peers(config, file, &jaas)?);
-    if clients.is_none() && peers.is_none() {
-        return Ok((None, None));
+    if clients.is_some() || peers.is_some() && peers_use_digest {
+        check_digest_md5(config, file)?;
     }
+    Ok(Authentication { clients, peers, kerberos: KerberosSetup::check(config, &sections)? })
+}
+
+fn check_digest_md5(config: &ServerConfig, file: &str) -> Result<()> {
     if config.properties.get("fips-mode").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        let problem = Problem::in_file(&config.file, "forbids DIGEST-MD5, the only SASL mechanism in zkctl");
-        let fix = "remove the line, or java.security.auth.login.config";
-        return Err(refuse(&problem.key("fips-mode").fix(fix)));
+        let problem = Problem::in_file(&config.file, format!("forbids DIGEST-MD5, which {file} asks for"));
+        return Err(refuse(&problem.key("fips-mode").fix("remove the line, or use Kerberos")));
     }
     if fs::metadata(file).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
         logging::warn(&format!("every user of this host can read the passwords in {file}; chmod 640 it"));
     }
-    Ok((clients, peers))
+    Ok(())
 }
 
 /// The value that a Java system property would have in Apache ZooKeeper's JVM, where each unknown key of zoo.cfg becomes
@@ -127,6 +171,18 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
              authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
         );
     }
+    if section.kerberos().is_some() && !config.kerberos().allows_digest {
+        if !users.is_empty() {
+            let reason =
+                format!("section {name} uses Kerberos, so its users with passwords cannot authenticate");
+            logging::warn(
+                &Problem::in_file(file, reason)
+                    .fix("set zkctl.kerberos.allowDigest=true for both")
+                    .to_string(),
+            );
+        }
+        return Ok(None);
+    }
     tracing::info!("clients can authenticate by SASL; {file} has {} users for them", users.len());
     Ok(Some(Accounts { service: CLIENTS, users, secret: secret()? }))
 }
@@ -141,10 +197,13 @@ fn of_peers(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<Pee
         let missing = || refuse(&Problem::in_file(file, format!("there is no section {name} with {option}")));
         Ok((section(jaas, name)?.ok_or_else(missing)?, missing()))
     };
-    let (section, no_users) = named(users_section, "user_NAME=\"PASSWORD\"")?;
-    let users = Some(section.users()).filter(|users| !users.is_empty() || !peers.demanded).ok_or(no_users)?;
-    let (section, no_login) = named(own_section, "username and password")?;
-    let own = peers.logs_in.then(|| section.own_login().ok_or(no_login)).transpose()?;
+    let (section, no_users) = named(users_section, "user_NAME=\"PASSWORD\" or a Krb5LoginModule")?;
+    let needs_users = peers.demanded && section.kerberos().is_none();
+    let users = Some(section.users()).filter(|users| !users.is_empty() || !needs_users).ok_or(no_users)?;
+    let (section, no_login) = named(own_section, "username and password, or a Krb5LoginModule")?;
+    let own = (peers.logs_in && section.kerberos().is_none())
+        .then(|| section.own_login().ok_or(no_login))
+        .transpose()?;
     let own = own.map(|(user, password)| (user.to_owned(), password.to_owned()));
     let accounts = Accounts { service: SERVERS, users, secret: secret()? };
     Ok(Some(PeerLogins { accounts, own, are_demanded: peers.demanded }))

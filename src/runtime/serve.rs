@@ -14,12 +14,13 @@ use crate::peer_names::PeerNames;
 use crate::relocation::Relocation;
 use crate::signals::Stop;
 use crate::startup::{self, ServeOptions, raise_file_limit};
-use crate::{cgroup, container, directories, hot_loop, http, logging, oracle, ports, signals, threads};
+use crate::{
+    accounts, cgroup, container, directories, hot_loop, http, logging, oracle, ports, signals, threads,
+};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
-use zkctl_core::server::Server;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits::PREALLOCATE_AFTER_MS;
 use zkctl_proto::time::Millis;
@@ -68,6 +69,8 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
     let zoo_cfg = startup::find_config(options)?;
     let run_dir = run_dir(options, &zoo_cfg)?;
     let config = startup::load(&zoo_cfg, options)?;
+    // Before other threads start, since it may set the environment variable that names krb5.conf.
+    let authentication = accounts::read(&config)?;
     let audit = AuditLog::start(config.audit, startup::user_name(), options.log_dir.as_deref())
         .map_err(|e| ServeFailure::new(exit_code::ERROR, format!("cannot write the audit log: {e}")))?;
     raise_file_limit();
@@ -79,19 +82,18 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
     let dirs = directories::create(&config)?;
     let _locks = directories::lock(&dirs)?;
     record.begin().map_err(|message| ServeFailure::new(exit_code::ERROR, message))?;
+    let kerberos = authentication.start_kerberos(run_dir.as_deref(), &config, &waker)?;
     let loading = Instant::now();
     let (recovered, seed) = startup::recover(&config, &dirs)?;
     let (loaded_in, txns) = (loading.elapsed().as_millis() as u64, recovered.replayed.txns);
-    for note in &recovered.notes {
-        logging::warn(note);
-    }
+    recovered.notes.iter().for_each(|note| logging::warn(note));
     let names = PeerNames::start(config.my_sid, &config.members).map_err(io)?;
     let (listeners, ports_left) = ports::listen_all(&config)?;
     let began = Instant::now();
     let dial_timeouts =
         [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
-    let server = Server::new(parts).with_disk_space_marks(startup::disk_space_marks(&config));
+    let server = authentication.server(parts).with_disk_space_marks(startup::disk_space_marks(&config));
     let server = server.preallocating_from(Millis(PREALLOCATE_AFTER_MS));
     let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
     let (inspector, looks) = Inspector::new(&waker);
@@ -122,6 +124,7 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
             oracle,
             orders,
             encryption,
+            kerberos,
             looks,
             fronts: config.zkctl.fronts.map(|fronts| fronts as usize),
             client_output_mb: config.zkctl.client_output_mb.or_else(cgroup::client_output_mb),

@@ -1,11 +1,14 @@
 //! Types that the parts of a server share with each other and with the caller. Nothing here knows any part.
 
 mod event;
+mod kerberos;
 mod permit;
 mod rare_warning;
 mod settings;
 
 pub use event::{Action, AuditLine, Event, Intake, Level, OrderId, PeerPort, ProcessFacts};
+pub(crate) use kerberos::GssBacklog;
+pub use kerberos::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
 pub use permit::Permit;
 pub(crate) use permit::{Holder, SessionScope};
 pub use rare_warning::{RareWarning, closed_text, not_logged};

@@ -1,11 +1,11 @@
-//! How clients authenticate: by `addauth`, or by SASL. The resulting identities belong to their connection.
+//! How clients authenticate: by `addauth`, or by SASL DIGEST-MD5. The resulting identities belong to their connection.
 
 use super::Client;
 use crate::auth::digest_md5::Reply;
 use crate::server::common::{AfterFrame, Level};
 use crate::server::writes::Ctx;
 use zkctl_proto::ids::ConnId;
-use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::jute;
 use zkctl_proto::limits;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
@@ -50,41 +50,57 @@ impl Client {
         AfterFrame::Close("the server does not accept its addauth request")
     }
 
-    /// Handles one step of SASL authentication. On a server without SASL users the answer is empty, and nothing changes.
-    pub(super) fn on_sasl(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, xid: i32, body: &[u8]) -> AfterFrame {
-        self.sample(ctx, conn, OpCode::Sasl, body);
-        let Ok(token) = Reader::new(body).buffer() else {
-            return self.refuse(ctx, "its SASL request cannot be decoded");
-        };
-        let (rules, accounts) = (&ctx.settings.rules, ctx.settings.accounts.as_ref());
-        let reply = accounts.map(|all| self.login.answer(all, conn.0, token.unwrap_or_default()));
-        let (answer, refusal) = match reply {
-            None => (None, None),
-            Some(Ok(Reply::Challenge(challenge))) => (Some(challenge), None),
+    /// Handles one step of DIGEST-MD5. On a server without SASL users the answer is empty, and nothing changes.
+    pub(super) fn on_digest_md5(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        conn: ConnId,
+        xid: i32,
+        token: &[u8],
+    ) -> AfterFrame {
+        match ctx.settings.accounts.as_ref().map(|all| self.login.answer(all, conn.0, token)) {
+            None => self.answer_sasl(ctx, xid, None),
+            Some(Ok(Reply::Challenge(challenge))) => self.answer_sasl(ctx, xid, Some(&challenge)),
             Some(Ok(Reply::Proven { user, proof })) => {
-                rules.add_sasl_user(&mut self.identities, user);
+                ctx.settings.rules.add_sasl_user(&mut self.identities, user);
                 self.encode_identities();
-                (Some(proof), None)
+                self.answer_sasl(ctx, xid, Some(&proof))
             }
-            Some(Err(reason)) => (None, Some(reason)),
-        };
-        if let Some(reason) = refusal {
-            ctx.log(Level::Warn, "sasl", || format!("{self} failed to SASL authenticate: {reason}"));
+            Some(Err(reason)) => self.fail_sasl(ctx, xid, "sasl", reason),
         }
-        let stats = ctx.metrics.tally();
-        stats.auth_failed += u64::from(refusal.is_some());
-        let refusal = refusal.filter(|_| rules.requires_sasl() || !rules.logins.keeps_failed);
-        let err = match refusal {
-            None => ErrorCode::OK,
-            Some(_) if rules.requires_sasl() => ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH,
-            Some(_) => ErrorCode::AUTHFAILED,
+    }
+
+    pub(super) fn answer_sasl(&mut self, ctx: &mut Ctx<'_>, xid: i32, token: Option<&[u8]>) -> AfterFrame {
+        self.put_sasl_reply(ctx, xid, ErrorCode::OK, token);
+        AfterFrame::KeepOpen
+    }
+
+    /// Ends a SASL authentication that has failed. `kind` selects the rate limit of the log.
+    pub(super) fn fail_sasl(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        xid: i32,
+        kind: &'static str,
+        reason: &str,
+    ) -> AfterFrame {
+        ctx.log(Level::Warn, kind, || format!("{self} failed to SASL authenticate: {reason}"));
+        ctx.metrics.tally().auth_failed += 1;
+        let rules = &ctx.settings.rules;
+        let err = match rules.requires_sasl() {
+            true => ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH,
+            false if rules.logins.keeps_failed => return self.answer_sasl(ctx, xid, None),
+            false => ErrorCode::AUTHFAILED,
         };
+        self.put_sasl_reply(ctx, xid, err, None);
+        AfterFrame::Close("its SASL authentication has failed")
+    }
+
+    fn put_sasl_reply(&mut self, ctx: &mut Ctx<'_>, xid: i32, err: ErrorCode, token: Option<&[u8]>) {
         let open = frame::begin(&mut self.out);
         ReplyHeader { xid, zxid: 0, err }.write(&mut self.out);
-        jute::put_buffer_or_null(&mut self.out, answer.as_deref());
+        jute::put_buffer_or_null(&mut self.out, token);
         open.end(&mut self.out);
         self.traffic.sent += 1;
-        stats.sent += 1;
-        refusal.map_or(AfterFrame::KeepOpen, AfterFrame::Close)
+        ctx.metrics.tally().sent += 1;
     }
 }

@@ -90,6 +90,8 @@ pub(crate) struct Client {
     pub(super) paused: bool,
     /// Its requests have to wait for the next turn (`TurnBudget`).
     pub(super) postponed: bool,
+    /// It is postponed until the caller has processed its Kerberos token.
+    pub(super) awaits_gss: bool,
     /// It is postponed because its first request has a long answer.
     pub(super) has_long_read: bool,
     pub(super) inbound: Vec<u8>,
@@ -145,6 +147,7 @@ impl Client {
             last_active: opened,
             paused: false,
             postponed: false,
+            awaits_gss: false,
             has_long_read: false,
             inbound: Vec::new(),
             out: Vec::new(),
@@ -281,7 +284,8 @@ impl Client {
     pub(super) fn next_permit(&mut self, conn: ConnId, rules: &AuthRules) -> Option<Permit> {
         let at_front = self.at_front.as_mut()?;
         let is_answered = mutant!(self.pending.is_empty(), PermitBeforeAnswer => true);
-        let is_ready = self.stage == ClientStage::Open && !self.paused && self.inbound.is_empty();
+        let is_ready =
+            self.stage == ClientStage::Open && !self.paused && !self.awaits_gss && self.inbound.is_empty();
         (is_answered && is_ready && rules.admits(&self.identities))
             .then(|| at_front.issue(conn, (self.session, self.scope, self.timeout_ms), &self.identities))
     }

@@ -190,7 +190,7 @@ impl Connections {
         let pending = |state, body| PendingRequest { xid, op, since, state, large, body };
         match op {
             OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
-            OpCode::Sasl => return client.on_sasl(ctx, conn, xid, body),
+            OpCode::Sasl => return self.on_sasl(ctx, conn, xid, body),
             _ if !settings.rules.admits(&client.identities) => {
                 client.put_header(xid, 0, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH);
                 return client.refuse(

@@ -3,6 +3,7 @@
 //! The server that has opened a link authenticates on it, and sends nothing else until it has succeeded. If the other one
 //! requires authentication, it handles nothing else before.
 
+use super::kerberos::PeerKerberos;
 use super::links::{Link, LinkKind, Links};
 use crate::auth::digest_md5::{Login, Reply, respond};
 use crate::server::common::{Action, PeerLogins};
@@ -21,11 +22,15 @@ pub(super) enum PeerLogin {
     Begun,
     /// It waits for this proof that the peer knows the password, too.
     Answered(Vec<u8>),
+    /// The peer authenticates by Kerberos.
+    KerberosOfPeer,
+    /// This server does.
+    KerberosOwn,
     /// It has succeeded, or none is expected.
     Over,
 }
 
-type Refusal = &'static str;
+pub(super) type Refusal = &'static str;
 
 impl PeerLogin {
     /// Whether no authentication is under way or expected. Until then this server's messages wait.
@@ -35,10 +40,18 @@ impl PeerLogin {
 
     /// Whether this server is the one that authenticates.
     fn is_own(&self) -> bool {
-        matches!(self, PeerLogin::Begun | PeerLogin::Answered(_))
+        matches!(self, PeerLogin::Begun | PeerLogin::Answered(_) | PeerLogin::KerberosOwn)
     }
 
-    /// Handles a packet of the peer. Returns the answer. `once` must differ for each link.
+    /// Whether the next packet is one of Kerberos.
+    fn is_for(&self, kerberos: &PeerKerberos) -> bool {
+        match self {
+            PeerLogin::OfPeer(_) => kerberos.accepts(),
+            other => matches!(other, PeerLogin::KerberosOfPeer | PeerLogin::KerberosOwn),
+        }
+    }
+
+    /// Handles a DIGEST-MD5 packet of the peer. Returns the answer. `once` must differ for each link.
     fn handle(
         &mut self,
         logins: &PeerLogins,
@@ -73,7 +86,7 @@ impl PeerLogin {
     }
 }
 
-fn send(link: LinkId, mut bytes: Vec<u8>, packet: &PeerLoginPacket, out: &mut Vec<Action>) {
+pub(super) fn send(link: LinkId, mut bytes: Vec<u8>, packet: &PeerLoginPacket, out: &mut Vec<Action>) {
     packet.encode(&mut bytes);
     out.push(Action::PeerSend { link, bytes, tell: false });
 }
@@ -102,10 +115,19 @@ impl Links {
         }
     }
 
+    /// Whether this server authenticates on the links that it opens.
+    pub(super) fn authenticates(&self) -> bool {
+        self.logins.as_ref().is_some_and(|logins| logins.own.is_some())
+            || self.kerberos.as_ref().is_some_and(|kerberos| kerberos.initiates)
+    }
+
     /// Authenticates on a link that this server has opened. Its hello goes first.
     pub(super) fn begin_login(&mut self, link: LinkId, out: &mut Vec<Action>) {
         let Some(entry) = self.links.get_mut(&link) else { return };
-        if self.logins.as_ref().is_some_and(|logins| logins.own.is_some()) {
+        if let Some(kerberos) = self.kerberos.as_mut().filter(|kerberos| kerberos.initiates) {
+            entry.login = PeerLogin::KerberosOwn;
+            kerberos.initiate(link, std::mem::take(&mut entry.outbound));
+        } else if self.logins.as_ref().is_some_and(|logins| logins.own.is_some()) {
             entry.login = PeerLogin::Begun;
             let packet = PeerLoginPacket { progress: Progress::GoesOn, token: Vec::new() };
             send(link, std::mem::take(&mut entry.outbound), &packet, out);
@@ -130,10 +152,23 @@ impl Links {
             if entry.login.is_over() {
                 return Ok(true);
             }
+            let kerberos = self.kerberos.as_mut().filter(|kerberos| entry.login.is_for(kerberos));
+            if kerberos.as_ref().is_some_and(|kerberos| kerberos.is_stepping(link)) {
+                let is_silent = entry.inbound.len() == begin;
+                return is_silent
+                    .then_some(false)
+                    .ok_or("it does not wait for the answer to its Kerberos token");
+            }
             match PeerLoginPacket::decode(&entry.inbound[begin..]) {
                 Ok(Some((packet, length))) => {
                     entry.inbound.drain(begin..begin + length);
-                    match entry.login.handle(logins, link.0, &packet) {
+                    let answer = match kerberos {
+                        Some(kerberos) => {
+                            kerberos.on_packet(link, packet).map(|next| entry.login = next).map(|()| None)
+                        }
+                        None => entry.login.handle(logins, link.0, &packet),
+                    };
+                    match answer {
                         Ok(answer) => answer.iter().for_each(|packet| send(link, Vec::new(), packet, out)),
                         Err(reason) => {
                             let packet = PeerLoginPacket { progress: Progress::Failed, token: Vec::new() };

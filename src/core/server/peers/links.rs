@@ -5,6 +5,7 @@
 //! Bytes that cannot be decoded close only the link they came on.
 
 use super::authentication::PeerLogin;
+use super::kerberos::PeerKerberos;
 use super::transfers::{LogSearch, Sending};
 use crate::server::common::{Action, Level, PeerLogins, PeerPort, RareWarning, closed_text};
 use crate::server::database::IncomingSnapshot;
@@ -89,6 +90,7 @@ impl Link {
 pub(super) struct Links {
     me: Sid,
     pub(super) logins: Option<PeerLogins>,
+    pub(super) kerberos: Option<Box<PeerKerberos>>,
     pub(super) links: BTreeMap<LinkId, Link>,
     /// The election link to each peer, established or being dialled.
     election: BTreeMap<Sid, LinkId>,
@@ -111,6 +113,7 @@ impl Links {
         Links {
             me,
             logins,
+            kerberos: None,
             links: BTreeMap::new(),
             election: BTreeMap::new(),
             without_hello: VecDeque::new(),
@@ -131,6 +134,9 @@ impl Links {
         self.next_dial += 1;
         let link = LinkId(self.next_dial << 1 | 1);
         self.links.insert(link, Link::new(kind, None, PeerLogin::Over));
+        if let (Some(kerberos), Some(place)) = (&mut self.kerberos, places.last()) {
+            kerberos.on_dial(link, &place.host);
+        }
         out.push(Action::PeerDial { link, places });
         link
     }
@@ -285,7 +291,7 @@ impl Links {
                     // the call. It keeps the link open: if the peer dies before it reads the hello, the end of the link
                     // shows it.
                     entry.kind = LinkKind::ElectionCalled(peer);
-                    if self.logins.as_ref().is_some_and(|logins| logins.own.is_none()) {
+                    if self.logins.is_some() && !self.authenticates() {
                         // An Apache server would wait for a login before it calls, until the link ends.
                         self.close(link, out);
                     }

@@ -3,6 +3,7 @@
 //! Turns events of sockets into inputs of Zab. Deliberately absent: what a message means (`zab`).
 
 mod authentication;
+mod kerberos;
 mod links;
 mod transfers;
 

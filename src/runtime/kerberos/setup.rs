@@ -1,0 +1,141 @@
+//! Checks what the JAAS file asks of Kerberos, before the server starts. Nothing here needs the KDC, or changes a file.
+
+use crate::failure::{ServeFailure, exit_code};
+use std::path::{Path, PathBuf};
+use zkctl_core::server::{KerberosRoles, PeerPrincipals};
+use zkctl_gssapi::{Acceptor, Credentials, Initiator, Library};
+use zkctl_proto::config::{KerberosLogin, KerberosSettings, Principal, Problem, ServerConfig};
+
+/// The files in which tokens are remembered, so that none is accepted twice. Peers do not wait for the lock of the clients' file.
+const REPLAY_CACHES: [&str; 2] = ["kerberos-clients.rcache", "kerberos-peers.rcache"];
+
+/// The name of a section, and its `Krb5LoginModule`.
+type Section<'a> = Option<(&'a str, &'a KerberosLogin)>;
+
+/// The sections of the JAAS file that this server uses, and that ask for Kerberos.
+pub(crate) struct Sections<'a> {
+    pub(crate) file: &'a str,
+    pub(crate) clients: Section<'a>,
+    pub(crate) peers: Section<'a>,
+    pub(crate) own: Section<'a>,
+}
+
+/// A principal with its realm, and the keytab with its keys. `None`: the system's keytab.
+type Key = (String, Option<PathBuf>);
+
+pub(crate) struct KerberosSetup {
+    pub(crate) roles: KerberosRoles,
+    pub(super) settings: KerberosSettings,
+    pub(super) initiator: Option<Initiator>,
+    library: Library,
+    /// For clients, and for peers.
+    keys: [Option<Key>; 2],
+}
+
+fn refuse(problem: &Problem) -> ServeFailure {
+    ServeFailure::new(exit_code::CONFIG, problem.to_string())
+}
+
+impl KerberosSetup {
+    /// Loads the library, and looks into the keytabs. `None` if no section asks for Kerberos.
+    pub(crate) fn check(
+        config: &ServerConfig,
+        sections: &Sections<'_>,
+    ) -> Result<Option<KerberosSetup>, ServeFailure> {
+        let Some((first, _)) = sections.clients.or(sections.peers).or(sections.own) else { return Ok(None) };
+        let in_section = |name: &str, why: &dyn std::fmt::Display| {
+            Problem::in_file(sections.file, format!("section {name}: {why}"))
+        };
+        let settings = config.kerberos();
+        let library = Library::load(settings.krb5_conf.as_deref().map(Path::new))
+            .map_err(|e| refuse(&in_section(first, &e)))?;
+        // Without one, principals must name their realm, and the rule DEFAULT matches nothing.
+        let default_realm = settings.default_realm.clone().map_or_else(|| library.default_realm(), Ok);
+        let key = |(name, login): (&str, &KerberosLogin)| -> Result<Key, ServeFailure> {
+            let fix = "write useKeyTab=true keyTab=\"PATH\" principal=\"zookeeper/HOST@REALM\"";
+            let written = login
+                .principal
+                .as_ref()
+                .ok_or_else(|| refuse(&in_section(name, &"it names no principal").fix(fix)))?;
+            let principal = match &default_realm {
+                _ if written.contains('@') => written.clone(),
+                Ok(realm) => format!("{written}@{realm}"),
+                Err(error) => {
+                    return Err(refuse(
+                        &in_section(name, error).fix(format!("write principal=\"{written}@REALM\"")),
+                    ));
+                }
+            };
+            let keytab = login.keytab.as_ref().map(PathBuf::from);
+            if let Some(Err(error)) = keytab.as_ref().map(|path| library.check_keytab(path, Some(&principal)))
+            {
+                let fix = written
+                    .contains("_HOST")
+                    .then(|| "write the host's name: _HOST is not replaced in a JAAS file".into());
+                return Err(refuse(&Problem { fix, ..in_section(name, &error) }));
+            }
+            Ok((principal, keytab))
+        };
+        let keys = [sections.clients.map(key).transpose()?, sections.peers.map(key).transpose()?];
+        let credentials =
+            sections.own.filter(|_| config.logins.peers.logs_in).map(|(name, login)| {
+                match login.uses_ticket_cache && !login.uses_keytab {
+                    true => Ok(Credentials::TicketCache {
+                        name: login.ticket_cache.clone(),
+                        principal: login.principal.clone(),
+                    }),
+                    false => key((name, login))
+                        .map(|(principal, path)| Credentials::Keytab { path, principal: Some(principal) }),
+                }
+            });
+        let credentials = credentials.transpose()?;
+        let default_realm = default_realm.unwrap_or_default();
+        let mapping = sections.clients.map(|_| settings.mapping(&default_realm)).transpose();
+        let clients = mapping
+            .map_err(|why| refuse(&Problem::in_file(&config.file, why).key("security.auth_to_local")))?;
+        let peers = keys[1].as_ref().map(|(principal, _)| {
+            peer_principals(
+                &settings,
+                [Some(principal), sections.own.and_then(|(_, login)| login.principal.as_ref())],
+                &default_realm,
+            )
+        });
+        let roles = KerberosRoles { clients, peers, initiates: credentials.is_some() };
+        let initiator = credentials.map(|credentials| Initiator::new(library, credentials));
+        Ok(Some(KerberosSetup { roles, settings, initiator, library, keys }))
+    }
+
+    /// The acceptors for clients and for peers, with their replay caches in `dir`.
+    pub(super) fn acceptors(&self, dir: &Path) -> Result<[Option<Acceptor>; 2], ServeFailure> {
+        let acceptor = |at: usize, whom: &str| {
+            let Some((principal, keytab)) = &self.keys[at] else { return Ok(None) };
+            // If this fails, the acceptor says that it cannot write its file.
+            let _ = std::fs::create_dir_all(dir);
+            let acceptor =
+                Acceptor::new(self.library, keytab.as_deref(), Some(principal), &dir.join(REPLAY_CACHES[at]))
+                    .map_err(|error| {
+                        ServeFailure::new(
+                            exit_code::CONFIG,
+                            format!("{whom} cannot authenticate by Kerberos: {error}"),
+                        )
+                    })?;
+            tracing::info!("{whom} can authenticate by Kerberos, to {principal}");
+            Ok(Some(acceptor))
+        };
+        Ok([acceptor(0, "clients")?, acceptor(1, "servers")?])
+    }
+}
+
+/// The service names and realms of this server's `own` principals, and those of the settings.
+fn peer_principals(
+    settings: &KerberosSettings,
+    own: [Option<&String>; 2],
+    default_realm: &str,
+) -> PeerPrincipals {
+    let (mut services, mut realms) = (settings.peer_services.clone(), settings.peer_realms.clone());
+    for principal in own.into_iter().flatten().filter_map(|text| Principal::parse(text)) {
+        services.push(principal.name.into());
+        realms.push(principal.realm.unwrap_or(default_realm).into());
+    }
+    PeerPrincipals { services, realms }
+}
