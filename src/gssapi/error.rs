@@ -33,9 +33,10 @@ pub enum Cause {
     Other,
 }
 
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl Cause {
+    /// The cause in plain words.
+    pub fn words(self) -> &'static str {
+        match self {
             Cause::LibraryMissing => "the Kerberos library cannot be loaded",
             Cause::Configuration => "wrong Kerberos configuration",
             Cause::KeytabUnreadable => "unreadable keytab",
@@ -55,7 +56,13 @@ impl fmt::Display for Cause {
             Cause::BadToken => "malformed token",
             Cause::NameLookup => "a host name cannot be looked up",
             Cause::Other => "Kerberos error",
-        })
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.words())
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod clients;
 mod encryption;
+mod kerberos;
 
 pub(super) use encryption::Encryption;
 
@@ -14,6 +15,7 @@ use super::facts::{self, Facts};
 use super::failure::exit_code;
 use super::fronts::{Fronts, Report};
 use super::inspector::Look;
+use super::kerberos::Kerberos;
 use super::listeners::{ListenAddress, Listeners};
 use super::logging;
 use super::member_files::MemberFiles;
@@ -146,6 +148,7 @@ pub(super) struct HotLoop {
     oracle: Receiver<bool>,
     orders: ControlSocket,
     encryption: Encryption,
+    kerberos: Option<Kerberos>,
     looks: Receiver<Look>,
     exit: Option<Exit>,
     /// What the server wants done; empty between turns.
@@ -178,6 +181,7 @@ pub(super) struct Parts {
     pub(super) oracle: Receiver<bool>,
     pub(super) orders: ControlSocket,
     pub(super) encryption: Encryption,
+    pub(super) kerberos: Option<Kerberos>,
     pub(super) looks: Receiver<Look>,
     /// Number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub(super) fronts: Option<usize>,
@@ -230,6 +234,7 @@ impl HotLoop {
             oracle: parts.oracle,
             orders: parts.orders,
             encryption: parts.encryption,
+            kerberos: parts.kerberos,
             looks: parts.looks,
             exit: None,
             actions: Vec::new(),
@@ -394,6 +399,7 @@ impl HotLoop {
             self.dial_first(link, dial, actions);
         }
         self.on_handshakes(actions);
+        self.on_gss_events(actions);
         if let Some(facts) = self.facts.take() {
             self.server.handle(self.now(), Event::Facts(facts), actions);
         }
@@ -416,6 +422,7 @@ impl HotLoop {
         }
         while let Some((id, order)) = self.orders.take() {
             if let Order::Expect(hosts) = order {
+                self.server.expect_hosts(&hosts);
                 self.encryption.expect(hosts);
                 self.orders.answer(id, Ok("expected".into()));
                 continue;
@@ -692,6 +699,7 @@ impl HotLoop {
                 }
             }
         }
+        self.execute_gss_actions();
         let more = !again.is_empty();
         actions.append(&mut again);
         more || std::mem::take(&mut self.drained)

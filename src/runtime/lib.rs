@@ -25,6 +25,7 @@ mod history;
 mod hot_loop;
 mod http;
 mod inspector;
+mod kerberos;
 mod listeners;
 mod logging;
 mod mailbox;

@@ -1,7 +1,6 @@
 //! Prepares a server: reads the configuration and recovers the database.
 //! Each failure is one message with an exit code.
 
-use super::accounts;
 use super::failure::{ServeFailure, exit_code};
 use super::fs_disk::{Directories, FsDisk};
 use super::logging;
@@ -329,7 +328,6 @@ pub(super) fn server_parts(
         seed,
     };
     let port = |a: &Option<zkctl_proto::config::ClientAddress>| a.as_ref().map_or(-1, |a| i32::from(a.port));
-    let (accounts, peer_logins) = accounts::read(config)?;
     let settings = Settings {
         me,
         tick_ms: config.tick_ms.into(),
@@ -353,8 +351,9 @@ pub(super) fn server_parts(
         read_only_mode: config.read_only_mode,
         expiry: expiry(config),
         rules: auth_rules(config),
-        accounts,
-        peer_logins,
+        // `accounts::read` has these.
+        accounts: None,
+        peer_logins: None,
         audit_user: config.audit.then(user_name),
         slow_operation_ms: config.zkctl.slow_operation_ms.unwrap_or(config.fsync_warning_ms),
         whitelist: config.whitelist.clone(),

@@ -54,6 +54,7 @@ mod common;
 mod connections;
 mod database;
 mod front;
+mod kerberos;
 mod metrics;
 mod peers;
 mod queries;
@@ -68,6 +69,8 @@ pub use common::{
     Action, AuditLine, ConfFacts, Event, ExpirySettings, Intake, Level, OrderId, PeerLogins, PeerPort,
     Permit, ProcessFacts, ServerParts, Settings,
 };
+#[doc(hidden)]
+pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
 #[doc(hidden)]
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;

@@ -207,6 +207,13 @@ impl Members {
         &self.quorum
     }
 
+    /// The members of all lists in which `find` looks for other servers. Some may come several times.
+    pub(crate) fn known(&self) -> impl Iterator<Item = &Member> + Clone {
+        let lists = [&self.lists].into_iter().chain(self.heard.as_ref().map(|(lists, _)| lists));
+        let lists = lists.flat_map(|lists| [&lists.decided].into_iter().chain(&lists.proposed));
+        lists.chain(self.is_outdated.then_some(&self.configured)).flat_map(|list| &list.members)
+    }
+
     /// Where a server is found: this one, a member, or one that other members have named.
     pub fn find(&self, sid: Sid) -> Option<&Member> {
         let heard = || self.heard.as_ref().and_then(|(lists, _)| lists.find(sid));

@@ -7,6 +7,7 @@ mod audit;
 mod authentication;
 mod client;
 mod handshake;
+mod kerberos;
 mod leader_transfer;
 mod replies;
 mod requests;
@@ -67,6 +68,7 @@ pub(crate) struct Connections {
     audit: Audit,
     next_idle_check: Millis,
     sharing: Sharing,
+    kerberos: Option<Box<kerberos::ClientKerberos>>,
 }
 
 pub(crate) struct Counts {
@@ -98,6 +100,7 @@ impl Connections {
             audit: Audit::new(settings.audit_user.clone()),
             next_idle_check: Millis(0),
             sharing: Sharing::default(),
+            kerberos: None,
         }
     }
 
@@ -214,6 +217,7 @@ impl Connections {
         self.outstanding -= client.counted;
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
         self.remove_watches(conn);
+        self.kerberos.iter_mut().for_each(|kerberos| kerberos.on_closed(conn));
         if self.by_session.get(&client.session) == Some(&conn) {
             self.by_session.remove(&client.session);
         }
