@@ -4,6 +4,7 @@
 //! into the history, which is judged at the end; here only what a reply itself can break is checked.
 
 use crate::invariants::client_fifo;
+use crate::kerberos::ClientLogin;
 use crate::options::Options;
 use harness::history::acl::Acl;
 use harness::history::{Arrival, History, NotOffered, Op, Outcome, Registered, WatcherType, codec};
@@ -70,6 +71,8 @@ pub(crate) struct SimClient {
     /// It asked for an identity that nobody can prove: the server closes the connection, and as in the original
     /// that is no sign of life.
     turned_away: bool,
+    /// `None` without Kerberos.
+    login: Option<ClientLogin>,
     /// What it shows on every new connection.
     proofs: Vec<&'static str>,
     pub(crate) operations: u64,
@@ -109,6 +112,7 @@ impl SimClient {
             expiring: options.expiring,
             quotas: options.quotas,
             turned_away: false,
+            login: options.kerberos.then(ClientLogin::default),
             proofs: (0..2).filter(|nth| held >> nth & 1 == 1).map(|nth| PROOFS[nth]).collect(),
             operations: 0,
             expiries: 0,
@@ -352,7 +356,7 @@ impl SimClient {
                 _ => Op::GetAcl { path },
             },
             11 | 12 => self.draw_about_watches(),
-            13 => Op::WhoAmI { address: format!("127.0.0.{}", self.id) },
+            13 if self.login.is_none() => Op::WhoAmI { address: format!("127.0.0.{}", self.id) },
             _ => Op::MultiRead(vec![
                 Op::GetData { path, watch: false },
                 Op::GetChildren { path: self.path(), watch: false, with_stat: false },
@@ -459,7 +463,8 @@ impl SimClient {
         self.password = response.password;
         self.connected = true;
         history.arrived(self.id, Arrival::Connected);
-        let mut out = Vec::new();
+        let login = self.login.as_mut();
+        let mut out = login.map_or_else(Vec::new, |login| login.begin(self.id, self.prng.chance(1, 2)));
         for proof in self.proofs.clone() {
             let op = Op::AddAuth { scheme: "digest".into(), proof: proof.into() };
             out.extend(self.ask(op, history, now));
@@ -484,6 +489,9 @@ impl SimClient {
     }
 
     fn on_reply(&mut self, payload: &[u8], history: &mut History, now: u64) -> Result<(), String> {
+        if self.login.as_mut().map_or(Ok(false), |login| login.takes(self.id, payload))? {
+            return Ok(());
+        }
         let mut reader = Reader::new(payload);
         let mut header = ReplyHeader::read(&mut reader).map_err(|e| e.to_string())?;
         if header.xid == xid::AUTH && header.zxid == 0 {

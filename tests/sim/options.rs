@@ -105,6 +105,8 @@ pub(crate) struct Options {
     pub(crate) read_only: bool,
     /// `extendedTypesEnabled`, and clients make containers and TTL znodes.
     pub(crate) expiring: bool,
+    /// Clients and servers authenticate by Kerberos. Never drawn: `kerberos.rs` sets it.
+    pub(crate) kerberos: bool,
 }
 
 /// A server that is about to join: new, and named by its own list only.
@@ -163,6 +165,7 @@ impl Options {
             half_open: prng.chance(1, 3),
             slow_disk: one_of(prng, &[0, 0, 20, 4]),
             torn_snaps: false,
+            kerberos: false,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),

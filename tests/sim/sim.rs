@@ -14,6 +14,7 @@ mod client;
 mod faults;
 mod invariants;
 mod io_threads;
+mod kerberos;
 mod minimise;
 #[cfg(feature = "mutants")]
 mod mutants;

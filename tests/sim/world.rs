@@ -4,6 +4,7 @@ use crate::client::SimClient;
 use crate::faults::Faults;
 use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
 use crate::io_threads::AtFront;
+use crate::kerberos::{self, Gss};
 use crate::network::Wire;
 use crate::options::{Newcomer, Options};
 use crate::votes;
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::server::{
-    Action, Event, ExpirySettings, Front, Level, ProcessFacts, Server, ServerParts, Settings,
+    Action, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -36,6 +37,7 @@ pub(crate) enum SimEvent {
     Start(u64),
     Tick(u64, u64),
     Disk(u64, u64, Lane),
+    Gss(u64, u64, Party),
     Bytes(u64),
     Dialled {
         node: u64,
@@ -70,6 +72,7 @@ pub(crate) struct Node {
     pub(crate) sid: u64,
     pub(crate) server: Option<Server>,
     pub(crate) fronts: Vec<Front>,
+    pub(crate) gss: Gss,
     pub(crate) disk: SimDisk,
     /// Counts incarnations, so that what belongs to an older one is dropped.
     pub(crate) life: u64,
@@ -284,6 +287,7 @@ impl World {
                 sid,
                 server: None,
                 fronts: Vec::new(),
+                gss: Gss::default(),
                 disk,
                 life: 0,
                 lanes: BTreeMap::new(),
@@ -372,6 +376,7 @@ impl World {
             SimEvent::Start(sid) => self.start(sid)?,
             SimEvent::Tick(sid, life) => self.tick(sid, life)?,
             SimEvent::Disk(sid, life, lane) => self.disk_step(sid, life, lane)?,
+            SimEvent::Gss(sid, life, party) => self.gss_step(sid, life, party)?,
             SimEvent::Bytes(wire) => self.deliver(wire)?,
             SimEvent::Dialled { node, life, link, to, port } => self.dialled(node, life, link, to, port)?,
             SimEvent::Client(id) => self.client_turn(id)?,
@@ -390,7 +395,7 @@ impl World {
     /// Until when the server that this would happen to is paused.
     fn asleep(&self, happening: &SimEvent) -> Option<u64> {
         let sid = match happening {
-            SimEvent::Tick(sid, _) | SimEvent::Disk(sid, _, _) => *sid,
+            SimEvent::Tick(sid, _) | SimEvent::Disk(sid, _, _) | SimEvent::Gss(sid, _, _) => *sid,
             SimEvent::ClientGone { node, .. } => *node,
             SimEvent::Dialled { node, to, .. } => {
                 return [node, to].into_iter().find_map(|sid| self.paused(*sid));
@@ -424,6 +429,7 @@ impl World {
         let base = settings(sid as i64, self.recovery(sid));
         Settings {
             slice: self.options.slice,
+            peer_logins: kerberos::peer_logins(&self.options),
             turn_work: self.options.turn_work,
             enforce_quota: self.options.quotas,
             local_sessions: self.options.local_sessions,
@@ -510,7 +516,7 @@ impl World {
         };
         no_false_alarm::check(sid, node.damaged, &mut node.disk, &recovered.notes)?;
         node.life += 1;
-        node.began = now;
+        (node.began, node.gss) = (now, Gss::default());
         node.lanes = [(Lane::Log, VecDeque::new()), (Lane::Bulk, VecDeque::new())].into();
         node.tick_at = None;
         node.learner_port = None;
@@ -522,8 +528,8 @@ impl World {
         let notes = recovered.notes.join("; ");
         let (soft, hard) = self.options.marks;
         let marks = DiskSpaceMarks { soft: Some(soft), hard: Some(hard) };
-        let mut server =
-            Server::new(ServerParts { settings, members, recovered }).with_disk_space_marks(marks);
+        let server = Server::new(ServerParts { settings, members, recovered }).with_disk_space_marks(marks);
+        let mut server = server.with_kerberos(kerberos::roles(&self.options));
         node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
         let mut actions = Vec::new();
         server.start(self.clock(sid), &mut actions);
@@ -540,8 +546,14 @@ impl World {
         let Some(server) = &mut node.server else { return Ok(()) };
         let mut actions = Vec::new();
         server.handle(now, event, &mut actions);
-        server.handle(now, Event::TurnEnd, &mut actions);
+        self.end_turn(sid, actions)
+    }
+
+    pub(crate) fn end_turn(&mut self, sid: u64, mut actions: Vec<Action>) -> Check {
+        let now = self.clock(sid);
+        self.nodes.get_mut(&sid).unwrap().server.as_mut().unwrap().handle(now, Event::TurnEnd, &mut actions);
         self.carry_out(sid, actions)?;
+        self.call_gss(sid)?;
         self.settle(sid)
     }
 
@@ -599,6 +611,7 @@ impl World {
                     self.after(delay, SimEvent::Dialled { node: sid, life, link, to, port });
                 }
                 Action::PeerSend { link, bytes, tell } => {
+                    self.check_proven(sid, link, &bytes)?;
                     self.peer_send(sid, life, link, bytes);
                     if tell {
                         self.give(sid, Event::PeerDrained(link))?;
