@@ -69,6 +69,7 @@ soak-clients:
 	cargo build --release --locked
 	./tests/soak/kazoo
 	cargo test --locked --test system processes::kafka -- --ignored --nocapture
+	cargo test --locked --test system kerberos::quorum -- --ignored --test-threads 1
 	cargo test --locked --test system operate::tls_rotation -- --ignored --nocapture --test-threads 1
 	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 
@@ -129,5 +130,6 @@ soak: soak-clients soak-containers soak-kerberos soak-kubernetes soak-openssh so
 		cargo test --locked --test system differential -- --nocapture
 	FUZZ_RUNS=$${FUZZ_RUNS:-200000} FUZZ_SEED=$${FUZZ_SEED:-$$(date +%s)} \
 		INTERLEAVINGS=$${INTERLEAVINGS:-200000} cargo test --locked --profile dist --test interleavings --test fuzz -- --nocapture
+	SIM_KERBEROS_SEEDS=$${SIM_KERBEROS_SEEDS:-3000} cargo test --locked --profile dist --test sim kerberos
 	SIM_SEEDS=$${SIM_SEEDS:-0..100000} \
 		cargo test --locked --profile dist --test sim a_range -- --ignored --nocapture

@@ -5,4 +5,5 @@ mod library;
 mod migrate;
 mod operate;
 mod operate_site;
+mod quorum;
 mod unit;

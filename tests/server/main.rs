@@ -18,6 +18,7 @@ mod far_behind;
 mod formats;
 mod full_disk;
 mod io_threads;
+mod kerberos;
 mod long_answers;
 mod lost_leader;
 mod one_voter;

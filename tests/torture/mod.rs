@@ -18,7 +18,7 @@ mod disk_faults;
 mod dns;
 mod file_systems;
 mod full_disk;
-mod histories;
+pub(crate) mod histories;
 mod multi_address;
 mod power;
 mod slow_operations;

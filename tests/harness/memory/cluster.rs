@@ -8,7 +8,7 @@ use super::settings::{ELECTION, member_list, settings};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::server::{
-    Action, Event, Front, FrontClient, PeerPort, ProcessFacts, Server, ServerParts, Settings,
+    Action, Event, Front, FrontClient, GssEvent, PeerPort, ProcessFacts, Server, ServerParts, Settings,
 };
 use zkctl_core::storage::{self, Batch, BatchDone, Lane, RecoveryOptions};
 use zkctl_core::tree::ExtendedTypes;
@@ -164,6 +164,10 @@ impl MemoryCluster {
         &self.servers[&sid].0
     }
 
+    pub fn server_mut(&mut self, sid: i64) -> &mut Server {
+        &mut self.servers.get_mut(&sid).unwrap().0
+    }
+
     pub fn add_front(&mut self, sid: i64) -> Front {
         self.servers.get_mut(&sid).unwrap().0.add_front()
     }
@@ -181,6 +185,14 @@ impl MemoryCluster {
     pub fn give(&mut self, sid: i64, event: Event<'_>) {
         self.hand(sid, event);
         self.pump();
+    }
+
+    /// As `give`, for the result of a GSSAPI call.
+    pub fn give_gss(&mut self, sid: i64, event: GssEvent) {
+        let (now, mut actions) = (self.clock(), Vec::new());
+        self.server_mut(sid).handle_gss(now, event, &mut actions);
+        self.carry_out(sid, actions);
+        self.give(sid, Event::TurnEnd);
     }
 
     /// Hands in an event. What follows from it happens with the next call of `give`.
