@@ -13,7 +13,7 @@ use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
 use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_app, run_as};
-use zkctl_client::{ServerList, Tls, mismatch};
+use zkctl_client::{Sasl, ServerList, Tls, mismatch};
 use zkctl_ops::event::Question;
 use zkctl_ops::verbs::ClientPorts;
 
@@ -66,11 +66,11 @@ pub(super) struct Bench {
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
     /// Measure a server that does nothing: the cost of the kernel alone
-    #[arg(long, conflicts_with = "user")]
+    #[arg(long, conflicts_with_all = ["user", "Kerberos"])]
     null: bool,
     /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and
     /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
-    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user"])]
+    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
     #[arg(long)]
@@ -209,11 +209,18 @@ fn addresses(ports: &ClientPorts) -> Vec<String> {
     forwarded.iter().map(ToString::to_string).collect()
 }
 
+/// Names the host behind each address of the load, also behind a port that ssh forwards: Kerberos needs it.
+fn with_hosts(sasl: Sasl, servers: &[String], ports: Option<&ClientPorts>) -> Sasl {
+    let named = || servers.join(",").parse::<ServerList>().map(|list| list.servers).unwrap_or_default();
+    let hosts = ports.map_or_else(named, ClientPorts::servers).into_iter().map(|(host, _)| host);
+    sasl.with_hosts(servers.iter().cloned().zip(hosts))
+}
+
 impl Run for Bench {
     fn run(self, cli: Invocation) -> u8 {
         let options =
             self.tls.load().and_then(|tls| Ok((self.options(tls.as_ref()), tls, self.sasl.load()?)));
-        let (mut options, given, sasl) = match options {
+        let (mut options, given, mut sasl) = match options {
             Ok(options) => options,
             Err(text) => return fail(&text, 2),
         };
@@ -243,12 +250,17 @@ impl Run for Bench {
                     return fail(&BenchError::Interrupted.to_string(), 130);
                 }
                 Ok((reached, tls)) => {
+                    match self.sasl.at(&reached, sasl) {
+                        Ok(user) => sasl = user.map(|(_, sasl)| sasl),
+                        Err(failure) => return cli.screen.fail(&failure),
+                    }
                     options.servers = addresses(ports.insert(reached));
                     options.tls = tls.map(|tls| tls.config());
                 }
                 Err(failure) => return cli.screen.fail(&failure),
             }
         }
+        let sasl = sasl.map(|sasl| with_hosts(sasl, &options.servers, ports.as_ref()));
         // The load itself would go on trying for half a minute.
         let first = options.servers.first().and_then(|server| server.parse::<ServerList>().ok());
         if let Some(server) = first.as_ref().and_then(|list| list.servers.first())

@@ -1,6 +1,7 @@
 //! `zkctl ui`: starts the web UI and prints its address.
 
 use super::prelude::*;
+use zkctl_ops::verbs::ClientPorts;
 use zkctl_web::serve_as;
 
 /// Show servers, znodes and sessions in a browser
@@ -15,10 +16,11 @@ Examples
 It prints an address for a browser on this machine, which works once. The web UI
 shows the servers, the tree and the sessions until you press Ctrl-C.
 
-It reads znodes as --user, else unauthenticated; in it you can add a `digest`
-identity. Where the inventory has tls, it issues itself a certificate if it can.
-Without the key of the cluster's CA, name files with --ca and --cert. Client
-ports that it cannot reach directly, it reaches through ssh.")]
+It reads znodes as --user or with your Kerberos ticket, else unauthenticated; in
+it you can add a `digest` identity. Where the inventory has tls, it issues
+itself a certificate if it can. Without the key of the cluster's CA, name files
+with --ca and --cert. Client ports that it cannot reach directly, it reaches
+through ssh.")]
 pub(super) struct Ui {
     /// The inventory to show
     #[arg(value_name = "INVENTORY", add = complete::inventories())]
@@ -48,9 +50,8 @@ impl Run for Ui {
             };
             let tls = self.tls.load().map_err(|why| Failure::new(exit::USAGE, why))?;
             let sasl = self.sasl.load().map_err(|why| Failure::new(exit::USAGE, why))?;
-            serve_as(context, self.port, self.allow_changes, tls, self.sasl.user.zip(sasl), opened)
-                .await
-                .map(|()| 0)
+            let user = |ports: &ClientPorts| self.sasl.at(ports, sasl);
+            serve_as(context, self.port, self.allow_changes, tls, user, opened).await.map(|()| 0)
         })
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod complete;
 pub(crate) mod flags;
+mod kerberos;
 pub(crate) mod sasl;
 pub(crate) mod time;
 

@@ -1,13 +1,20 @@
-//! The flags with which commands authenticate by SASL DIGEST-MD5.
+//! The flags with which commands authenticate by SASL: DIGEST-MD5 or Kerberos.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 
 use clap::Args;
 
+use super::kerberos::Kerberos;
+use crate::cli::output::err;
 use zkctl_client::Sasl;
 use zkctl_core::auth::digest_md5::{CLIENTS, respond};
+use zkctl_gssapi::{Cause, Error};
+use zkctl_ops::agent::JvmFlags;
+use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::verbs::ClientPorts;
 use zkctl_proto::text::Kind;
 
 /// A SASL user. The password is no argument, since other users can see those.
@@ -15,15 +22,21 @@ use zkctl_proto::text::Kind;
 pub(crate) struct SaslUser {
     /// Authenticate as this SASL user (DIGEST-MD5); the password is in ZKCTL_PASSWORD or --password-file
     #[arg(long, value_name = "NAME")]
-    pub(crate) user: Option<String>,
+    user: Option<String>,
     /// A file with that user's password
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
+    #[command(flatten)]
+    kerberos: Kerberos,
 }
 
 impl SaslUser {
-    /// Reads the password. `None` if no user is named.
+    /// Reads the password or checks the keytab. `None` if the flags ask for no authentication.
     pub(crate) fn load(&self) -> Result<Option<Sasl>, String> {
+        if self.kerberos.is_asked_for() {
+            let initiator = self.kerberos.initiator().map_err(|error| error.to_string())?;
+            return Ok(Some(self.kerberos.sasl(initiator, BTreeMap::new())));
+        }
         let Some(user) = &self.user else { return Ok(None) };
         let password = match &self.password_file {
             Some(file) => {
@@ -41,10 +54,54 @@ impl SaslUser {
         }
         Ok(Some(digest_md5((user.clone(), password))))
     }
+
+    /// The user's name and authentication at the servers of an inventory; `loaded` is from `load`. If the inventory has `kerberos`, the
+    /// ticket cache is used without a flag.
+    pub(crate) fn at(
+        &self,
+        ports: &ClientPorts,
+        loaded: Option<Sasl>,
+    ) -> Result<Option<(String, Sasl)>, Failure> {
+        let (servers, is_asked_for) = (ports.kerberos(), self.kerberos.is_asked_for());
+        if self.user.is_some() || servers.is_none() && !is_asked_for {
+            return Ok(self.user.clone().zip(loaded));
+        }
+        let is_needed = is_asked_for || servers.as_ref().is_some_and(|servers| servers.are_required);
+        let known = servers.into_iter().flat_map(|servers| servers.of_server);
+        let known = known.map(|((host, _), principal)| (host, principal)).collect();
+        let log_in = || {
+            let initiator = self.kerberos.initiator()?;
+            Ok::<_, Error>((initiator.principal()?, self.kerberos.sasl(initiator, known)))
+        };
+        match log_in() {
+            Ok(user) => Ok(Some(user)),
+            Err(error) if is_needed => {
+                let failure = Failure::new(exit::FAILED, format!("Kerberos authentication failed: {error}"));
+                let needs_kinit = matches!(error.cause, Cause::NoTicket | Cause::Expired);
+                Err(if needs_kinit {
+                    failure.next("run kinit, or name a keytab with --keytab")
+                } else {
+                    failure
+                })
+            }
+            Err(error) => {
+                err(&format!("warning: continuing without Kerberos: {error}\n"));
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// The authentication that the JVM's flags set up for Apache's client, if any.
+pub(crate) fn of_flags(flags: &JvmFlags) -> Result<Option<Sasl>, String> {
+    match flags.client_kerberos()? {
+        None => Ok(flags.client_credentials()?.map(digest_md5)),
+        kerberos => Ok(kerberos),
+    }
 }
 
 /// DIGEST-MD5 authentication with these credentials.
-pub(crate) fn digest_md5((user, password): (String, String)) -> Sasl {
+fn digest_md5((user, password): (String, String)) -> Sasl {
     Sasl::new(move |challenge| {
         // The keys of these hashers come from the kernel's random source.
         let cnonce = [0, 1].map(|part| format!("{:016x}", RandomState::new().hash_one(part))).concat();

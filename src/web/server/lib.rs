@@ -73,21 +73,22 @@ pub async fn serve(
     tls: Option<Tls>,
     opened: impl FnOnce(&str),
 ) -> Result<(), Failure> {
-    serve_as(context, port, allow_changes, tls, None, opened).await
+    serve_as(context, port, allow_changes, tls, |_| Ok(None), opened).await
 }
 
-/// Like `serve`. With `sasl`, znodes are read and changed as the SASL user of that name.
+/// Like `serve`. Znodes are read and changed as the SASL user that `user` gives for the servers, if any.
 #[doc(hidden)]
 pub async fn serve_as(
     context: &Context,
     port: u16,
     allow_changes: bool,
     tls: Option<Tls>,
-    sasl: Option<(String, zkctl_client::Sasl)>,
+    user: impl FnOnce(&ClientPorts) -> Result<Option<(String, zkctl_client::Sasl)>, Failure>,
     opened: impl FnOnce(&str),
 ) -> Result<(), Failure> {
     let (file, inventory) = context.load()?;
     let ports = ClientPorts::reach(context, &inventory.ensemble).await;
+    let sasl = user(&ports)?;
     let tls = if tls.is_some() { Ok(tls) } else { ports.tls(context).await };
     // Without a certificate there is still much to see.
     let tls = tls.unwrap_or_else(|failure| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::prelude::*;
 use super::serve::serve_unrecorded;
-use crate::cli::invocation::sasl::digest_md5;
+use crate::cli::invocation::sasl;
 use crate::cli::invocation::time;
 use zkctl_client::{Client, Options, ServerList};
 use zkctl_ops::agent::{self, JvmFlags};
@@ -135,7 +135,7 @@ fn wait_for_session(list: ServerList, timeout: Duration) -> Result<(), String> {
     let is_secure = flags.get("zookeeper.client.secure").is_some_and(|on| on.eq_ignore_ascii_case("true"));
     let tls = is_secure.then(|| flags.client_tls()).transpose()?;
     let is_off = std::env::var("ZOOKEEPER_SASL_ENABLED").is_ok_and(|on| on.eq_ignore_ascii_case("false"));
-    let sasl = if is_off { None } else { flags.client_credentials()?.map(digest_md5) };
+    let sasl = if is_off { None } else { sasl::of_flags(&flags)? };
     let opened = block_on(async {
         let options = Options { tls, retry: Duration::from_millis(100), ..Options::default() };
         let (client, _events) = Client::open_as(list, options, sasl);

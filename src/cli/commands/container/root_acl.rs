@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::cli::invocation::block_on;
-use crate::cli::invocation::sasl::digest_md5;
+use crate::cli::invocation::sasl;
 use zkctl_client::{AclItem, Client, ClientError, ErrorCode, Options, Sasl, ServerList};
 use zkctl_ops::agent::{self, JvmFlags};
 use zkctl_proto::container::run_dir;
@@ -28,9 +28,9 @@ pub(super) fn restrict_in_background(config: &Path, mut flags: JvmFlags) {
     let (Some(server), Ok(users)) = (server, fs::read_to_string(&pending)) else { return };
     let item = |user: &str| AclItem { perms: perms::ALL, scheme: "sasl".into(), id: user.into() };
     let acl: Vec<AclItem> = users.lines().map(item).collect();
-    let credentials = flags.add_file(&config.to_string_lossy()).and_then(|()| flags.client_credentials());
-    let sasl = credentials.ok().flatten().map(digest_md5);
+    let has_flags = flags.add_file(&config.to_string_lossy()).is_ok();
     let work = async move {
+        let sasl = has_flags.then(|| sasl::of_flags(&flags).ok()?).flatten();
         let mut reported = String::new();
         // Authentication is needed only if the server enforces it, and ZOO_CLIENT_USER may be wrong.
         for sasl in [None, sasl].iter().cycle() {

@@ -131,7 +131,8 @@ impl Sides {
         let mut sides = Vec::new();
         for (at, location) in locations.iter().enumerate() {
             let moment = (at == 0).then(|| select.moment()).flatten();
-            let given = match at == 1 && !second_auth.is_empty() {
+            let has_own_auth = at == 1 && !second_auth.is_empty();
+            let given = match has_own_auth {
                 true => Access { sasl: None, credentials: credentials(second_auth)?, ..first.clone() },
                 false => first.clone(),
             };
@@ -148,11 +149,13 @@ impl Sides {
                             given.tls.clone().filter(|_| !locations.iter().any(Location::names_servers));
                         inventory = Some(cli.servers("zk://HOST:PORT/path", tls, |_| None)?);
                     }
-                    inventory.as_ref().map(|(ports, tls)| Access {
-                        servers: ports.servers(),
-                        tls: tls.clone(),
-                        ..given
-                    })
+                    let access = inventory.as_ref().map(|(ports, tls)| {
+                        let user =
+                            if has_own_auth { None } else { connect.sasl.at(ports, given.sasl.clone())? };
+                        let sasl = user.map(|(_, sasl)| sasl);
+                        Ok::<_, Failure>(Access { servers: ports.servers(), tls: tls.clone(), sasl, ..given })
+                    });
+                    access.transpose()?
                 }
             };
             let default_path = locations.iter().find_map(Location::path).map(str::to_owned);

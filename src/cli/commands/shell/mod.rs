@@ -21,6 +21,7 @@ Examples
   zkctl shell get /app/config -o json
   zkctl shell < commands.txt
   zkctl shell --server zk1:2281 --ca ca.pem --cert me.pem ls /
+  zkctl shell --server zk1.example.com --kerberos whoami
 
 Without a command it is interactive, or reads commands from standard input.
 `help` in it lists the commands, which have the options and the output of Apache
@@ -87,6 +88,11 @@ impl Run for Shell {
         let (list, tls) = match list {
             Ok(found) => found,
             Err(failure) => return cli.screen.fail(&failure),
+        };
+        let sasl = match ports.as_ref().map(|ports| self.sasl.at(ports, sasl.clone())) {
+            Some(Ok(user)) => user.map(|(_, sasl)| sasl),
+            Some(Err(failure)) => return cli.screen.fail(&failure),
+            None => sasl,
         };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
         let options = Options { tls, ..options(self.timeout, self.read_only) };

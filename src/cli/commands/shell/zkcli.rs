@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{options, serve, typed};
-use crate::cli::invocation::sasl::digest_md5;
+use crate::cli::invocation::sasl;
 use crate::cli::output::{err, out};
 use zkctl_client::shell::OutputStyle;
 use zkctl_client::{Options, ServerList};
@@ -49,7 +49,7 @@ pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
     };
     let options = Options { tls, ..options(wanted.timeout_ms, wanted.read_only) };
     // Apache's client goes on too: the flags may be shared with a server, whose JAAS file other users cannot read.
-    let credentials = flags.client_credentials().unwrap_or_else(|why| {
+    let sasl = sasl::of_flags(&flags).unwrap_or_else(|why| {
         err(&format!("zkctl: {why}; continuing without SASL\n"));
         None
     });
@@ -59,7 +59,7 @@ pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
     } else if !typed() {
         out(&format!("Connecting to {list}\nWelcome to ZooKeeper!\nJLine support is disabled\n"));
     }
-    serve(list, (options, credentials.map(digest_md5)), OutputStyle::Apache, &wanted.command)
+    serve(list, (options, sasl), OutputStyle::Apache, &wanted.command)
 }
 
 /// The address of the server with this zoo.cfg, or Apache's default if there is no such file.

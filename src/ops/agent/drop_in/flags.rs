@@ -11,7 +11,7 @@ use std::process::Command;
 
 use super::super::read_config;
 use zkctl_client::Tls;
-use zkctl_proto::config::{Draft, Jaas, MyId, Properties, TlsSettings, is_secret, text_of};
+use zkctl_proto::config::{Draft, Jaas, JaasSection, MyId, Properties, TlsSettings, is_secret, text_of};
 use zkctl_proto::text::Kind;
 
 /// The variable in which the scripts pass the flags. Unlike arguments, it is hidden from other users.
@@ -124,6 +124,14 @@ impl JvmFlags {
     /// # Errors
     /// Why the JAAS file cannot be used.
     pub fn client_credentials(&self) -> Result<Option<(String, String)>, String> {
+        let Some((place, section)) = self.client_section()? else { return Ok(None) };
+        let (user, password) =
+            section.own_login().ok_or_else(|| format!("{place} has no username and password"))?;
+        Ok(Some((user.to_owned(), password.to_owned())))
+    }
+
+    /// The client's JAAS section, and the words that name it in a message.
+    pub(super) fn client_section(&self) -> Result<Option<(String, JaasSection)>, String> {
         let is_on = self.get("zookeeper.sasl.client").is_none_or(|on| on.eq_ignore_ascii_case("true"));
         let Some(named) = self.get(JAAS).filter(|_| is_on) else { return Ok(None) };
         let (file, bytes) = self.read_jaas(named)?;
@@ -134,10 +142,7 @@ impl JvmFlags {
         let Some(section) = jaas.section(name).map_err(|problem| problem.to_string())? else {
             return chosen.map_or(Ok(None), |_| Err(format!("{file} has no section {name}")));
         };
-        let (user, password) = section
-            .own_login()
-            .ok_or_else(|| format!("{file}: section {name} has no username and password"))?;
-        Ok(Some((user.to_owned(), password.to_owned())))
+        Ok(Some((format!("{file}: section {name}"), section.clone())))
     }
 
     /// Loads the stores that `zookeeper.ssl.*` names, for a client.

@@ -4,6 +4,7 @@
 //! and `zkctl stop`. Any other is a plain process with a pid file.
 
 mod call;
+mod client_kerberos;
 mod flags;
 mod launch;
 mod pid_file;
