@@ -78,6 +78,7 @@ const DETAIL_MAX: usize = 600;
 
 /// The first of libkrb5's error codes. The others are given here as offsets; up to 127 these are the codes of RFC 4120.
 const KRB5_ERRORS: i32 = -1_765_328_384;
+const GSSAPI_ERRORS: i32 = 39_756_032;
 const PROFILE_ERRORS: i32 = -1_429_577_728;
 const ASN1_ERRORS: i32 = 1_859_794_432;
 
@@ -108,6 +109,9 @@ impl Error {
             (139..=142 | 146 | 193..=195 | 199 | 212, _) => Cause::NoTicket,
             (159..=162 | 164..=172 | 211, _) => Cause::ReplayCache,
             (179 | 180 | 182 | 184 | 213 | 235, _) => Cause::KeytabUnreadable,
+            // KG_KEYTAB_NOMATCH; KG_CCACHE_NOMATCH, KG_TGT_MISSING, KG_EMPTY_CCACHE
+            _ if code == GSSAPI_ERRORS + 1 => Cause::NotInKeytab,
+            _ if matches!(code.wrapping_sub(GSSAPI_ERRORS), 0 | 2 | 12) => Cause::NoTicket,
             _ if is_in(PROFILE_ERRORS) => Cause::Configuration,
             // GSS_S_BAD_MECH, GSS_S_BAD_SIG, GSS_S_DEFECTIVE_TOKEN
             (39..=41, _) | (_, 1 | 6 | 9) => Cause::BadToken,
