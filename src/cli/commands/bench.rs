@@ -13,7 +13,7 @@ use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
 use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_app, run_as};
-use zkctl_client::{Sasl, ServerList, Tls, mismatch};
+use zkctl_client::{ServerList, Tls, mismatch};
 use zkctl_ops::event::Question;
 use zkctl_ops::verbs::ClientPorts;
 
@@ -196,24 +196,21 @@ fn compare(options: &BenchOptions, screen: Screen) -> u8 {
     0
 }
 
-/// Where the load goes: the servers, or the ports that ssh forwards to them.
-fn addresses(ports: &ClientPorts) -> Vec<String> {
+/// Where the load goes: the servers, or the ports that ssh forwards to them. Each comes with the server's host.
+fn addresses(ports: &ClientPorts) -> Vec<(String, String)> {
     let forwarded = block_on(ports.forwarded()).unwrap_or_default();
     if forwarded.is_empty() {
         let list = ServerList { servers: ports.servers(), chroot: String::new() };
-        return list.to_string().split(',').map(str::to_owned).collect();
+        return list.to_string().split(',').filter_map(with_host).collect();
     }
     err(
         "warning: the figures include ssh; run `zkctl bench` in the servers' network to measure them alone\n",
     );
-    forwarded.iter().map(ToString::to_string).collect()
+    forwarded.into_iter().map(|(address, host)| (address.to_string(), host)).collect()
 }
 
-/// Names the host behind each address of the load, also behind a port that ssh forwards: Kerberos needs it.
-fn with_hosts(sasl: Sasl, servers: &[String], ports: Option<&ClientPorts>) -> Sasl {
-    let named = || servers.join(",").parse::<ServerList>().map(|list| list.servers).unwrap_or_default();
-    let hosts = ports.map_or_else(named, ClientPorts::servers).into_iter().map(|(host, _)| host);
-    sasl.with_hosts(servers.iter().cloned().zip(hosts))
+fn with_host(server: &str) -> Option<(String, String)> {
+    Some((server.to_owned(), server.parse::<ServerList>().ok()?.servers.pop()?.0))
 }
 
 impl Run for Bench {
@@ -235,7 +232,7 @@ impl Run for Bench {
             return compare(&options, cli.screen);
         }
         let lacks_servers = options.servers.is_empty() && !options.null;
-        let mut ports = None;
+        let (mut ports, mut hosts) = (None, Vec::new());
         if lacks_servers
             && cli.globals.inventory.is_none()
             && let Some(server) =
@@ -254,13 +251,15 @@ impl Run for Bench {
                         Ok(user) => sasl = user.map(|(_, sasl)| sasl),
                         Err(failure) => return cli.screen.fail(&failure),
                     }
-                    options.servers = addresses(ports.insert(reached));
+                    hosts = addresses(ports.insert(reached));
+                    options.servers = hosts.iter().map(|(address, _)| address.clone()).collect();
                     options.tls = tls.map(|tls| tls.config());
                 }
                 Err(failure) => return cli.screen.fail(&failure),
             }
         }
-        let sasl = sasl.map(|sasl| with_hosts(sasl, &options.servers, ports.as_ref()));
+        let named = options.servers.iter().filter_map(|server| with_host(server));
+        let sasl = sasl.map(|sasl| sasl.with_hosts(hosts.into_iter().chain(named)));
         // The load itself would go on trying for half a minute.
         let first = options.servers.first().and_then(|server| server.parse::<ServerList>().ok());
         if let Some(server) = first.as_ref().and_then(|list| list.servers.first())

@@ -89,11 +89,12 @@ impl ClientPorts {
         })
     }
 
-    /// Loopback ports that lead to the servers, for a client with sockets of its own. Empty if the servers are reached directly.
-    pub async fn forwarded(&self) -> Vec<SocketAddr> {
+    /// Loopback ports that lead to the servers, each with the server's host, for a client with sockets of its own. Empty if the servers
+    /// are reached directly.
+    pub async fn forwarded(&self) -> Vec<(SocketAddr, String)> {
         let mut out = Vec::new();
-        for (tunnel, _) in &self.tunnels {
-            out.extend(tunnel.listen().await);
+        for ((tunnel, _), (host, _)) in self.tunnels.iter().zip(self.servers()) {
+            out.extend(tunnel.listen().await.map(|address| (address, host)));
         }
         out
     }
