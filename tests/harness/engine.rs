@@ -26,6 +26,7 @@ fn properties(zoo_cfg: &Path) -> Vec<String> {
             ("znode.container.checkIntervalMs=", ""),
             ("multiAddress.enabled=", "zookeeper."),
             ("java.security.auth.login.config=", ""),
+            ("java.security.krb5.conf=", ""),
         ];
         let (_, prefix) = named.into_iter().find(|(key, _)| line.starts_with(key))?;
         Some(format!("-D{prefix}{line}"))

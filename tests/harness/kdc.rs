@@ -11,7 +11,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 
 /// The default realm.
 pub const REALM: &str = "EXAMPLE.TEST";
@@ -27,6 +27,8 @@ pub struct Kdc {
     process: Mutex<Option<Child>>,
     principals: Mutex<BTreeSet<String>>,
     files: AtomicU32,
+    /// Seconds by which the clocks of the KDC and of its commands are ahead.
+    shift: AtomicI32,
 }
 
 /// A section of a JAAS file for a principal with a keytab, as the guides of the Hadoop distributions write it.
@@ -60,6 +62,7 @@ impl Kdc {
             process: Mutex::default(),
             principals: Mutex::default(),
             files: AtomicU32::new(0),
+            shift: AtomicI32::new(0),
         };
         kdc.write_configuration(address);
         for realm in [REALM, OTHER_REALM] {
@@ -117,11 +120,19 @@ impl Kdc {
     /// A command that uses this KDC, and none of the machine's tickets.
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
-        command.env("KRB5_CONFIG", self.conf()).env("KRB5CCNAME", self.dir.join("no-tickets"));
+        self.configured(&mut command).env("KRB5CCNAME", self.dir.join("no-tickets"));
         command
     }
 
     fn configured<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        let shift = self.shift.load(Ordering::Relaxed);
+        if shift != 0 {
+            // The dynamic loader expands `$LIB`.
+            command
+                .env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1")
+                .env("FAKETIME", format!("{shift:+}"));
+            command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_DISABLE_SHM", "1");
+        }
         command.env("KRB5_CONFIG", self.conf()).env("KRB5_KDC_PROFILE", self.dir.join("kdc.conf"))
     }
 
@@ -199,6 +210,12 @@ impl Kdc {
         let mut kinit = (self.launch)("/usr/bin/kinit");
         self.run(kinit.args(arguments).arg("-c").arg(&cache).arg("-kt").arg(keytab).arg(principal), "");
         cache
+    }
+
+    /// Restarts the KDC with a clock that is ahead by so many seconds. From then on, commands and `kinit` have that clock too.
+    pub fn shift_clock(&self, seconds: i32) {
+        self.shift.store(seconds, Ordering::Relaxed);
+        self.restart();
     }
 
     pub fn stop(&self) {
