@@ -404,7 +404,7 @@ impl State {
     /// Answers `check::dial`: a server that runs listens on all its ports, also where ssh does not reach its host.
     fn dial(&self, command: &Command) -> Output {
         let mut said = String::new();
-        for node in command.words[4..].chunks(4) {
+        for node in command.words.get(4..).unwrap_or_default().chunks_exact(4) {
             for port in node[2..].iter().filter(|port| !port.is_empty()) {
                 let listens = |known: &SimNode| {
                     let has_port = known.ports.iter().any(|own| own.to_string() == *port);

@@ -57,9 +57,10 @@ fn a_failover_in_the_read_only_image_needs_neither_kdc_nor_dns() {
     let dir = kdc.dir();
     std::fs::write(dir.join("resolv.conf"), format!("nameserver {SITE}\n")).unwrap();
     dns.zone().names.extend(HOSTS.map(|(name, ip)| (domain_name(name), ip.parse().unwrap())));
+    let principal = |name: &str| format!("zookeeper/{}@EXAMPLE.TEST", domain_name(name));
+    HOSTS.iter().for_each(|(name, _)| drop(kdc.keytab(name, &[&principal(name)])));
     for (id, (name, ip)) in (1..).zip(HOSTS) {
-        let principal = format!("zookeeper/{}@EXAMPLE.TEST", domain_name(name));
-        kdc.keytab(name, &[&principal]);
+        let principal = principal(name);
         let section = |section| jaas_section(section, format!("/secrets/{name}").as_ref(), &principal);
         let jaas = ["Server", "QuorumServer", "QuorumLearner", "Client"].map(section).concat();
         std::fs::write(dir.join(format!("{name}.jaas")), jaas).unwrap();

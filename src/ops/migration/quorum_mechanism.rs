@@ -10,13 +10,16 @@ use crate::inventory::kerberos::{JAAS, SERVICE_PRINCIPAL};
 use crate::jaas_file;
 use crate::job::Job;
 use crate::transport::Target;
+use zkctl_proto::config::escaped;
 
 /// `None` if there is no such change, or that is not known.
 pub(super) async fn issue(job: &Job<'_>, view: &NodeView) -> Option<Issue> {
     let (node, process) = (&view.node, view.process()?);
-    let deployed = configuration(view.zoo_cfg()).filter(|config| config.logins.peers.enabled)?;
-    let of_jvm = process.jvm_settings.iter().find(|(key, _)| key == JAAS).map(|(_, file)| file);
-    let (old, new) = (of_jvm.or(deployed.logins.jaas_file.as_ref())?, node.config.get(JAAS)?);
+    let of_jvm = process.jvm_settings.iter().filter(|(key, _)| key == JAAS);
+    let of_jvm: String = of_jvm.map(|(key, file)| format!("\n{key}={}\n", escaped(file))).collect();
+    let deployed = configuration(Some(&format!("{}{of_jvm}", view.zoo_cfg()?)));
+    let deployed = deployed.filter(|config| config.logins.peers.enabled)?;
+    let (old, new) = (deployed.logins.jaas_file.as_ref()?, node.config.get(JAAS)?);
     let service = deployed.kerberos().service_principal;
     let renamed = node.config.get(SERVICE_PRINCIPAL).filter(|name| **name != service);
     if old == new && renamed.is_none() {
