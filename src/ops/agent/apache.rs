@@ -166,9 +166,8 @@ fn dynamic_file(zoo_cfg: &str) -> Option<String> {
 
 /// Parses a zoo.cfg leniently: settings that zkctl's server refuses are dropped, unless they define the members or dataDir.
 pub fn configuration(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
-    let read = |text: &str| Draft::read("zoo.cfg", text, &[]).finish(MyId::Unchecked, None);
     let text = zoo_cfg?;
-    let refused = match read(text) {
+    let refused = match Draft::read("zoo.cfg", text, &[]).finish(MyId::Unchecked, None) {
         Ok((config, _)) => return Some(config),
         Err(refused) => refused,
     };
@@ -177,7 +176,9 @@ pub fn configuration(zoo_cfg: Option<&str>) -> Option<ServerConfig> {
     if keys.iter().any(matters) {
         return None;
     }
-    read(&without(text, |key| keys.iter().any(|refused| refused == key))).ok().map(|(config, _)| config)
+    // Other settings may depend on those that are dropped.
+    let rest = without(text, |key| keys.iter().any(|refused| refused == key));
+    configuration(Some(rest.as_str()).filter(|rest| rest.len() < text.len()))
 }
 
 /// The systemd unit of an installation that zkctl did not make.
@@ -216,7 +217,10 @@ mod tests {
 
     #[test]
     fn settings_that_only_apache_has_hide_no_members() {
-        let text = format!("{ZOO_CFG}sessionRequireClientSASLAuth=true\n");
+        // The JVM's command line names the JAAS file.
+        let text = format!(
+            "{ZOO_CFG}sessionRequireClientSASLAuth=true\nquorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\n"
+        );
         let config = configuration(Some(&text)).unwrap();
         assert_eq!((config.members.members.len(), config.client.unwrap().port), (2, 2181));
         assert_eq!(configuration(Some(&format!("{ZOO_CFG}server.x=c:1:2\n"))), None);

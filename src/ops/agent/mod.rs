@@ -20,6 +20,7 @@ mod ps;
 mod reconfig;
 mod relay;
 mod selinux;
+mod server_login;
 pub(crate) mod server_release;
 mod srvr;
 mod state;
