@@ -1,0 +1,137 @@
+"""Writes the figures of `make bench` into the manual: the tables and the chart of docs/performance.md, and the README's table."""
+
+from pathlib import Path
+
+from results import MIXES, Results
+
+BEGIN, END = "<!-- figures: begin -->\n", "<!-- figures: end -->\n"
+PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
+UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB"}
+COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
+
+
+def number(value: float) -> str:
+    """Three significant digits, or two below ten."""
+    if value < 10:
+        return f"{value:.1f}" if value >= 0.995 else f"{value:.2g}"
+    return f"{float(f'{value:.3g}'):,.0f}"
+
+
+def cell(results: Results, row: str, key: str, name: str = "zkctl") -> str:
+    """A median with the unit that its key ends with."""
+    return number(results.median(row, key, name)) + UNITS.get(key, UNITS.get(key.split("_")[-1], ""))
+
+
+def gain(results: Results, row: str, key: str) -> str:
+    return number(results.gain(row, key))
+
+
+def table(head: list[str], rows: list[list[str]]) -> str:
+    lines = ["| " + " | ".join(cells) + " |\n" for cells in (head, *rows)]
+    return lines[0] + "|---|" + "--:|" * (len(head) - 1) + "\n" + "".join(lines[1:])
+
+
+def beside_apache(results: Results, rows: list[tuple[str, str, str]]) -> str:
+    lines = [[title, cell(results, row, key), cell(results, row, key, "apache"), gain(results, row, key)] for title, row, key in rows]
+    return table(["figure", "zkctl", "Apache", "ratio"], lines)
+
+
+def throughput(results: Results) -> str:
+    rows = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
+    lines = [
+        [row, cell(results, row, "per_second"), cell(results, row, "per_second", "apache"), gain(results, row, "per_second"),
+         cell(results, row, "p50_ms"), cell(results, row, "p99_ms"), cell(results, row, "cpu_us"), gain(results, row, "cpu_us")]
+        for row in rows
+    ]
+    return table(["load", "zkctl", "Apache", "ratio", "zkctl's p50", "zkctl's p99", "zkctl's CPU per request", "CPU ratio"], lines)
+
+
+def trees(results: Results) -> str:
+    keys = ("load_us", "resident_mib", "restart_s")
+    rows = (("zkctl, a million", "a million", "zkctl"), ("zkctl, ten million", "ten million", "zkctl"),
+            ("Apache, a million", "a million", "apache"))
+    lines = [[title, *(cell(results, row, key, name) for key in keys)] for title, row, name in rows]
+    return table(["znodes of 100 bytes", "time per create", "resident memory", "start after kill -9"], lines)
+
+
+def figures(results: Results) -> str:
+    setup = results.setups[0]
+    light = [("a get, one at a time: p50", "one get", "p50_ms"), ("a set, one at a time: p50", "one set", "p50_ms"),
+             ("2,000 sets a second: p50", "2,000 sets a second", "p50_ms"),
+             ("2,000 sets a second: CPU per set", "2,000 sets a second", "cpu_us"),
+             ("resident memory of an idle server", "idle", "resident_mib")]
+    starts = [("three empty servers start, until all serve", "start", "ms"), ("leader killed, until the next write", "failover", "ms")]
+    commands = [["`zkctl status`", cell(results, "status", "ms")], ["`zkctl deploy` with nothing to change", cell(results, "second deploy", "ms")]]
+    return f"""**Measured:** {setup["build"]}, and Apache ZooKeeper {setup["apache"]}.
+
+**Hardware:** {setup["hardware"]}.
+
+## Throughput
+
+![Requests per second of zkctl and of Apache ZooKeeper under five loads]({CHART.removeprefix("docs/")})
+
+Three servers, and 32 connections with 16 requests in flight each.
+
+{throughput(results)}
+One server that only answers, and neither stores nor replicates (`zkctl bench --null`), takes {cell(results, "set, null server", "cpu_us")} of CPU per set.
+
+## Light load
+
+Three servers, with their data on the disk.
+
+{beside_apache(results, light)}
+## Start and failover
+
+{beside_apache(results, starts)}
+## Large trees
+
+One server, with its data on the disk.
+
+{trees(results)}
+## Commands over ssh
+
+Three hosts, which are one sshd on loopback. Most of the time is OpenSSH's key exchange.
+
+{table(["command", "time"], commands)}"""
+
+
+def headlines(results: Results) -> str:
+    rows = (("reads of 1 KB", "get on tmpfs", "per_second", "as many"), ("writes of 1 KB, on the disk", "set on disk", "per_second", "as many"),
+            ("leader killed, until the next write", "failover", "ms", "as fast"),
+            ("restart of one server with a million znodes", "a million", "restart_s", "as fast"),
+            ("memory of an idle server", "idle", "resident_mib", "as small"))
+    lines = [[title, cell(results, row, key), f"{gain(results, row, key)} times {word}"] for title, row, key, word in rows]
+    return table(["figure", "zkctl", "compared with Apache"], lines)
+
+
+def chart(results: Results) -> str:
+    """A pair of bars for each load."""
+    left, longest, top, pitch = 84, 540, 72, 54
+    height = top + pitch * len(MIXES)
+    shapes = [f'<rect width="720" height="{height}" rx="6" fill="#fff"/>',
+              '<text x="16" y="26" font-size="15" font-weight="bold">Requests per second, three servers on tmpfs</text>',
+              '<text x="704" y="52" text-anchor="end" fill="#59636e">each load has its own scale</text>']
+    for x, name, title in ((left, "zkctl", "zkctl"), (left + 76, "apache", f"Apache ZooKeeper {results.setups[0]['apache']}")):
+        shapes += [f'<rect x="{x}" y="41" width="12" height="12" fill="{COLOURS[name]}"/>', f'<text x="{x + 18}" y="52">{title}</text>']
+    for at, mix in enumerate(MIXES):
+        rates = {name: results.median(f"{mix} on tmpfs", "per_second", name) for name in COLOURS}
+        shapes.append(f'<text x="{left - 10}" y="{top + at * pitch + 24}" text-anchor="end">{mix}</text>')
+        for line, (name, rate) in enumerate(rates.items()):
+            y, width = top + at * pitch + line * 20, round(longest * rate / max(rates.values()))
+            shapes += [f'<rect x="{left}" y="{y}" width="{width}" height="18" fill="{COLOURS[name]}"/>',
+                       f'<text x="{left + width + 6}" y="{y + 14}">{number(rate)}</text>']
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" width="720" height="{height}" font-family="sans-serif" font-size="13" fill="#1f2328">'
+    return "\n".join([head, *shapes, "</svg>\n"])
+
+
+def write(results: Results, root: Path, to: Path) -> None:
+    """Writes the pages of the repository at `root`, with these figures, below `to`."""
+    (to / CHART).parent.mkdir(parents=True, exist_ok=True)
+    (to / CHART).write_text(chart(results), encoding="utf-8")
+    for name, text in ((PAGE, figures(results)), (README, headlines(results))):
+        head, _, rest = (root / name).read_text(encoding="utf-8").partition(BEGIN)
+        _, end, tail = rest.partition(END)
+        if not end:
+            raise SystemExit(f"{name} lacks the lines {BEGIN.strip()} and {END.strip()}, between which the figures stand")
+        (to / name).write_text(head + BEGIN + text + END + tail, encoding="utf-8")
+    print(f"wrote {PAGE}, {CHART} and {README} in {to}")
