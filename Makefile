@@ -1,7 +1,7 @@
 # `make test` installs what the tests need (Debian packages, as root) and runs everything.
-# `make bench` measures zkctl beside Apache ZooKeeper, whose jars ZK_CLASSPATH names.
+# `make bench` measures zkctl beside Apache ZooKeeper, and writes the figures of docs/performance.md. BENCH holds its options.
 
-.PHONY: test check deps dist image bench bench-operator soak soak-clients soak-containers soak-kerberos soak-kubernetes soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
+.PHONY: test check deps dist pgo image bench bench-operator soak soak-clients soak-containers soak-kerberos soak-kubernetes soak-openssh soak-packages soak-releases fuzz mutants mutants-page reliability deny
 
 deps:
 	./tests/install-deps
@@ -20,8 +20,13 @@ test:
 	@./tests/run $(BESIDE)
 
 # A tarball, a .deb and an .rpm in target/dist, for hosts with glibc 2.17 or later. ARCHS is x86_64, aarch64 or (by default) both.
+# PGO=1 optimizes the x86_64 binary by a profile.
 dist:
 	./packaging/build $(ARCHS)
+
+# A binary for this machine with profile-guided optimization, as target/pgo/zkctl.
+pgo:
+	./packaging/pgo
 
 # The container image of each binary of `make dist`, as an archive for `docker load` in target/dist. Needs root, podman and mmdebstrap.
 image: dist
@@ -32,8 +37,7 @@ image: dist
 	done
 
 bench:
-	cargo build --profile dist --locked
-	./benches/versus.py $(BENCH)
+	./benches/suite.py $(BENCH)
 
 # `deploy`, `restart` and `status` beside Ansible and a loop over ssh, on 3 and on 50 hosts of this machine; and migrations beside
 # rolling restarts.

@@ -57,12 +57,19 @@ pub(super) fn zero(path: &Path, offset: u64, len: u64) -> io::Result<()> {
         return Err(rustix::io::Errno::INVAL.into());
     }
     let file = open(path, true)?;
-    let mut zeros = Aligned::zeroed(STAGE.min(len as usize));
+    // A write repeats one small buffer. One of its whole length would stay resident in an idle server.
+    const PIECE: usize = 64 << 10;
+    let mut zeros = Aligned::zeroed(PIECE);
+    let zeros = &*zeros.bytes(PIECE);
     let mut done = 0;
     while done < len {
         let chunk = STAGE.min((len - done) as usize);
-        file.write_all_at(zeros.bytes(chunk), offset + done)?;
-        done += chunk as u64;
+        let piece = |at: usize| io::IoSlice::new(&zeros[..PIECE.min(chunk - at)]);
+        let pieces: Vec<_> = (0..chunk).step_by(PIECE).map(piece).collect();
+        match rustix::io::retry_on_intr(|| rustix::io::pwritev(&file, &pieces, offset + done))? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => done += written as u64,
+        }
     }
     Ok(())
 }

@@ -46,7 +46,7 @@ const EIO: Fault =
     Fault { name: "fault: fdatasync EIO", calls: "fdatasync", how: "error=EIO", words: "Input/output error" };
 const ENOSPC: Fault = Fault {
     name: "fault: write ENOSPC",
-    calls: "pwrite64",
+    calls: "pwrite64,pwritev",
     how: "error=ENOSPC",
     words: "No space left on device",
 };
@@ -174,8 +174,8 @@ fn a_leader_whose_disk_stalls_hands_over() {
 }
 
 /// Every system call that can wait for a disk.
-const FILE_CALLS: &str = "fdatasync,fsync,sync_file_range,openat,open,read,pread64,pwrite64,write,getdents64,newfstatat,\
-                          fstat,statx,rename,renameat2,unlink,unlinkat,ftruncate,fallocate,mkdir";
+const FILE_CALLS: &str = "fdatasync,fsync,sync_file_range,openat,open,read,pread64,pwrite64,pwritev,write,getdents64,\
+                          newfstatat,fstat,statx,rename,renameat2,unlink,unlinkat,ftruncate,fallocate,mkdir";
 
 /// Files that belong to the log. While one thread waits for them, the other one serves.
 const LOG_FILES: [&str; 4] =
