@@ -6,7 +6,7 @@ use crate::torture::name_server::{NameServer, Outage};
 use harness::client::Client;
 use harness::engine::Engine;
 use harness::ensemble::{COMMON, Ensemble};
-use harness::kdc::{Kdc, jaas_section};
+use harness::kdc::{Kdc, REALM, jaas_section};
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
 use harness::trees::{assert_equal, members_of};
@@ -14,7 +14,7 @@ use harness::wait::{DEADLINE, uninterrupted, until};
 use harness::writers::Writers;
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use zkctl::ids::Sid;
 use zkctl::runtime::exit_code;
@@ -82,15 +82,6 @@ impl Site {
         fs::write(self.dir.join(format!("{n}.jaas")), sections.concat()).unwrap();
     }
 
-    fn make_apache(&mut self, at: usize) {
-        let server = &mut self.ensemble.servers[at];
-        server.engine = Engine::Apache39;
-        server.environment = vec![(
-            "JAVA_TOOL_OPTIONS",
-            format!("-Djava.security.krb5.conf={}", self.kdc.conf().display()).into(),
-        )];
-    }
-
     fn start(&mut self) {
         self.ensemble.servers.iter_mut().for_each(Server::start);
         self.ensemble.wait_serving();
@@ -125,9 +116,14 @@ fn a_failover_needs_neither_kdc_nor_dns_and_a_restart_waits_for_the_kdc() {
     site.wait_for_tickets();
     until("each server has resolved all three names", || site.dns.zone().resolved.len() == 9);
     site.kdc.stop();
+    let silent_kdc =
+        until("the KDC's port is free", || TcpListener::bind(("127.0.0.1", site.kdc.port())).ok());
     site.dns.zone().outage = Some(Outage::Silence);
     let killed = site.kill_leader();
     site.write("/without-both");
+    silent_kdc.set_nonblocking(true).unwrap();
+    assert!(silent_kdc.accept().is_err(), "a server has asked the KDC");
+    drop(silent_kdc);
 
     site.dns.zone().outage = None;
     let server = &mut site.ensemble.servers[killed];
@@ -144,7 +140,7 @@ fn a_failover_needs_neither_kdc_nor_dns_and_a_restart_waits_for_the_kdc() {
 fn apache_leads_and_follows_zkctl() {
     let mut site = Site::new("kerberos-mixed", &STEPS.concat());
     // It dials server 1 for elections, and server 3 dials it.
-    site.make_apache(1);
+    site.ensemble.servers[1].engine = Engine::Apache39;
     site.start();
     let mut has_led = [false; 2];
     for round in 0.. {
@@ -167,7 +163,7 @@ fn apache_leads_and_follows_zkctl() {
 #[ignore = "starts Apache ZooKeeper four times; `make soak` runs it"]
 fn kerberos_is_introduced_server_by_server() {
     let mut site = Site::new("kerberos-introduced", "");
-    site.make_apache(2);
+    site.ensemble.servers[2].engine = Engine::Apache39;
     site.start();
     let writers = Writers::start(&site.ensemble.addresses(), 2);
     for (step, at) in STEPS.iter().flat_map(|step| [0, 1, 2].map(|at| (step, at))) {
@@ -329,7 +325,8 @@ fn authenticate(
     change: impl Fn(usize, &mut Vec<u8>),
 ) -> Progress {
     until("the server answers", || {
-        let (mut exchange, mut token) = initiator.start(&principal(at + 1), false).unwrap();
+        let (mut exchange, mut token) =
+            initiator.start(&format!("{}@{REALM}", principal(at + 1)), false).unwrap();
         let mut caller = Caller::new(at, port);
         for number in 0.. {
             change(number, &mut token);

@@ -23,6 +23,7 @@ fn for_clients(mut parts: ServerParts) -> Server {
     let text = "dataDir=/d\nclientPort=1\nkerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n";
     let (config, _) = Draft::read("zoo.cfg", text, &[]).finish(MyId::Missing, None).unwrap();
     parts.settings.rules.logins.super_users.insert("superUser".into(), "root".into());
+    parts.settings.rules.logins.sasl_acls = true;
     let clients = config.kerberos().mapping("A").ok();
     Server::new(parts).with_kerberos(KerberosRoles { clients, ..KerberosRoles::default() })
 }
@@ -161,12 +162,12 @@ fn a_connection_gets_no_permit_during_a_step() {
         stage.client_says(1, 1, &forward);
         !output.answers.is_empty()
     };
-    assert!(is_answered_there(&mut stage, &exists(1, "/", false)));
-    assert!(!is_answered_there(&mut stage, &sasl(2, TICKET)));
-    assert!(!is_answered_there(&mut stage, &exists(3, "/", false)));
+    assert!(is_answered_there(&mut stage, &exists(2, "/", false)));
+    assert!(!is_answered_there(&mut stage, &sasl(3, TICKET)));
+    assert!(!is_answered_there(&mut stage, &exists(4, "/", false)));
     step(&mut stage, CLIENT, authenticated("bob@A", ""));
-    assert!(replies(&mut stage).iter().map(|reply| reply.0).eq([2, 3]));
-    assert!(is_answered_there(&mut stage, &exists(4, "/", false)));
+    assert!(replies(&mut stage).iter().map(|reply| reply.0).eq([3, 4]));
+    assert!(is_answered_there(&mut stage, &exists(5, "/", false)));
 }
 
 /// Clients that send a token and disconnect must not fill the queue of a slow GSSAPI.

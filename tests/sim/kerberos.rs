@@ -9,7 +9,7 @@ use crate::{report, run_in};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zkctl_core::auth::digest_md5::{Accounts, SERVERS};
 use zkctl_core::server::{
-    GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerLogins, PeerPrincipals, Server,
+    GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerLogins, PeerPrincipals, Server, Settings,
 };
 use zkctl_proto::config::{Draft, MyId};
 use zkctl_proto::ids::LinkId;
@@ -40,9 +40,13 @@ pub(crate) struct Gss {
     proven: BTreeSet<LinkId>,
 }
 
-pub(crate) fn peer_logins(options: &Options) -> Option<PeerLogins> {
-    let accounts = Accounts { service: SERVERS, users: BTreeMap::new(), secret: [0; 32] };
-    options.kerberos.then_some(PeerLogins { accounts, own: None, are_demanded: true })
+pub(crate) fn settings(options: &Options, mut settings: Settings) -> Settings {
+    if options.kerberos {
+        let accounts = Accounts { service: SERVERS, users: BTreeMap::new(), secret: [0; 32] };
+        settings.peer_logins = Some(PeerLogins { accounts, own: None, are_demanded: true });
+        settings.rules.logins.sasl_acls = true;
+    }
+    settings
 }
 
 pub(crate) fn roles(options: &Options) -> KerberosRoles {

@@ -429,7 +429,6 @@ impl World {
         let base = settings(sid as i64, self.recovery(sid));
         Settings {
             slice: self.options.slice,
-            peer_logins: kerberos::peer_logins(&self.options),
             turn_work: self.options.turn_work,
             enforce_quota: self.options.quotas,
             local_sessions: self.options.local_sessions,
@@ -485,7 +484,8 @@ impl World {
         }
         (node.stopping, node.paused_until) = (false, 0);
         let knows = node.knows;
-        let (settings, configured) = (self.settings(sid), self.members(sid, knows));
+        let (settings, configured) =
+            (kerberos::settings(&self.options, self.settings(sid)), self.members(sid, knows));
         self.nodes.get_mut(&sid).unwrap().configured = configured.clone();
         let repairable = self.can_be_repaired(sid);
         let node = self.nodes.get_mut(&sid).unwrap();
