@@ -133,7 +133,7 @@ impl ServerExchange {
                     ));
                 };
                 let id = str::from_utf8(id).map_err(|_| malformed("the authorization id is not UTF-8"))?;
-                let (principal, service, _) = context.inquire()?;
+                let (principal, service) = context.principals()?;
                 return Ok(ServerStep::Done(Authenticated {
                     principal,
                     service,

@@ -312,15 +312,15 @@ impl Context {
         Context(api, null_mut())
     }
 
-    /// A step of the initiator. Returns whether the context is established, and the token to send.
+    /// A step of the initiator. Returns whether the context is established, the token to send, and how long the ticket is valid.
     pub(crate) fn initiate(
         &mut self,
         credential: &Credential,
         target: &Name,
         is_mutual: bool,
         token: &[u8],
-    ) -> Result<(bool, Vec<u8>), Error> {
-        let (api, none) = (self.0, null_mut());
+    ) -> Result<(bool, Vec<u8>, Duration), Error> {
+        let (api, none, mut seconds) = (self.0, null_mut(), 0);
         let flags = INTEGRITY | if is_mutual { MUTUAL_AND_SEQUENCE } else { 0 };
         let (input, mut output) = (Buffer::of(token), Output::new(api));
         // SAFETY: the channel bindings and the null outputs are optional. The library only reads the input.
@@ -338,13 +338,13 @@ impl Context {
                 null_mut(),
                 &mut output.1,
                 &mut 0,
-                &mut 0,
+                &mut seconds,
             )
         })?;
-        Ok((is_complete, output.bytes()))
+        Ok((is_complete, output.bytes(), Duration::from_secs(seconds.into())))
     }
 
-    /// A step of the acceptor, with the same result.
+    /// A step of the acceptor. Returns whether the context is established, and the token to send.
     pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(bool, Vec<u8>), Error> {
         let (api, none) = (self.0, null_mut());
         let (input, mut output) = (Buffer::of(token), Output::new(api));
@@ -367,9 +367,9 @@ impl Context {
         Ok((is_complete, output.bytes()))
     }
 
-    /// The client's principal, the server's, and how long the ticket is valid.
-    pub(crate) fn inquire(&self) -> Result<(String, String, Duration), Error> {
-        let (mut client, mut server, mut seconds) = (Name(self.0, null_mut()), Name(self.0, null_mut()), 0);
+    /// The client's and the server's principal, once the context is established.
+    pub(crate) fn principals(&self) -> Result<(String, String), Error> {
+        let (mut client, mut server) = (Name(self.0, null_mut()), Name(self.0, null_mut()));
         // SAFETY: the null output is optional.
         self.0.call(|minor| unsafe {
             (self.0.gss_inquire_context)(
@@ -377,14 +377,14 @@ impl Context {
                 self.1,
                 &mut client.1,
                 &mut server.1,
-                &mut seconds,
+                &mut 0,
                 null_mut(),
                 &mut 0,
                 &mut 0,
                 &mut 0,
             )
         })?;
-        Ok((client.text()?, server.text()?, Duration::from_secs(seconds.into())))
+        Ok((client.text()?, server.text()?))
     }
 
     /// Signs a message without encrypting it.

@@ -74,6 +74,8 @@ pub struct ClientExchange {
     login: Login,
     target: Name,
     principal: String,
+    /// How long the ticket was valid at the start.
+    lifetime: Duration,
     /// Whether the server must still prove who it is.
     awaits_proof: bool,
     is_complete: bool,
@@ -93,7 +95,8 @@ impl Initiator {
     /// Fetches and keeps a ticket for `target`, and returns how long it is valid. After a failure, the previous ticket is still used.
     pub fn renew(&self, target: &str) -> Result<Duration, Error> {
         let (exchange, _) = self.begin(self.log_in()?, target, false)?;
-        self.keep(target, &exchange)
+        self.keep(target, &exchange);
+        Ok(exchange.lifetime)
     }
 
     /// How long the kept ticket for `target` is valid. This call does not block.
@@ -112,7 +115,7 @@ impl Initiator {
             return self.begin(Login { credential, cache: Some(cache) }, target, is_mutual);
         }
         let (exchange, token) = self.begin(self.log_in()?, target, is_mutual)?;
-        self.keep(target, &exchange)?;
+        self.keep(target, &exchange);
         Ok((exchange, token))
     }
 
@@ -120,12 +123,11 @@ impl Initiator {
         self.tickets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn keep(&self, target: &str, exchange: &ClientExchange) -> Result<Duration, Error> {
-        let (_, _, lifetime) = exchange.context.inquire()?;
-        let ticket = Ticket { cache: exchange.login.cache.clone(), expires: SystemTime::now() + lifetime };
+    fn keep(&self, target: &str, exchange: &ClientExchange) {
+        let ticket =
+            Ticket { cache: exchange.login.cache.clone(), expires: SystemTime::now() + exchange.lifetime };
         // The previous cache is destroyed after the lock is released, since that reads krb5.conf.
         let _previous = self.tickets().insert(target.to_owned(), ticket);
-        Ok(lifetime)
     }
 
     fn log_in(&self) -> Result<Login, Error> {
@@ -151,9 +153,13 @@ impl Initiator {
         let principal = login.principal()?;
         let target = self.library.0.name(&self.with_realm(target, &principal)?)?;
         let mut context = Context::new(self.library.0);
-        let (is_established, token) = context.initiate(&login.credential, &target, is_mutual, &[])?;
+        let (is_established, token, lifetime) =
+            context.initiate(&login.credential, &target, is_mutual, &[])?;
         let awaits_proof = !is_established;
-        Ok((ClientExchange { context, login, target, principal, awaits_proof, is_complete: false }, token))
+        Ok((
+            ClientExchange { context, login, target, principal, lifetime, awaits_proof, is_complete: false },
+            token,
+        ))
     }
 
     fn with_realm(&self, target: &str, client: &str) -> Result<String, Error> {
@@ -194,7 +200,7 @@ impl ClientExchange {
             return Err(malformed("the server's answer is not the next one of Kerberos"));
         }
         if self.awaits_proof {
-            let (is_established, token) =
+            let (is_established, token, _) =
                 self.context.initiate(&self.login.credential, &self.target, true, challenge)?;
             self.awaits_proof = !is_established;
             return Ok(token);

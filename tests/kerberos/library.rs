@@ -97,6 +97,7 @@ fn tickets_are_fetched_kept_and_accepted() {
         assert_eq!(authenticate(client, &server, true), Ok((who.clone(), 3)));
         assert_eq!(authenticate(client, &server, false), Ok((who, 2)));
     }
+    assert!(alice.remaining(SERVICE).unwrap() > Duration::from_secs(3600));
     assert!(fs::metadata(file("replays")).unwrap().len() > 0);
 
     // A target without a realm is in the client's, unless krb5.conf maps its host.
