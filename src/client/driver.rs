@@ -262,6 +262,10 @@ impl Driver {
         server: &(String, u16),
     ) -> Result<bool, ClientError> {
         let Some(sasl) = &self.sasl else { return Ok(true) };
+        if sasl.is_kerberos() {
+            let waiting = "waiting for a ticket from the KDC, or for the server to accept it";
+            self.link.send_replace(Link::Connecting(format!("{}: {waiting}", name(server))));
+        }
         let attempt = sasl.authenticate(stream, &server.0, self.renews_ticket);
         let Err(error) = timeout(self.options.session, attempt).await.unwrap_or(Err(SaslError::Lost)) else {
             (self.was_authenticated, self.renews_ticket) = (true, false);

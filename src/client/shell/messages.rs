@@ -276,6 +276,8 @@ pub(super) fn session_event(event: &Event) -> Option<String> {
         Event::Expired { session, read_only: false } => format!(
             "session {session:#x} has expired, and its ephemeral znodes are gone; opening a new one\n"
         ),
+        // The client does not go on without SASL, and each command says why.
+        Event::AuthFailed { scheme } if scheme == "sasl" => return None,
         Event::AuthFailed { scheme } => {
             format!("the server refuses the identity of scheme {scheme}; going on without it\n")
         }
