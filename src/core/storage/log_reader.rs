@@ -3,6 +3,7 @@
 use super::disk::{Disk, DiskError, FileRef, read_size};
 use super::names;
 use bytes::Bytes;
+use std::ops::Range;
 use zkctl_proto::format::txn_log::{self, EndKind, Step};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::zxid::Zxid;
@@ -33,6 +34,14 @@ pub struct Record {
     /// The serialised txn: header, txn, digest.
     pub bytes: Bytes,
     pub checksum: u64,
+}
+
+/// A valid record in the reader's buffer.
+pub(super) struct Span {
+    pub(super) zxid: Zxid,
+    /// The serialised txn, in `LogReader::buffer`.
+    pub(super) body: Range<usize>,
+    pub(super) checksum: u64,
 }
 
 /// Reads the records of one segment. Holds only a part of the file in memory.
@@ -208,41 +217,61 @@ impl LogReader {
     }
 
     pub fn next(&mut self, disk: &mut dyn Disk) -> Result<Option<Record>, DiskError> {
+        Ok(self.next_span(disk)?.map(|Span { zxid, body, checksum }| Record {
+            zxid,
+            bytes: Bytes::copy_from_slice(&self.buffer[body]),
+            checksum,
+        }))
+    }
+
+    /// The part of the file that was read last.
+    pub(super) fn buffer(&self) -> &[u8] {
+        &self.buffer
+    }
+
+    /// Like `next`, without copying the record.
+    pub(super) fn next_span(&mut self, disk: &mut dyn Disk) -> Result<Option<Span>, DiskError> {
         loop {
-            if self.end.is_some() {
-                return Ok(None);
+            let span = self.next_in_buffer();
+            if span.is_some() || self.end.is_some() {
+                return Ok(span);
             }
-            let offset = self.offset();
-            match txn_log::step(&self.buffer[self.at..], offset, self.eof) {
-                Step::Record { body, used, checksum } => {
-                    let mut header = Reader::new(body);
-                    let zxid = header.take(12).and_then(|_| header.i64()).ok().and_then(Zxid::from_wire);
-                    let Some(zxid) = zxid else {
-                        let damage = Some("a record without a txn header".to_owned());
-                        // The checksum is valid, so a server wrote the record like this, and it is not torn.
-                        self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: false });
-                        return Ok(None);
-                    };
-                    if self.first.take().is_some_and(|first| first != zxid) {
-                        let damage = Some(format!("it begins with zxid {zxid}, as another segment does"));
-                        self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: true });
-                        return Ok(None);
-                    }
-                    let bytes = Bytes::copy_from_slice(body);
-                    let record = Record { zxid, bytes, checksum: checksum.into() };
-                    self.at += used;
-                    return Ok(Some(record));
-                }
-                Step::More(_) => self.fill(disk)?,
-                Step::End(end) => {
-                    let at = end.offset;
-                    self.end = Some(match self.check_end(disk, end) {
-                        Err(DiskError::Unreadable { why, .. }) => End::unreadable(at, &why),
-                        end => end?,
-                    });
-                }
-            }
+            let Step::End(end) = txn_log::step(&self.buffer[self.at..], self.offset(), self.eof) else {
+                self.fill(disk)?;
+                continue;
+            };
+            self.end = Some(match self.check_end(disk, end) {
+                Err(DiskError::Unreadable { why, .. }) => End::unreadable(end.offset, &why),
+                end => end?,
+            });
         }
+    }
+
+    /// The next record, if it is valid and all of it is in the buffer.
+    pub(super) fn next_in_buffer(&mut self) -> Option<Span> {
+        if self.end.is_some() {
+            return None;
+        }
+        let offset = self.offset();
+        let Step::Record { body, used, checksum } = txn_log::step(&self.buffer[self.at..], offset, self.eof)
+        else {
+            return None;
+        };
+        let mut header = Reader::new(body);
+        let Some(zxid) = header.take(12).and_then(|_| header.i64()).ok().and_then(Zxid::from_wire) else {
+            let damage = Some("a record without a txn header".to_owned());
+            // The checksum is valid, so a server wrote the record like this, and it is not torn.
+            self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: false });
+            return None;
+        };
+        if self.first.take().is_some_and(|first| first != zxid) {
+            let damage = Some(format!("it begins with zxid {zxid}, as another segment does"));
+            self.end = Some(End { offset, damage, record_follows: true, cannot_be_torn: true });
+            return None;
+        }
+        self.at += used;
+        // One byte ends the record.
+        Some(Span { zxid, body: self.at - 1 - body.len()..self.at - 1, checksum: checksum.into() })
     }
 }
 

@@ -9,17 +9,18 @@ use super::durable_mark::DurableMark;
 use super::epochs;
 use super::identity;
 use super::install;
-use super::log_reader::{End, LogReader, Record};
+use super::log_reader::{End, LogReader, Record, Span};
 use super::member_file;
 use super::names::{self, SnapshotName};
+use super::read_ahead::{Part, in_parts};
 use super::received;
 use super::recovery_error::RecoveryError;
 use super::segment::Segment;
 use super::snapshots::{self, Loaded, Newest};
 use super::untrusted;
 use crate::session::SessionTable;
-use crate::tree::{DigestCheck, ExtendedTypes, Tree, TreeOptions};
-use crate::zab::{self, DatabaseState, History, Proposal};
+use crate::tree::{DigestCheck, ExtendedTypes, Hint, Hints, PathHasher, Tree, TreeOptions};
+use crate::zab::{self, DatabaseState, History, Proposal, TxnBlocks};
 use std::collections::VecDeque;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -206,9 +207,9 @@ impl Replay {
     fn check_order(&mut self, file: &str, zxid: Zxid, from: Zxid) -> Result<(), RecoveryError> {
         let segment_after = self.segment_after.take();
         let after = self.last.unwrap_or_default().max(from);
-        let error = RecoveryError::Gap { file: file.to_owned(), after, got: zxid };
+        let error = || RecoveryError::Gap { file: file.to_owned(), after, got: zxid };
         if self.last.is_some_and(|last| zxid <= last) {
-            return Err(error);
+            return Err(error());
         }
         // Txns up to `from` are already in the snapshot, so some of them may be missing in the log, as after a SNAP. The
         // first txn after `from` must follow the snapshot, and each later one the txn before it.
@@ -217,9 +218,9 @@ impl Replay {
             return Ok(());
         }
         if matches!(segment_after, Some(Some(_))) {
-            return Err(error);
+            return Err(error());
         }
-        self.gap = Some(Gap { error, needs_proof: segment_after.is_some() });
+        self.gap = Some(Gap { error: error(), needs_proof: segment_after.is_some() });
         Ok(())
     }
 
@@ -366,7 +367,8 @@ pub(super) fn can_recover_to(disk: &mut dyn Disk, to: Zxid, seed: u64) -> Result
         let mut reader = LogReader::open(disk, FileRef::log(&name))?;
         replay.begin_segment(&reader);
         while let Some(Record { zxid, bytes, .. }) = reader.next(disk)?.filter(|record| record.zxid <= to) {
-            if replay_one(&mut replay, &name, Proposal { zxid, bytes }, from).is_err() {
+            if replay_one(&mut replay, &name, Proposal { zxid, bytes }, from, &mut Hints::default()).is_err()
+            {
                 return Ok(false);
             }
         }
@@ -484,13 +486,14 @@ fn replay_logs(
         replay.begin_segment(&reader);
         let mut checksum = 0;
         let mut checksum_at_mark = None;
-        while let Some(record) = reader.next(disk)? {
-            checksum = record.checksum;
-            if marks.durable.is_some_and(|m| m.segment == *first && m.offset == reader.offset()) {
+        let mark = marks.durable.filter(|mark| mark.segment == *first).map(|mark| mark.offset);
+        let on_record = |end: u64, its_checksum: u64| {
+            checksum = its_checksum;
+            if mark == Some(end) {
                 checksum_at_mark = Some(checksum);
             }
-            replay_one(replay, &name, Proposal { zxid: record.zxid, bytes: record.bytes }, from)?;
-        }
+        };
+        replay_segment(disk, &mut reader, &name, from, replay, on_record)?;
         let Some(end) = reader.end().cloned() else { continue };
         let is_own = marks.begun.as_deref() == Some(name.as_bytes());
         let next = segments.get(at + 1).copied();
@@ -508,7 +511,7 @@ fn replay_logs(
         if is_newest && !marks.running {
             // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and
             // does nothing (Rebello et al., ATC'20). The server has exited then, and this is its next start.
-            let durable = marks.durable.filter(|mark| mark.segment == *first).map_or(0, |mark| mark.offset);
+            let durable = mark.unwrap_or(0);
             mutant!(disk::copy(disk, &file, &file, durable..end.offset)?, RecoveredNotWrittenAgain => ());
         }
         let len = disk.len(&file)?.unwrap_or(0);
@@ -519,6 +522,45 @@ fn replay_logs(
             is_usable.then_some(Segment { first: *first, offset: end.offset, zeroed: Some(len), checksum });
     }
     Ok(segment)
+}
+
+/// Replays the records of the segment `file`. `on_record` gets the offset after each, and its checksum.
+fn replay_segment(
+    disk: &mut dyn Disk,
+    reader: &mut LogReader,
+    file: &str,
+    from: Zxid,
+    replay: &mut Replay,
+    mut on_record: impl FnMut(u64, u64) + Send,
+) -> Result<(), DiskError> {
+    let hasher = PathHasher::new(replay.tree.options().seed);
+    let (mut blocks, mut expected) = (TxnBlocks::default(), 0);
+    let read = |disk: &mut dyn Disk| {
+        let mut next = reader.next_span(disk)?;
+        let (mut txns, mut hints) = (Vec::with_capacity(expected), Vec::with_capacity(expected));
+        while let Some(Span { zxid, body, checksum }) = next {
+            on_record(reader.offset(), checksum);
+            let body = &reader.buffer()[body];
+            txns.push((Proposal { zxid, bytes: blocks.store(body) }, hints.len()));
+            // `replay_one` reports a txn that cannot be decoded.
+            if zxid > from
+                && let Ok(record) = TxnRecord::decode(body)
+            {
+                Hint::push_all(&hasher, &record, &mut hints);
+            }
+            next = reader.next_in_buffer();
+        }
+        expected = txns.len() + txns.len() / 8;
+        Ok((!txns.is_empty()).then_some(Part { bytes: Vec::new(), txns, hints }))
+    };
+    in_parts(disk, read, |part| {
+        let mut hints = Hints::new(&part.hints);
+        for (proposal, first_hint) in part.txns {
+            hints.keep_last(part.hints.len() - first_hint);
+            replay_one(replay, file, proposal, from, &mut hints)?;
+        }
+        Ok(())
+    })
 }
 
 /// Whether an Apache server that was killed has left half a record at the end of a segment. It does not cut such a tail: it begins `next`.
@@ -598,7 +640,13 @@ pub(super) fn cut_segment(disk: &mut dyn Disk, file: &FileRef, len: u64) -> Resu
 ///
 /// # Errors
 /// `Gap` if txns are missing before this one.
-fn replay_one(replay: &mut Replay, file: &str, proposal: Proposal, from: Zxid) -> Result<(), RecoveryError> {
+fn replay_one(
+    replay: &mut Replay,
+    file: &str,
+    proposal: Proposal,
+    from: Zxid,
+    hints: &mut Hints<'_>,
+) -> Result<(), RecoveryError> {
     if replay.is_repeated(&proposal) {
         return Ok(());
     }
@@ -620,7 +668,8 @@ fn replay_one(replay: &mut Replay, file: &str, proposal: Proposal, from: Zxid) -
         let bad = |why: String| RecoveryError::Txn { file: file.to_owned(), zxid, why };
         let record = TxnRecord::decode(&proposal.bytes).map_err(|e| bad(e.to_string()))?;
         if !(mutants::on(Mutant::ErrorTxnNotReplayed) && matches!(record.txn, Txn::Error { .. })) {
-            let outcome = replay.tree.apply(&record.header, &record.txn, record.digest, &mut |_| {});
+            let outcome =
+                replay.tree.apply_hinted(&record.header, &record.txn, record.digest, hints, &mut |_, _| {});
             replay.check_digest(outcome.digest, file, &record)?;
         }
         replay.sessions.apply(&record.header, &record.txn);
@@ -658,7 +707,13 @@ mod tests {
             let txn = Txn::Error { err: ErrorCode::NONODE };
             let mut bytes = Vec::new();
             TxnRecord { header, txn, digest: None }.encode(&mut bytes);
-            replay_one(&mut replay, "log.1", Proposal { zxid: *zxid, bytes: bytes.into() }, from)?;
+            replay_one(
+                &mut replay,
+                "log.1",
+                Proposal { zxid: *zxid, bytes: bytes.into() },
+                from,
+                &mut Hints::default(),
+            )?;
         }
         replay.finish()?;
         Ok(replay)

@@ -2,12 +2,13 @@
 
 use super::disk::{Dir, Disk, DiskError, FileRef, replace};
 use super::names::{self, SnapshotName};
+use super::read_ahead::{Part, in_parts};
 use super::received;
 use super::recovery::RecoveryOptions;
 use super::recovery_error::RecoveryError;
 use super::snapshot_reader::SnapshotReader;
 use crate::session::SessionTable;
-use crate::tree::{Loader, Tree, TreeOptions};
+use crate::tree::{Loader, Scanner, Tree, TreeOptions};
 use zkctl_proto::format::snapshot::{HEADER_LEN, TAIL_MAX, Verifier, Writer};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
@@ -78,6 +79,12 @@ pub(super) fn load_newest(
     Ok(Newest { loaded, damaged })
 }
 
+/// Why the body of a snapshot was not loaded.
+enum Failure {
+    Disk(DiskError),
+    Invalid(String),
+}
+
 /// Loads one snapshot. `received` is the zxid of the last snapshot that a leader sent.
 ///
 /// # Errors
@@ -99,19 +106,30 @@ pub(super) fn load(
     buffer.drain(..HEADER_LEN);
     let size = disk.len(&FileRef::data(name.to_string()))?.unwrap_or(0);
     let mut loader = Loader::new(options, size);
-    loop {
-        let progress = match loader.push(&buffer) {
-            Ok(progress) => progress,
-            Err(e) => return Ok(Err(e.to_string())),
-        };
-        verifier.cover(&buffer[..progress.consumed]);
-        buffer.drain(..progress.consumed);
+    let mut scanner = Scanner::new(options);
+    let read = |disk: &mut dyn Disk| loop {
+        let mut hints = Vec::new();
+        let progress = scanner.push(&buffer, &mut hints).map_err(|e| Failure::Invalid(e.to_string()))?;
+        if progress.consumed > 0 {
+            let rest = buffer.split_off(progress.consumed);
+            let bytes = std::mem::replace(&mut buffer, rest);
+            verifier.cover(&bytes);
+            return Ok(Some(Part { bytes, txns: Vec::new(), hints }));
+        }
         if progress.done {
-            break;
+            return Ok(None);
         }
-        if !reader.read(disk, &mut buffer)? {
-            return Ok(Err("the file ends within the tree".into()));
+        if !reader.read(disk, &mut buffer).map_err(Failure::Disk)? {
+            return Err(Failure::Invalid("the file ends within the tree".into()));
         }
+    };
+    let apply = |part: Part| {
+        loader.push_hinted(&part.bytes, &part.hints).map(drop).map_err(|e| Failure::Invalid(e.to_string()))
+    };
+    match in_parts(disk, read, apply) {
+        Ok(()) => {}
+        Err(Failure::Disk(error)) => return Err(error),
+        Err(Failure::Invalid(why)) => return Ok(Err(why)),
     }
     while buffer.len() <= TAIL_MAX && reader.read(disk, &mut buffer)? {}
     let tail = verifier.tail(&buffer);

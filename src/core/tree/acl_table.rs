@@ -17,6 +17,20 @@ pub(super) struct AclSlot(u32);
 impl AclSlot {
     /// `world:anyone` with all permissions, for znodes whose list is null. It is not in the table; its id is -1.
     pub(super) const OPEN: AclSlot = AclSlot(u32::MAX);
+
+    /// The slot in 16 bits. `from_short` gives `OPEN` and the first 65,535 slots back.
+    pub(super) fn short(self) -> u16 {
+        self.0.wrapping_add(1) as u16
+    }
+
+    pub(super) fn from_short(short: u16) -> AclSlot {
+        AclSlot(u32::from(short).wrapping_sub(1))
+    }
+
+    #[cfg(test)]
+    pub(super) fn at(slot: u32) -> AclSlot {
+        AclSlot(slot)
+    }
 }
 
 #[derive(Debug)]
@@ -35,6 +49,8 @@ pub(super) struct AclTable {
     by_id: BTreeMap<i64, u32>,
     hasher: FixedState,
     last_id: i64,
+    /// What `intern` returned last. The slot may hold another list since, or none.
+    last_interned: AclSlot,
     unresolved_users: usize,
 }
 
@@ -47,6 +63,7 @@ impl AclTable {
             by_id: BTreeMap::new(),
             hasher: FixedState::with_seed(seed),
             last_id: 0,
+            last_interned: AclSlot::OPEN,
             unresolved_users: 0,
         }
     }
@@ -60,16 +77,17 @@ impl AclTable {
         if list.is_null() {
             return AclSlot::OPEN;
         }
-        let hash = self.hasher.hash_one(list.raw());
-        let slots = &self.slots;
-        let found =
-            self.by_list.find(hash, |&i| slots[i as usize].as_ref().is_some_and(|e| e.acl.list() == list));
-        let slot = match found {
-            Some(&slot) => AclSlot(slot),
-            None => self.add(self.last_id + 1, list, false),
-        };
-        self.add_user(slot);
-        slot
+        if self.entry(self.last_interned).is_none_or(|last| last.unresolved || last.acl.list() != list) {
+            let hash = self.hasher.hash_one(list.raw());
+            let found =
+                self.by_list.find(hash, |&i| self.entry(AclSlot(i)).is_some_and(|e| e.acl.list() == list));
+            self.last_interned = match found {
+                Some(&slot) => AclSlot(slot),
+                None => self.add(self.last_id + 1, list, false),
+            };
+        }
+        self.add_user(self.last_interned);
+        self.last_interned
     }
 
     /// Adds a list with the id that a snapshot gives it. It has no users yet.

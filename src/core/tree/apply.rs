@@ -9,8 +9,8 @@
 //! log create them again. Apache ZooKeeper leaves them without a parent.
 
 use super::acl_table::AclSlot;
-use super::arena::ROOT;
-use super::{OwnerKind, Tree, client_stat, content_crc, path};
+use super::arena::{NewNode, ROOT};
+use super::{Hint, Hints, OwnerKind, Tree, client_stat, path};
 use crate::auth::SharedAcl;
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
@@ -97,6 +97,18 @@ impl Tree {
         digest: Option<TxnDigest>,
         events: Events<'_>,
     ) -> Outcome {
+        self.apply_hinted(header, txn, digest, &mut Hints::default(), events)
+    }
+
+    /// `hints` begin with those of this txn (`Hint::push_all`), or there are none.
+    pub(crate) fn apply_hinted(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        digest: Option<TxnDigest>,
+        hints: &mut Hints<'_>,
+        events: Events<'_>,
+    ) -> Outcome {
         let mut outcome = Outcome {
             err: ErrorCode::OK,
             stat: Stat::default(),
@@ -105,12 +117,12 @@ impl Tree {
         };
         match txn {
             Txn::Multi(multi) => {
-                outcome.subs = self.apply_multi(header, *multi, events);
+                outcome.subs = self.apply_multi(header, *multi, hints, events);
                 if let Some(failed) = outcome.subs.iter().find(|s| !s.err.is_ok()) {
                     outcome.err = failed.err;
                 }
             }
-            single => match self.apply_one(header, single, events) {
+            single => match self.apply_one(header, single, hints.next(self), events) {
                 Ok(stat) => outcome.stat = stat,
                 Err(err) => outcome.err = err,
             },
@@ -129,11 +141,13 @@ impl Tree {
         &mut self,
         header: &TxnHeader,
         multi: MultiTxn<'_>,
+        hints: &mut Hints<'_>,
         events: Events<'_>,
     ) -> Vec<SubOutcome> {
         let mut subs = Vec::with_capacity(multi.len());
         let mut after_failure = false;
         for (op, txn) in multi.iter() {
+            let hint = hints.next(self);
             let sub = match (multi.failed(), &txn) {
                 (true, Txn::Error { err }) => {
                     after_failure = true;
@@ -142,12 +156,12 @@ impl Tree {
                 (true, _) if after_failure => SubOutcome::of_failed_multi(ErrorCode::RUNTIMEINCONSISTENCY),
                 (true, txn) => {
                     if mutants::on(Mutant::FailedMultiHalfApplied) {
-                        let _ = self.apply_one(header, txn, events);
+                        let _ = self.apply_one(header, txn, hint, events);
                     }
                     SubOutcome::of_failed_multi(ErrorCode::OK)
                 }
                 (false, txn) => {
-                    let change = self.apply_one(header, txn, events);
+                    let change = self.apply_one(header, txn, hint, events);
                     let err = change.err().unwrap_or_default();
                     SubOutcome { op, err, stat: change.unwrap_or_default() }
                 }
@@ -157,12 +171,19 @@ impl Tree {
         subs
     }
 
-    fn apply_one(&mut self, header: &TxnHeader, txn: &Txn<'_>, events: Events<'_>) -> Change {
+    fn apply_one(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        hint: Option<Hint>,
+        events: Events<'_>,
+    ) -> Change {
+        let hint = hint.unwrap_or_else(|| Hint::of(&self.arena.hasher, header, txn));
         match txn {
-            Txn::Create(create) => self.apply_create(header, create, events),
-            Txn::Delete { path } => self.apply_delete(path, header.zxid, events),
+            Txn::Create(create) => self.apply_create(header, create, hint, events),
+            Txn::Delete { path } => self.apply_delete(path, header.zxid, hint, events),
             Txn::SetData { path, data, version } => {
-                self.apply_set_data(header, path, *data, *version, events)
+                self.apply_set_data(header, path, *data, *version, hint, events)
             }
             Txn::SetAcl { path, acl, version } => self.apply_set_acl(path, *acl, *version),
             Txn::CloseSession { paths } => {
@@ -176,18 +197,25 @@ impl Tree {
         }
     }
 
-    fn apply_create(&mut self, header: &TxnHeader, create: &CreateTxn<'_>, events: Events<'_>) -> Change {
+    fn apply_create(
+        &mut self,
+        header: &TxnHeader,
+        create: &CreateTxn<'_>,
+        hint: Hint,
+        events: Events<'_>,
+    ) -> Change {
         let (parent_path, name) = path::split(create.path).ok_or(ErrorCode::NONODE)?;
-        let parent = self.arena.find(parent_path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        let parent =
+            self.arena.find_parent(parent_path.as_bytes(), hint.parent_hash).ok_or(ErrorCode::NONODE)?;
         let existing = match name {
             "" if create.path == "/" => Some(ROOT),
             "" => return Err(ErrorCode::BADARGUMENTS),
-            _ => self.arena.child(parent, name.as_bytes()),
+            _ => self.arena.child(parent, name.as_bytes(), hint.hash),
         };
         let acl = self.acls.intern(create.acl);
         if let Some(existing) = existing {
             self.save_before_image(existing);
-            let old = std::mem::replace(&mut self.arena.node_mut(existing).acl, acl);
+            let old = self.arena.replace_acl(existing, acl);
             self.acls.release(old);
             self.raise_cversion(parent, create.parent_cversion, header.zxid);
             return Err(ErrorCode::NODEEXISTS);
@@ -196,17 +224,24 @@ impl Tree {
 
         let stat = new_stat(header.zxid, header.time, owner_of(create.kind, header.session));
         let parent_node = self.arena.node(parent);
-        let hidden = parent_node.is_outside_digest() || (parent_path == path::ZOOKEEPER);
-        let parent_acl = parent_node.acl;
-        let index = self.arena.insert(parent, name.as_bytes(), create.data, &stat, hidden);
-        self.arena.node_mut(index).acl = acl;
+        let parent_acl = parent_node.acl();
+        let new = NewNode {
+            parent,
+            name: name.as_bytes(),
+            hash: hint.hash,
+            data: create.data,
+            content_crc: hint.content_crc,
+            stat: &stat,
+            acl,
+            is_outside_digest: parent_node.is_outside_digest() || parent_path == path::ZOOKEEPER,
+        };
+        let index = self.insert(create.path, &new, hint.digest);
         self.mark_slot_empty(index);
-        self.add_to_totals(index, create.path);
         self.begin_usage(index, create.path);
 
         let zxid = header.zxid;
         self.fire(EventKind::Created, create.path, zxid, acl, events);
-        self.fire_child_watches(create.path, zxid, parent_acl, events);
+        self.fire_child_watches(parent_path, zxid, parent_acl, events);
         Ok(client_stat(&stat, create.data.map_or(0, <[u8]>::len), 0, self.options))
     }
 
@@ -221,9 +256,15 @@ impl Tree {
         }
     }
 
-    /// Reports that a child was created or deleted at `path`. `acl` is the ACL of its parent.
-    fn fire_child_watches(&mut self, path: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
-        self.fire(EventKind::ChildrenChanged, path::watched_parent(path), zxid, acl, events);
+    /// Reports that a child of `parent` was created or deleted. `parent` is empty for the root.
+    fn fire_child_watches(&mut self, parent: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
+        self.fire(
+            EventKind::ChildrenChanged,
+            if parent.is_empty() { "/" } else { parent },
+            zxid,
+            acl,
+            events,
+        );
     }
 
     fn fire(&self, kind: EventKind, path: &str, zxid: Zxid, acl: AclSlot, events: Events<'_>) {
@@ -231,51 +272,52 @@ impl Tree {
         events(Trigger { kind, path, zxid, acl: acl.map_or(AclList::OPEN, SharedAcl::list) }, acl);
     }
 
-    fn apply_delete(&mut self, path: &str, zxid: Zxid, events: Events<'_>) -> Change {
+    fn apply_delete(&mut self, path: &str, zxid: Zxid, hint: Hint, events: Events<'_>) -> Change {
         let (parent_path, name) = path::split(path).ok_or(ErrorCode::NONODE)?;
-        let parent = self.arena.find(parent_path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        let parent =
+            self.arena.find_parent(parent_path.as_bytes(), hint.parent_hash).ok_or(ErrorCode::NONODE)?;
         let stat = self.arena.node(parent).stat();
         if mutant!(zxid.wire() > stat.pzxid, DeleteKeepsPzxid => false) {
             self.save_before_image(parent);
             self.change_stat(parent, &StoredStat { pzxid: zxid.wire(), ..stat });
         }
-        let index = self.arena.child(parent, name.as_bytes()).ok_or(ErrorCode::NONODE)?;
-        self.remove_descendants(index, path.len());
-        let acl = self.remove_leaf(index, path.len());
+        let index = self.arena.child(parent, name.as_bytes(), hint.hash).ok_or(ErrorCode::NONODE)?;
+        self.remove_descendants(index);
+        let acl = self.remove_leaf(index, path.len(), hint.hash);
         self.fire(EventKind::Deleted, path, zxid, acl, events);
         self.acls.release(acl);
-        let parent_acl = self.arena.node(parent).acl;
+        let parent_acl = self.arena.node(parent).acl();
         if mutants::on(Mutant::ChildWatchMissesDelete) {
             return Ok(Stat::default());
         }
-        self.fire_child_watches(path, zxid, parent_acl, events);
+        self.fire_child_watches(parent_path, zxid, parent_acl, events);
         Ok(Stat::default())
     }
 
     /// Removes a znode without children. Returns its ACL, which the caller must release.
-    fn remove_leaf(&mut self, index: u32, path_len: usize) -> AclSlot {
+    fn remove_leaf(&mut self, index: u32, path_len: usize, hash: u32) -> AclSlot {
         self.save_before_image(index);
         self.remove_from_totals(index, path_len);
-        let acl = self.arena.node(index).acl;
-        self.arena.remove(index);
+        let acl = self.arena.node(index).acl();
+        self.arena.remove(index, hash);
         acl
     }
 
     /// Removes everything below a znode. There is nothing, except while replaying over a fuzzy snapshot.
-    fn remove_descendants(&mut self, top: u32, top_len: usize) {
-        let mut stack = vec![(top, top_len)];
-        while let Some(&(at, len)) = stack.last() {
+    fn remove_descendants(&mut self, top: u32) {
+        let mut at = top;
+        loop {
             let child = self.arena.children(at).next();
-            match child {
-                Some(child) => stack.push((child, len + 1 + self.arena.node(child).name().len())),
+            at = match child {
+                Some(child) => child,
+                None if at == top => return,
                 None => {
-                    stack.pop();
-                    if at != top {
-                        let acl = self.remove_leaf(at, len);
-                        self.acls.release(acl);
-                    }
+                    let (parent, path) = (self.arena.node(at).parent(), self.path_of(at));
+                    let acl = self.remove_leaf(at, path.len(), self.arena.hasher.hash(path.as_bytes()));
+                    self.acls.release(acl);
+                    parent
                 }
-            }
+            };
         }
     }
 
@@ -285,22 +327,18 @@ impl Tree {
         path: &str,
         data: Option<&[u8]>,
         version: i32,
+        hint: Hint,
         events: Events<'_>,
     ) -> Change {
-        let index = self.arena.find(path.as_bytes()).ok_or(ErrorCode::NONODE)?;
+        let index = self.arena.find_hashed(path.as_bytes(), hint.hash).ok_or(ErrorCode::NONODE)?;
         self.save_before_image(index);
-        let node = self.arena.node_mut(index);
+        let node = self.arena.node(index);
         let (digest, len_before) = (node.digest(), node.data_len() as u64);
         let stat = StoredStat { version, mzxid: header.zxid.wire(), mtime: header.time, ..node.stat() };
-        node.set_data(data);
-        node.set_stat(&stat);
-        if !node.is_outside_digest() {
-            let digested = if index == ROOT { "" } else { path };
-            node.content_crc = content_crc(digested.as_bytes(), data);
-        }
-        let (acl, children, len) = (node.acl, node.children, node.data_len());
-        let digest_after = node.digest();
-        self.replace_in_digest(digest, digest_after);
+        let (acl, children, len) = (node.acl(), node.child_count(), data.map_or(0, <[u8]>::len));
+        self.arena.set_data(index, data, hint.content_crc);
+        self.arena.set_stat(index, &stat);
+        self.replace_in_digest(digest, self.arena.node(index).digest());
         self.data_bytes = self.data_bytes - len_before + len as u64;
         self.change_usage(path, 0, len as i64 - len_before as i64);
         self.restore_usage(path);
@@ -312,10 +350,10 @@ impl Tree {
         let index = self.arena.find(path.as_bytes()).ok_or(ErrorCode::NONODE)?;
         self.save_before_image(index);
         let slot = self.acls.intern(acl);
-        let node = self.arena.node_mut(index);
-        let old = std::mem::replace(&mut node.acl, slot);
+        let old = self.arena.replace_acl(index, slot);
+        let node = self.arena.node(index);
         let stat = StoredStat { aversion: version, ..node.stat() };
-        let (children, len) = (node.children, node.data_len());
+        let (children, len) = (node.child_count(), node.data_len());
         self.acls.release(old);
         self.change_stat(index, &stat);
         Ok(client_stat(&stat, len, children, self.options))
@@ -336,11 +374,11 @@ impl Tree {
         }
         for path in listed.unwrap_or_default().iter() {
             // NONODE is no error here: the path may be deleted already. The parent's pzxid is set all the same.
-            let _ = self.apply_delete(path, zxid, events);
+            let _ = self.apply_delete(path, zxid, Hint::of_path(&self.arena.hasher, path), events);
         }
         let left: Vec<String> = self.ephemerals(session).collect();
         for path in left {
-            let _ = self.apply_delete(&path, zxid, events);
+            let _ = self.apply_delete(&path, zxid, Hint::of_path(&self.arena.hasher, &path), events);
         }
     }
 }

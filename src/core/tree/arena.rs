@@ -1,373 +1,470 @@
-//! Storage of the znodes in memory: numbered slots, links between parents, children and siblings, and a hash index by
-//! parent and name.
+//! Storage of the znodes in memory: numbered slots, and links between parents, children and siblings.
 //!
 //! A znode's slot number is always greater than its parent's. So a walk through the slots in order meets parents before
-//! their children, which `image` relies on. Deliberately absent: what stats mean, ACLs, the digest of the tree.
+//! their children, which `image` relies on. A slot has room only for a persistent leaf that is as it was created. Any other
+//! znode has `Details` too. Deliberately absent: what stats mean, ACLs, the digest of the tree.
 
 use super::acl_table::AclSlot;
-use foldhash::quality::FixedState;
-use hashbrown::HashTable;
+use super::chunks::{Chunks, Pool};
+use super::index::{PathHasher, PathIndex};
+use super::payloads::{Payload, Payloads};
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, Hasher};
 use zkctl_proto::format::snapshot::StoredStat;
 
 pub(super) const NIL: u32 = u32::MAX;
 pub(super) const ROOT: u32 = 0;
 
-/// Slots in a chunk: 224 KB, which the allocator maps separately and without noticeable delay.
-const CHUNK: usize = 1 << 11;
-/// Number of hash tables that the index is divided into, so that a growing table moves only 1/256 of all entries.
-const SHARDS: usize = 256;
+// Bits of `Slot::packed`.
+const LIVE: u64 = 1 << 63;
+const NULL_DATA: u64 = 1 << 62;
+const HIDDEN: u64 = 1 << 61;
+const HAS_DETAILS: u64 = 1 << 60;
+const FLAGS: u64 = LIVE | NULL_DATA | HIDDEN | HAS_DETAILS;
+const ACL_BITS: u32 = 16;
+/// Enough until the year 2527.
+const TIME_BITS: u32 = 44;
 
-// Bits of `flags_and_name_len`.
-const LIVE: u32 = 1 << 31;
-const NULL_DATA: u32 = 1 << 30;
-const HIDDEN: u32 = 1 << 29;
-const NAME_LEN: u32 = HIDDEN - 1;
-
-/// One znode: 112 bytes, and one allocation for its name and data.
-#[derive(Debug)]
-pub(super) struct Node {
-    pub(super) parent: u32,
-    pub(super) first_child: u32,
-    pub(super) next: u32,
+struct Slot {
+    parent: u32,
+    next: u32,
     prev: u32,
-    pub(super) children: u32,
-    pub(super) acl: AclSlot,
-    /// Hash of parent and name, kept so that a growing index does not have to read the names.
-    hash: u32,
     /// See `super::content_crc`; 0 below `/zookeeper`.
-    pub(super) content_crc: u32,
-    flags_and_name_len: u32,
+    content_crc: u32,
+    payload: Payload,
+    czxid: i64,
+    /// Flags. Below them the number of the details, or else ctime and ACL.
+    packed: u64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+#[repr(align(64))]
+struct Details {
+    first_child: u32,
+    children: u32,
+    acl: AclSlot,
     version: i32,
     cversion: i32,
     aversion: i32,
-    czxid: i64,
     mzxid: i64,
     pzxid: i64,
     ctime: i64,
     mtime: i64,
     owner: i64,
-    /// The name, followed by the data.
-    payload: Box<[u8]>,
 }
 
-const _: () = assert!(size_of::<Node>() == 112);
+const _: () = assert!(size_of::<Slot>() == 40 && size_of::<Details>() == 64);
 
-impl Node {
-    fn new(parent: u32, name: &[u8], data: Option<&[u8]>, stat: &StoredStat, hidden: bool) -> Node {
-        let flags = LIVE | if hidden { HIDDEN } else { 0 };
-        let mut node = Node {
-            parent,
-            first_child: NIL,
-            next: NIL,
-            prev: NIL,
-            children: 0,
-            acl: AclSlot::OPEN,
-            hash: 0,
-            content_crc: 0,
-            flags_and_name_len: flags | name.len() as u32,
-            version: 0,
-            cversion: 0,
-            aversion: 0,
-            czxid: 0,
-            mzxid: 0,
-            pzxid: 0,
-            ctime: 0,
-            mtime: 0,
-            owner: 0,
-            payload: Box::default(),
-        };
-        node.fill(name, data);
-        node.set_stat(stat);
-        node
+impl Details {
+    #[inline]
+    fn of_leaf(stat: &StoredStat, acl: AclSlot) -> Details {
+        let StoredStat { czxid: _, mzxid, ctime, mtime, version, cversion, aversion, owner, pzxid } = *stat;
+        let (first_child, children) = (NIL, 0);
+        Details { first_child, children, acl, version, cversion, aversion, mzxid, pzxid, ctime, mtime, owner }
     }
 
-    fn fill(&mut self, name: &[u8], data: Option<&[u8]>) {
-        let bytes = data.unwrap_or_default();
-        let mut payload = Vec::with_capacity(name.len() + bytes.len());
-        payload.extend_from_slice(name);
-        payload.extend_from_slice(bytes);
-        self.payload = payload.into_boxed_slice();
-        match data {
-            Some(_) => self.flags_and_name_len &= !NULL_DATA,
-            None => self.flags_and_name_len |= NULL_DATA,
-        }
+    /// What a slot without details stands for.
+    #[inline]
+    fn implied(czxid: i64, packed: u64) -> Details {
+        let ctime = ((packed & !FLAGS) >> ACL_BITS) as i64;
+        let stat = StoredStat { mzxid: czxid, pzxid: czxid, ctime, mtime: ctime, ..StoredStat::default() };
+        Details::of_leaf(&stat, AclSlot::from_short(packed as u16))
     }
 
-    pub(super) fn is_live(&self) -> bool {
-        self.flags_and_name_len & LIVE != 0
+    /// The bits from which `implied` gives these details back, if there are any.
+    #[inline]
+    fn pack(&self, czxid: i64) -> Option<u64> {
+        let packed = (self.ctime as u64 % (1 << TIME_BITS)) << ACL_BITS | u64::from(self.acl.short());
+        (Details::implied(czxid, packed) == *self).then_some(packed)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Node<'a> {
+    arena: &'a Arena,
+    slot: &'a Slot,
+}
+
+impl<'a> Node<'a> {
+    /// Of a slot that is not live, nothing else may be asked.
+    pub(super) fn is_live(self) -> bool {
+        self.slot.packed & LIVE != 0
     }
 
     /// Whether the znode is below `/zookeeper`, and so left out of the digest.
-    pub(super) fn is_outside_digest(&self) -> bool {
-        self.flags_and_name_len & HIDDEN != 0
+    pub(super) fn is_outside_digest(self) -> bool {
+        self.slot.packed & HIDDEN != 0
     }
 
-    fn name_len(&self) -> usize {
-        (self.flags_and_name_len & NAME_LEN) as usize
-    }
-
-    pub(super) fn name(&self) -> &[u8] {
-        &self.payload[..self.name_len()]
-    }
-
-    pub(super) fn data(&self) -> Option<&[u8]> {
-        (self.flags_and_name_len & NULL_DATA == 0).then(|| &self.payload[self.name_len()..])
-    }
-
-    pub(super) fn data_len(&self) -> usize {
-        self.payload.len() - self.name_len()
-    }
-
-    pub(super) fn set_data(&mut self, data: Option<&[u8]>) {
-        let name_len = self.name_len();
-        let bytes = data.unwrap_or_default();
-        // Most updates keep the length: they need no allocation.
-        if data.is_some() && self.payload.len() == name_len + bytes.len() {
-            self.payload[name_len..].copy_from_slice(bytes);
-            self.flags_and_name_len &= !NULL_DATA;
-            return;
-        }
-        let old = std::mem::take(&mut self.payload);
-        self.fill(&old[..name_len], data);
-    }
-
-    pub(super) fn stat(&self) -> StoredStat {
-        StoredStat {
-            czxid: self.czxid,
-            mzxid: self.mzxid,
-            ctime: self.ctime,
-            mtime: self.mtime,
-            version: self.version,
-            cversion: self.cversion,
-            aversion: self.aversion,
-            owner: self.owner,
-            pzxid: self.pzxid,
+    #[inline(always)]
+    fn details(self) -> Details {
+        match self.slot.packed & HAS_DETAILS {
+            0 => Details::implied(self.slot.czxid, self.slot.packed),
+            _ => self.arena.details.items[self.slot.packed as u32],
         }
     }
 
-    pub(super) fn set_stat(&mut self, stat: &StoredStat) {
-        self.czxid = stat.czxid;
-        self.mzxid = stat.mzxid;
-        self.ctime = stat.ctime;
-        self.mtime = stat.mtime;
-        self.version = stat.version;
-        self.cversion = stat.cversion;
-        self.aversion = stat.aversion;
-        self.owner = stat.owner;
-        self.pzxid = stat.pzxid;
+    pub(super) fn parent(self) -> u32 {
+        self.slot.parent
+    }
+
+    #[inline]
+    pub(super) fn child_count(self) -> u32 {
+        self.details().children
+    }
+
+    #[inline]
+    pub(super) fn acl(self) -> AclSlot {
+        self.details().acl
+    }
+
+    pub(super) fn owner(self) -> i64 {
+        self.details().owner
+    }
+
+    #[inline]
+    pub(super) fn name(self) -> &'a [u8] {
+        self.arena.payloads.get(self.slot.payload).0
+    }
+
+    #[inline]
+    pub(super) fn data(self) -> Option<&'a [u8]> {
+        (self.slot.packed & NULL_DATA == 0).then(|| self.arena.payloads.get(self.slot.payload).1)
+    }
+
+    #[inline]
+    pub(super) fn data_len(self) -> usize {
+        self.arena.payloads.get(self.slot.payload).1.len()
+    }
+
+    #[inline]
+    pub(super) fn stat(self) -> StoredStat {
+        let Details { version, cversion, aversion, mzxid, pzxid, ctime, mtime, owner, .. } = self.details();
+        StoredStat { czxid: self.slot.czxid, mzxid, ctime, mtime, version, cversion, aversion, owner, pzxid }
+    }
+
+    pub(super) fn content_crc(self) -> u32 {
+        self.slot.content_crc
     }
 
     /// The znode's digest; 0 below `/zookeeper`.
-    pub(super) fn digest(&self) -> u32 {
-        if self.is_outside_digest() { 0 } else { super::node_digest(self.content_crc, &self.stat()) }
+    #[inline]
+    pub(super) fn digest(self) -> u32 {
+        if self.is_outside_digest() { 0 } else { super::node_digest(self.slot.content_crc, &self.stat()) }
     }
+}
 
-    pub(super) fn owner(&self) -> i64 {
-        self.owner
-    }
+/// A znode that is about to be created.
+pub(super) struct NewNode<'a> {
+    pub(super) parent: u32,
+    pub(super) name: &'a [u8],
+    /// Hash of its path.
+    pub(super) hash: u32,
+    pub(super) data: Option<&'a [u8]>,
+    pub(super) content_crc: u32,
+    pub(super) stat: &'a StoredStat,
+    pub(super) acl: AclSlot,
+    pub(super) is_outside_digest: bool,
 }
 
 pub(super) struct Arena {
-    chunks: Vec<Vec<Node>>,
+    slots: Chunks<Slot>,
     /// Slots of removed znodes.
     free: BTreeSet<u32>,
-    shards: Box<[HashTable<u32>]>,
-    hasher: FixedState,
-    live: usize,
-}
-
-#[inline(always)]
-fn hash(hasher: &FixedState, parent: u32, name: &[u8]) -> u32 {
-    let mut state = hasher.build_hasher();
-    state.write_u32(parent);
-    state.write(name);
-    state.finish() as u32
-}
-
-/// Widens a hash for `HashTable`, which picks the bucket by the lowest bits and compares the highest seven first.
-pub(super) fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
-}
-
-/// The hash table that a hash belongs to. The eight bits used here lie below the highest seven, which the table
-/// compares, and above those that pick the bucket, unless there are far more than 16 million znodes.
-fn shard_of(hash: u32) -> usize {
-    (hash >> 17) as usize % SHARDS
+    details: Pool<Details>,
+    payloads: Payloads,
+    pub(super) index: PathIndex,
+    pub(super) hasher: PathHasher,
+    /// What `find_parent` found last: siblings are often created one after the other.
+    last_parent: (Vec<u8>, u32),
 }
 
 impl Arena {
     pub(super) fn new(seed: u64) -> Arena {
-        let shards = (0..SHARDS).map(|_| HashTable::new()).collect();
         let mut arena = Arena {
-            chunks: Vec::new(),
+            slots: Chunks::new(),
             free: BTreeSet::new(),
-            shards,
-            hasher: FixedState::with_seed(seed),
-            live: 0,
+            details: Pool::new(),
+            payloads: Payloads::new(),
+            index: PathIndex::new(),
+            hasher: PathHasher::new(seed),
+            last_parent: (Vec::new(), ROOT),
         };
-        arena.place(0, Node::new(NIL, b"", Some(b""), &StoredStat::default(), false));
+        let payload = arena.payloads.add(b"", b"");
+        let root =
+            Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: LIVE };
+        arena.slots.push(root);
         arena
-    }
-
-    pub(super) fn reserve(&mut self, more: usize) {
-        let chunks = &self.chunks;
-        for shard in &mut self.shards {
-            shard.reserve(more / SHARDS, |&i| spread(chunks[i as usize / CHUNK][i as usize % CHUNK].hash));
-        }
     }
 
     /// Number of znodes, the root included.
     pub(super) fn live(&self) -> usize {
-        self.live
+        self.slots.len() as usize - self.free.len()
     }
 
     /// One more than the highest slot ever used.
     pub(super) fn end(&self) -> u32 {
-        match self.chunks.split_last() {
-            Some((last, full)) => (full.len() * CHUNK + last.len()) as u32,
-            None => 0,
-        }
+        self.slots.len()
     }
 
-    pub(super) fn node(&self, index: u32) -> &Node {
-        &self.chunks[index as usize / CHUNK][index as usize % CHUNK]
+    #[inline]
+    pub(super) fn node(&self, index: u32) -> Node<'_> {
+        Node { arena: self, slot: &self.slots[index] }
     }
 
-    pub(super) fn node_mut(&mut self, index: u32) -> &mut Node {
-        &mut self.chunks[index as usize / CHUNK][index as usize % CHUNK]
+    /// Gives the znode details if it has none. It keeps them until it is removed.
+    #[inline]
+    fn details_mut(&mut self, index: u32) -> &mut Details {
+        let slot = &mut self.slots[index];
+        if slot.packed & HAS_DETAILS == 0 {
+            let number = self.details.add(Details::implied(slot.czxid, slot.packed));
+            slot.packed = slot.packed & FLAGS | HAS_DETAILS | u64::from(number);
+        }
+        &mut self.details.items[slot.packed as u32]
     }
 
-    fn place(&mut self, index: u32, node: Node) {
-        self.live += 1;
-        if index < self.end() {
-            *self.node_mut(index) = node;
-            return;
-        }
-        if self.chunks.last().is_none_or(|c| c.len() == CHUNK) {
-            self.chunks.push(Vec::with_capacity(CHUNK));
-        }
-        if let Some(chunk) = self.chunks.last_mut() {
-            chunk.push(node);
-        }
+    #[inline]
+    pub(super) fn set_stat(&mut self, index: u32, stat: &StoredStat) {
+        let details = self.details_mut(index);
+        let Details { first_child, children, acl, .. } = *details;
+        *details = Details { first_child, children, ..Details::of_leaf(stat, acl) };
+        self.slots[index].czxid = stat.czxid;
     }
 
-    #[inline(always)]
-    pub(super) fn child(&self, parent: u32, name: &[u8]) -> Option<u32> {
-        let hash = hash(&self.hasher, parent, name);
-        self.shards[shard_of(hash)]
-            .find(spread(hash), |&i| {
-                let node = self.node(i);
-                node.hash == hash && node.parent == parent && node.name() == name
-            })
-            .copied()
+    /// Returns the ACL that the znode had.
+    pub(super) fn replace_acl(&mut self, index: u32, acl: AclSlot) -> AclSlot {
+        std::mem::replace(&mut self.details_mut(index).acl, acl)
+    }
+
+    /// `content_crc` is ignored below `/zookeeper`.
+    pub(super) fn set_data(&mut self, index: u32, data: Option<&[u8]>, content_crc: u32) {
+        let slot = &mut self.slots[index];
+        slot.payload = self.payloads.set_data(slot.payload, data.unwrap_or_default());
+        slot.packed = slot.packed & !NULL_DATA | if data.is_none() { NULL_DATA } else { 0 };
+        slot.content_crc = if slot.packed & HIDDEN == 0 { content_crc } else { 0 };
+    }
+
+    /// `hash` is that of the child's path.
+    #[inline]
+    pub(super) fn child(&self, parent: u32, name: &[u8], hash: u32) -> Option<u32> {
+        self.index.find(hash, |index| {
+            let node = self.node(index);
+            node.parent() == parent && node.name() == name
+        })
     }
 
     /// Finds a znode by its path; both `/` and the empty path mean the root.
     pub(super) fn find(&self, path: &[u8]) -> Option<u32> {
+        self.find_hashed(path, self.hasher.hash(path))
+    }
+
+    pub(super) fn find_hashed(&self, path: &[u8], hash: u32) -> Option<u32> {
         if path.is_empty() || path == b"/" {
             return Some(ROOT);
         }
-        let (b'/', names) = path.split_first()? else { return None };
-        let (mut parent, mut start) = (ROOT, 0);
-        for slash in memchr::memchr_iter(b'/', names) {
-            parent = self.child(parent, &names[start..slash])?;
-            start = slash + 1;
-        }
-        self.child(parent, &names[start..])
+        self.index.find(hash, |index| self.has_path(index, path))
     }
 
-    /// Creates a child and returns its slot: the lowest free one above the parent's, or a new one. The caller has
-    /// checked that the parent has no child of this name.
-    pub(super) fn insert(
-        &mut self,
-        parent: u32,
-        name: &[u8],
-        data: Option<&[u8]>,
-        stat: &StoredStat,
-        hidden: bool,
-    ) -> u32 {
-        assert!(name.len() < NAME_LEN as usize, "a name of {} bytes", name.len());
-        let index = match self.free.range(parent + 1..).next().copied() {
-            Some(index) => {
-                self.free.remove(&index);
-                index
-            }
-            None => self.end(),
-        };
-        assert!(index > parent && index < NIL, "slot {index} below slot {parent}");
-        let mut node = Node::new(parent, name, data, stat, hidden);
-        let hash = hash(&self.hasher, parent, name);
-        node.hash = hash;
-        let head = self.node(parent).first_child;
-        node.next = head;
-        self.place(index, node);
-        if head != NIL {
-            self.node_mut(head).prev = index;
+    /// Like `find_hashed`, and faster if the path is the same as last time.
+    #[inline]
+    pub(super) fn find_parent(&mut self, path: &[u8], hash: u32) -> Option<u32> {
+        if self.last_parent.0 != path {
+            self.last_parent.1 = self.find_hashed(path, hash)?;
+            path.clone_into(&mut self.last_parent.0);
         }
-        let parent = self.node_mut(parent);
-        parent.first_child = index;
-        parent.children += 1;
+        Some(self.last_parent.1)
+    }
 
-        let chunks = &self.chunks;
-        self.shards[shard_of(hash)].insert_unique(spread(hash), index, |&i| {
-            spread(chunks[i as usize / CHUNK][i as usize % CHUNK].hash)
-        });
+    fn has_path(&self, mut index: u32, mut path: &[u8]) -> bool {
+        while index != ROOT {
+            let node = self.node(index);
+            let Some([above @ .., b'/']) = path.strip_suffix(node.name()) else { return false };
+            (index, path) = (node.parent(), above);
+        }
+        path.is_empty()
+    }
+
+    /// Creates a znode and returns its slot: the lowest free one above the parent's, or a new one. The caller has
+    /// checked that the parent has no child of this name.
+    #[inline]
+    pub(super) fn insert(&mut self, new: &NewNode<'_>) -> u32 {
+        let NewNode { parent, stat, .. } = *new;
+        let reused = if self.free.is_empty() { None } else { self.free.range(parent + 1..).next().copied() };
+        let index = reused.unwrap_or(self.end());
+        assert!(index > parent && index < NIL, "slot {index} below slot {parent}");
+        let above = self.details_mut(parent);
+        above.children += 1;
+        let next = std::mem::replace(&mut above.first_child, index);
+        if next != NIL {
+            self.slots[next].prev = index;
+        }
+        let details = Details::of_leaf(stat, new.acl);
+        let rest =
+            details.pack(stat.czxid).unwrap_or_else(|| HAS_DETAILS | u64::from(self.details.add(details)));
+        let (hidden, content_crc) = if new.is_outside_digest { (HIDDEN, 0) } else { (0, new.content_crc) };
+        let packed = LIVE | hidden | if new.data.is_none() { NULL_DATA } else { 0 } | rest;
+        let payload = self.payloads.add(new.name, new.data.unwrap_or_default());
+        let slot = Slot { parent, next, prev: NIL, content_crc, payload, czxid: stat.czxid, packed };
+        if reused.is_some() {
+            self.free.remove(&index);
+            self.slots[index] = slot;
+        } else {
+            self.slots.push(slot);
+        }
+        self.index.insert(new.hash, index);
         index
     }
 
-    pub(super) fn remove(&mut self, index: u32) {
+    /// `hash` is that of the znode's path.
+    pub(super) fn remove(&mut self, index: u32, hash: u32) {
         let node = self.node(index);
-        assert!(node.is_live() && node.children == 0 && index != ROOT, "slot {index} cannot be removed");
-        let (parent, next, prev) = (node.parent, node.next, node.prev);
-        let hash = node.hash;
-        if let Ok(entry) = self.shards[shard_of(hash)].find_entry(spread(hash), |&i| i == index) {
-            entry.remove();
+        assert!(node.is_live() && node.child_count() == 0 && index != ROOT, "slot {index} cannot be removed");
+        let Slot { parent, next, prev, payload, packed, .. } = *node.slot;
+        self.index.remove(hash, index);
+        if self.last_parent.1 == index {
+            self.last_parent = (Vec::new(), ROOT);
         }
+        let above = self.details_mut(parent);
+        above.children -= 1;
         if prev == NIL {
-            self.node_mut(parent).first_child = next;
+            above.first_child = next;
         } else {
-            self.node_mut(prev).next = next;
+            self.slots[prev].next = next;
         }
         if next != NIL {
-            self.node_mut(next).prev = prev;
+            self.slots[next].prev = prev;
         }
-        self.node_mut(parent).children -= 1;
-        let node = self.node_mut(index);
-        node.flags_and_name_len = 0;
-        node.payload = Box::default();
+        if packed & HAS_DETAILS != 0 {
+            self.details.release(packed as u32);
+        }
+        self.payloads.remove(payload);
+        self.slots[index].packed = 0;
         self.free.insert(index);
-        self.live -= 1;
     }
 
     /// Appends a znode's path to `out`; appends nothing for the root.
     pub(super) fn push_path(&self, index: u32, out: &mut Vec<u8>) {
-        let from = out.len();
-        // The first loop adds up the length, the second writes the names from the last to the first.
-        let mut at = index;
-        let mut length = 0;
-        while at != ROOT {
-            let node = self.node(at);
-            length += node.name_len() + 1;
-            at = node.parent;
-        }
-        out.resize(from + length, b'/');
-        let mut end = from + length;
-        let mut at = index;
-        while at != ROOT {
-            let node = self.node(at);
-            out[end - node.name_len()..end].copy_from_slice(node.name());
-            end -= node.name_len() + 1;
-            at = node.parent;
+        let upwards = std::iter::successors(Some(index), |&at| Some(self.slots[at].parent));
+        let names = upwards.take_while(|&at| at != ROOT).map(|at| self.node(at).name());
+        let mut end = out.len() + names.clone().map(|name| name.len() + 1).sum::<usize>();
+        out.resize(end, b'/');
+        for name in names {
+            out[end - name.len()..end].copy_from_slice(name);
+            end -= name.len() + 1;
         }
     }
 
     /// Slots of a znode's children, the last created first.
     pub(super) fn children(&self, index: u32) -> impl Iterator<Item = u32> {
-        let first = self.node(index).first_child;
+        let first = self.node(index).details().first_child;
         std::iter::successors((first != NIL).then_some(first), |&at| {
-            Some(self.node(at).next).filter(|&next| next != NIL)
+            Some(self.slots[at].next).filter(|&next| next != NIL)
         })
+    }
+
+    /// Panics if the index or the details hold anything of removed znodes.
+    #[cfg(test)]
+    pub(super) fn audit(&self) {
+        assert_eq!(self.index.len(), self.live() - 1, "entries in the index");
+        let with_details = (0..self.end()).filter(|&index| self.slots[index].packed & HAS_DETAILS != 0);
+        assert_eq!(with_details.count(), self.details.used() as usize, "znodes with details");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// Stats that fit into a slot, and those that differ from them in one field or in all.
+    fn stats() -> impl Strategy<Value = StoredStat> {
+        let edges =
+            vec![0, 1, -1, (1 << TIME_BITS) - 1, 1 << TIME_BITS, i64::MIN, i64::MAX, 0x7fff_ffff, 1 << 31];
+        let number = || prop_oneof![prop::sample::select(edges.clone()), any::<i64>(), 0..1i64 << TIME_BITS];
+        (number(), number(), number(), 0..14u8).prop_map(|(zxid, time, other, field)| {
+            let or = |this: u8, usual: i64| {
+                if field == this || field == 8 { other ^ i64::from(this / 4) } else { usual }
+            };
+            StoredStat {
+                czxid: zxid,
+                mzxid: or(0, zxid),
+                ctime: time,
+                mtime: or(1, time),
+                version: or(2, 0) as i32,
+                cversion: or(4, 0) as i32,
+                aversion: or(3, 0) as i32,
+                owner: or(5, 0),
+                pzxid: or(6, zxid),
+            }
+        })
+    }
+
+    fn acls() -> impl Strategy<Value = AclSlot> {
+        prop::sample::select(vec![0, 1, 0xfffe, 0xffff, 0x1_0000, u32::MAX - 1, u32::MAX])
+            .prop_map(AclSlot::at)
+    }
+
+    #[derive(Debug, PartialEq)]
+    struct Expected {
+        path: Vec<u8>,
+        data: Option<Vec<u8>>,
+        stat: StoredStat,
+        acl: AclSlot,
+        children: Vec<u32>,
+    }
+
+    fn read(arena: &Arena, index: u32) -> Expected {
+        let (node, mut path) = (arena.node(index), Vec::new());
+        arena.push_path(index, &mut path);
+        let (data, children) = (node.data().map(<[u8]>::to_vec), arena.children(index).collect());
+        Expected { path, data, stat: node.stat(), acl: node.acl(), children }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn every_field_comes_back_as_it_was_stored(
+            steps in prop::collection::vec((0..8u8, any::<usize>(), stats(), acls(), prop::option::of(0..40usize)), 0..150),
+        ) {
+            let mut arena = Arena::new(1);
+            let mut model = std::collections::BTreeMap::from([(ROOT, read(&arena, ROOT))]);
+            for (number, (step, pick, stat, acl, len)) in steps.into_iter().enumerate() {
+                let data = len.map(|len| vec![number as u8; len]);
+                let (&index, it) = { let len = model.len(); model.iter_mut().nth(pick % len).unwrap() };
+                match step {
+                    0 => { arena.set_stat(index, &stat); it.stat = stat; }
+                    1 => { arena.set_data(index, data.as_deref(), 0); it.data = data; }
+                    2 => prop_assert_eq!(arena.replace_acl(index, acl), std::mem::replace(&mut it.acl, acl)),
+                    3 | 4 if index != ROOT && it.children.is_empty() => {
+                        let hash = arena.hasher.hash(&it.path);
+                        prop_assert_eq!(arena.find_parent(&it.path, hash), Some(index));
+                        arena.remove(index, hash);
+                        prop_assert_eq!(arena.find_parent(&it.path, hash), None);
+                        model.remove(&index);
+                        model.values_mut().for_each(|other| other.children.retain(|&child| child != index));
+                    }
+                    _ => {
+                        let name = number.to_string().into_bytes();
+                        let path = [&it.path[..], b"/", &name].concat();
+                        let child = arena.insert(&NewNode {
+                            parent: index, name: &name, hash: arena.hasher.hash(&path), data: data.as_deref(),
+                            content_crc: 0, stat: &stat, acl, is_outside_digest: pick % 2 == 0,
+                        });
+                        it.children.insert(0, child);
+                        prop_assert_eq!(model.insert(child, Expected { path, data, stat, acl, children: vec![] }), None);
+                    }
+                }
+            }
+            arena.audit();
+            for (&index, expected) in &model {
+                prop_assert_eq!(&read(&arena, index), expected);
+                prop_assert_eq!(arena.find(&expected.path), Some(index));
+                // Paths with the same hash are told apart.
+                let hash = arena.hasher.hash(&expected.path);
+                for other in [[b"/", &expected.path[..], b"1"].concat(), [b"/x", &expected.path[..]].concat()] {
+                    prop_assert_eq!(arena.find_hashed(&other, hash), None);
+                }
+            }
+        }
     }
 }

@@ -2,8 +2,8 @@
 
 #![cfg(test)]
 
-use super::arena::{NIL, ROOT};
-use super::{OwnerKind, Tree, content_crc, node_digest};
+use super::arena::ROOT;
+use super::{OwnerKind, Tree, content_crc};
 use std::collections::BTreeMap;
 
 impl Tree {
@@ -24,20 +24,22 @@ impl Tree {
             let path = self.path_of(index);
             assert_eq!(self.arena.find(path.as_bytes()), Some(index), "{path} is found");
             if index != ROOT {
-                assert!(node.parent < index, "{path} stands behind its parent");
-                assert!(self.arena.node(node.parent).is_live());
+                assert!(node.parent() < index, "{path} stands behind its parent");
+                assert!(self.arena.node(node.parent()).is_live());
             }
             let children: Vec<u32> = self.arena.children(index).collect();
-            assert_eq!(children.len(), node.children as usize, "children of {path}");
-            assert!(children.iter().all(|&c| self.arena.node(c).parent == index));
-            assert_eq!(node.first_child == NIL, children.is_empty());
+            assert_eq!(children.len(), node.child_count() as usize, "children of {path}");
+            assert!(children.iter().all(|&c| self.arena.node(c).parent() == index));
             bytes += (path.len() + node.data_len()) as u64;
             if super::is_outside_digest(&path) {
                 assert!(node.is_outside_digest() && node.digest() == 0);
             } else {
                 let crc = content_crc(path.as_bytes(), node.data());
-                assert_eq!(node.content_crc, crc, "content of {path}");
-                digest = digest.wrapping_add(node_digest(crc, &node.stat()).into());
+                assert_eq!(node.content_crc(), crc, "content of {path}");
+                let whole =
+                    [path.as_bytes(), node.data().unwrap_or_default(), &node.stat().digest_bytes()].concat();
+                assert_eq!(node.digest(), crc32fast::hash(&whole), "digest of {path}");
+                digest = digest.wrapping_add(node.digest().into());
             }
             let owner = OwnerKind::of(node.owner(), self.options.extended_types);
             if let OwnerKind::Ephemeral(session) = owner {
@@ -45,13 +47,14 @@ impl Tree {
             }
             assert_eq!(self.expiring.contains(&index), owner.expires(), "{path} is listed as {owner:?}");
             expiring += usize::from(owner.expires());
-            *acl_users.entry(self.acls.id(node.acl)).or_insert(0u32) += 1;
+            *acl_users.entry(self.acls.id(node.acl())).or_insert(0u32) += 1;
         }
         assert_eq!((digest, bytes, live), (self.digest, self.data_bytes, self.arena.live()));
         let listed: BTreeMap<_, Vec<u32>> =
             self.owners.iter().map(|(s, nodes)| (*s, nodes.iter().copied().collect())).collect();
         assert_eq!(owned, listed);
         assert_eq!(expiring, self.expiring.len());
+        self.arena.audit();
         self.audit_usages();
         acl_users.remove(&-1);
         assert_eq!(acl_users, self.acls.users(), "users of ACL lists");

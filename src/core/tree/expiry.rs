@@ -51,7 +51,7 @@ impl Tree {
         for &index in self.expiring.range(from..).take(count) {
             next = index + 1;
             let node = self.arena.node(index);
-            if node.children == 0 && rule.allows(&node.stat(), self.options.extended_types) {
+            if node.child_count() == 0 && rule.allows(&node.stat(), self.options.extended_types) {
                 return Search { found: Some(self.path_of(index)), next: Some(next) };
             }
         }

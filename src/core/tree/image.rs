@@ -145,11 +145,11 @@ impl Tree {
         self.cursors.open.get(&id).map_or(0, |c| c.saved_bytes)
     }
 
-    fn put_record(&self, node: &Node, path: &[u8], out: &mut Vec<u8>) {
+    fn put_record(&self, node: Node<'_>, path: &[u8], out: &mut Vec<u8>) {
         // Cannot fail: all names were strings when the znodes were created.
         let path = std::str::from_utf8(path).unwrap_or_default();
         let record =
-            NodeRecord { path, data: node.data(), acl_id: self.acls.id(node.acl), stat: node.stat() };
+            NodeRecord { path, data: node.data(), acl_id: self.acls.id(node.acl()), stat: node.stat() };
         record.write(out);
     }
 
@@ -185,14 +185,14 @@ struct PathCache {
 }
 
 impl PathCache {
-    fn of(&mut self, tree: &Tree, index: u32, node: &Node) -> &[u8] {
+    fn of(&mut self, tree: &Tree, index: u32, node: Node<'_>) -> &[u8] {
         if index == super::ROOT {
             return b"";
         }
-        if self.parent != Some(node.parent) {
+        if self.parent != Some(node.parent()) {
             self.path.clear();
-            tree.arena.push_path(node.parent, &mut self.path);
-            self.parent = Some(node.parent);
+            tree.arena.push_path(node.parent(), &mut self.path);
+            self.parent = Some(node.parent());
             self.parent_len = self.path.len();
         }
         self.path.truncate(self.parent_len);

@@ -4,13 +4,14 @@
 //! children. An ACL id without a list in the image permits nothing until the log is replayed
 //! (`Tree::unresolved_acls`). Deliberately absent: header, seals and checksums (`format::snapshot`).
 
-use super::arena::ROOT;
-use super::{Tree, TreeOptions, content_crc, path};
+use super::arena::{NewNode, ROOT};
+use super::{Hint, Hints, PathHasher, Tree, TreeOptions, path};
 use thiserror::Error as ThisError;
 use zkctl_proto::format::snapshot::{self, NodeRecord};
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::jute::{Error, Reader};
 use zkctl_proto::limits;
+use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::zxid::Zxid;
 
 #[derive(Clone, Debug, PartialEq, Eq, ThisError)]
@@ -45,14 +46,80 @@ enum Section {
     Done,
 }
 
+enum Item<'a> {
+    Session(SessionId, i32),
+    Acl(i64, AclList<'a>),
+    Node(NodeRecord<'a>),
+}
+
+impl Section {
+    /// Reads the next record; `None` at the end of the image. After an error, `reader` is where the record begins.
+    #[inline]
+    fn next<'a>(&mut self, reader: &mut Reader<'a>) -> Result<Option<Item<'a>>, Error> {
+        loop {
+            let mut ahead = reader.clone();
+            let (section, item) = match *self {
+                Section::SessionCount => (Section::Sessions(snapshot::read_count(&mut ahead)?), None),
+                Section::Sessions(0) => (Section::AclCount, None),
+                Section::Sessions(left) => {
+                    let (id, timeout_ms) = snapshot::read_session(&mut ahead)?;
+                    (Section::Sessions(left - 1), Some(Item::Session(SessionId(id), timeout_ms)))
+                }
+                Section::AclCount => (Section::Acls(snapshot::read_count(&mut ahead)?), None),
+                Section::Acls(0) => (Section::Nodes, None),
+                Section::Acls(left) => {
+                    let (id, list) = snapshot::read_acl(&mut ahead)?;
+                    (Section::Acls(left - 1), Some(Item::Acl(id, list)))
+                }
+                Section::Nodes => match NodeRecord::read(&mut ahead)? {
+                    Some(record) => (Section::Nodes, Some(Item::Node(record))),
+                    None => (Section::Done, None),
+                },
+                Section::Done => return Ok(None),
+            };
+            (*self, *reader) = (section, ahead);
+            if item.is_some() {
+                return Ok(item);
+            }
+        }
+    }
+}
+
+/// Reads an image ahead of its `Loader`: finds where records end, and computes the hints for the znodes.
+pub(crate) struct Scanner {
+    section: Section,
+    hasher: PathHasher,
+}
+
+impl Scanner {
+    pub(crate) fn new(options: TreeOptions) -> Scanner {
+        Scanner { section: Section::SessionCount, hasher: PathHasher::new(options.seed) }
+    }
+
+    /// Like `Loader::push`. A malformed record is an error only if it is the first: those before it are loaded first.
+    pub(crate) fn push(&mut self, bytes: &[u8], hints: &mut Vec<Hint>) -> Result<Progress, LoadError> {
+        let mut reader = Reader::with_field_max(bytes, limits::RECORD_BYTES_MAX);
+        let done = loop {
+            match self.section.next(&mut reader) {
+                Ok(Some(Item::Node(node))) => {
+                    hints.push(Hint::of_new_znode(&self.hasher, node.path, node.data, &node.stat))
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => break true,
+                Err(Error::Short(_)) => break false,
+                Err(_) if reader.position() > 0 => break false,
+                Err(error) => return Err(error.into()),
+            }
+        };
+        Ok(Progress { consumed: reader.position(), done })
+    }
+}
+
 pub struct Loader {
     tree: Tree,
     sessions: Vec<(SessionId, i32)>,
     section: Section,
     root_seen: bool,
-    /// Path of the last znode's parent, and its slot: siblings often follow each other.
-    parent_path: String,
-    parent: u32,
     size_hint: u64,
     node_bytes: u64,
 }
@@ -70,74 +137,60 @@ impl Loader {
             sessions: Vec::new(),
             section: Section::SessionCount,
             root_seen: false,
-            parent_path: String::new(),
-            parent: ROOT,
         }
     }
 
     /// Reads all complete records of a chunk. If there is none, nothing is consumed, and the caller must come back with
     /// a longer chunk. A znode's data takes at most `limits::RECORD_BYTES_MAX` bytes.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Progress, LoadError> {
+        self.push_hinted(bytes, &[])
+    }
+
+    /// `hints` are what a `Scanner` has computed for the same bytes, or there are none.
+    pub(crate) fn push_hinted(&mut self, bytes: &[u8], hints: &[Hint]) -> Result<Progress, LoadError> {
         let mut reader = Reader::with_field_max(bytes, limits::RECORD_BYTES_MAX);
-        let mut consumed = 0;
-        loop {
-            if matches!(self.section, Section::Done) {
-                return Ok(Progress { consumed, done: true });
+        let mut hints = Hints::new(hints);
+        let done = loop {
+            let from = reader.position();
+            match self.section.next(&mut reader) {
+                Ok(Some(Item::Session(id, timeout_ms))) => self.sessions.push((id, timeout_ms)),
+                Ok(Some(Item::Acl(id, list))) => self.tree.acls.load(id, list),
+                Ok(Some(Item::Node(node))) => {
+                    let compute =
+                        || Hint::of_new_znode(&self.tree.arena.hasher, node.path, node.data, &node.stat);
+                    let hint = hints.next(&self.tree).unwrap_or_else(compute);
+                    self.add(&node, hint)?;
+                    self.size_index(reader.position() - from);
+                }
+                Ok(None) => break true,
+                Err(Error::Short(_)) => break false,
+                Err(error) => return Err(error.into()),
             }
-            match self.step(&mut reader) {
-                Ok(()) => consumed = reader.position(),
-                Err(LoadError::Jute(Error::Short(_))) => return Ok(Progress { consumed, done: false }),
-                Err(error) => return Err(error),
-            }
+        };
+        Ok(Progress { consumed: reader.position(), done })
+    }
+
+    /// Counts a znode's record of `bytes` towards the `SAMPLE`.
+    fn size_index(&mut self, bytes: usize) {
+        self.node_bytes += bytes as u64;
+        if self.tree.arena.live() == SAMPLE {
+            let rest = self.size_hint.saturating_sub(self.node_bytes);
+            let more = (rest / (self.node_bytes / SAMPLE as u64).max(1)) as usize;
+            self.tree.arena.index.reserve(more.min(limits::LOAD_RESERVE_ZNODES));
         }
     }
 
-    fn step(&mut self, reader: &mut Reader<'_>) -> Result<(), LoadError> {
-        match &mut self.section {
-            Section::SessionCount => self.section = Section::Sessions(snapshot::read_count(reader)?),
-            Section::Sessions(0) => self.section = Section::AclCount,
-            Section::Sessions(left) => {
-                let (id, timeout_ms) = snapshot::read_session(reader)?;
-                self.sessions.push((SessionId(id), timeout_ms));
-                *left -= 1;
-            }
-            Section::AclCount => self.section = Section::Acls(snapshot::read_count(reader)?),
-            Section::Acls(0) => self.section = Section::Nodes,
-            Section::Acls(left) => {
-                let (id, list) = snapshot::read_acl(reader)?;
-                self.tree.acls.load(id, list);
-                *left -= 1;
-            }
-            Section::Nodes => {
-                let from = reader.position();
-                match NodeRecord::read(reader)? {
-                    Some(record) => self.add(&record)?,
-                    None => self.section = Section::Done,
-                }
-                self.node_bytes += (reader.position() - from) as u64;
-                if self.tree.arena.live() == SAMPLE {
-                    let rest = self.size_hint.saturating_sub(self.node_bytes);
-                    let more = (rest / (self.node_bytes / SAMPLE as u64).max(1)) as usize;
-                    self.tree.arena.reserve(more.min(limits::LOAD_RESERVE_ZNODES));
-                }
-            }
-            Section::Done => {}
-        }
-        Ok(())
-    }
-
-    fn add(&mut self, record: &NodeRecord<'_>) -> Result<(), LoadError> {
+    fn add(&mut self, record: &NodeRecord<'_>, hint: Hint) -> Result<(), LoadError> {
         let tree = &mut self.tree;
         if record.path.is_empty() {
             if std::mem::replace(&mut self.root_seen, true) {
                 return Err(LoadError::Twice("/".into()));
             }
             let acl = tree.acls.use_id(record.acl_id);
-            let root = tree.arena.node_mut(ROOT);
-            root.set_data(record.data);
-            root.set_stat(&record.stat);
-            root.acl = acl;
-            root.content_crc = content_crc(b"", record.data);
+            tree.arena.set_data(ROOT, record.data, hint.content_crc);
+            tree.arena.set_stat(ROOT, &record.stat);
+            tree.arena.replace_acl(ROOT, acl);
+            let root = tree.arena.node(ROOT);
             tree.data_bytes += root.data_len() as u64;
             tree.digest = root.digest().into();
             return Ok(());
@@ -150,19 +203,21 @@ impl Loader {
         if !self.root_seen {
             return Err(orphan());
         }
-        if parent_path != self.parent_path {
-            self.parent = tree.arena.find(parent_path.as_bytes()).ok_or_else(orphan)?;
-            self.parent_path.clear();
-            self.parent_path.push_str(parent_path);
-        }
-        if tree.arena.child(self.parent, name.as_bytes()).is_some() {
+        let parent = tree.arena.find_parent(parent_path.as_bytes(), hint.parent_hash).ok_or_else(orphan)?;
+        if tree.arena.child(parent, name.as_bytes(), hint.hash).is_some() {
             return Err(LoadError::Twice(record.path.into()));
         }
-        let hidden = super::is_outside_digest(record.path);
-        let acl = tree.acls.use_id(record.acl_id);
-        let index = tree.arena.insert(self.parent, name.as_bytes(), record.data, &record.stat, hidden);
-        tree.arena.node_mut(index).acl = acl;
-        tree.add_to_totals(index, record.path);
+        let new = NewNode {
+            parent,
+            name: name.as_bytes(),
+            hash: hint.hash,
+            data: record.data,
+            content_crc: hint.content_crc,
+            stat: &record.stat,
+            acl: tree.acls.use_id(record.acl_id),
+            is_outside_digest: super::is_outside_digest(record.path),
+        };
+        tree.insert(record.path, &new, hint.digest);
         Ok(())
     }
 

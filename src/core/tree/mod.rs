@@ -7,11 +7,15 @@ mod acl_table;
 mod apply;
 mod arena;
 mod audit;
+mod chunks;
 mod expiry;
+mod hint;
 mod image;
+mod index;
 mod loader;
 mod owner;
 pub mod path;
+mod payloads;
 mod quota;
 pub mod shared;
 mod sync;
@@ -20,7 +24,10 @@ pub mod watch;
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
 pub(crate) use apply::{Events, new_stat, owner_of};
 pub use expiry::{ExpiryRule, Search};
+pub(crate) use hint::{Hint, Hints};
 pub use image::{CursorId, ImagePoint};
+pub(crate) use index::PathHasher;
+pub(crate) use loader::Scanner;
 pub use loader::{LoadError, Loader, Progress};
 pub use owner::{CONTAINER_OWNER, ExtendedTypes, OwnerKind, TTL_MAX_MS};
 pub use quota::ExceededLimit;
@@ -28,11 +35,12 @@ pub(crate) use watch::Audience;
 pub use watch::{WatchMode, WatchTable, WatcherType};
 
 use crate::auth::SharedAcl;
-use acl_table::AclTable;
-use arena::{Arena, NIL, Node, ROOT};
+use acl_table::{AclSlot, AclTable};
+use arena::{Arena, NewNode, Node, ROOT};
 use image::Cursors;
 use quota::Usages;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
 use zkctl_proto::wire::acl::AclList;
@@ -75,16 +83,17 @@ impl Tree {
         for path in [path::ZOOKEEPER, path::QUOTA, path::CONFIG] {
             let Some((parent_path, name)) = path::split(path) else { continue };
             let parent = self.arena.find(parent_path.as_bytes()).unwrap_or(ROOT);
-            if self.arena.child(parent, name.as_bytes()).is_some() {
+            if self.find(path).is_some() {
                 continue;
             }
             let config = path == path::CONFIG;
             let stat = StoredStat { aversion: if config { -1 } else { 0 }, ..StoredStat::default() };
-            let index = self.arena.insert(parent, name.as_bytes(), Some(b""), &stat, is_outside_digest(path));
-            if config {
-                self.arena.node_mut(index).acl = self.acls.intern(AclList::READ_ONLY);
-            }
-            self.add_to_totals(index, path);
+            let acl = if config { self.acls.intern(AclList::READ_ONLY) } else { AclSlot::OPEN };
+            let Hint { hash, content_crc, digest, .. } =
+                Hint::of_new_znode(&self.arena.hasher, path, None, &stat);
+            let (name, data, is_outside_digest) = (name.as_bytes(), Some(&[][..]), is_outside_digest(path));
+            let new = NewNode { parent, name, hash, data, content_crc, stat: &stat, acl, is_outside_digest };
+            self.insert(path, &new, digest);
         }
     }
 
@@ -212,7 +221,7 @@ impl Tree {
         while let Some(at) = todo.pop() {
             for child in self.arena.children(at) {
                 count += 1;
-                if self.arena.node(child).first_child != NIL {
+                if self.arena.node(child).child_count() > 0 {
                     todo.push(child);
                 }
             }
@@ -232,11 +241,11 @@ impl Tree {
     pub fn set_config(&mut self, text: &[u8], version: i64, time: i64) {
         let Some(index) = self.arena.find(path::CONFIG.as_bytes()) else { return };
         self.save_before_image(index);
-        let node = self.arena.node_mut(index);
+        let node = self.arena.node(index);
         let before = node.data_len() as u64;
-        node.set_data(Some(text));
         let stat = StoredStat { version: -1, mzxid: version, mtime: time, ..node.stat() };
-        node.set_stat(&stat);
+        self.arena.set_data(index, Some(text), 0);
+        self.arena.set_stat(index, &stat);
         self.data_bytes = self.data_bytes - before + text.len() as u64;
     }
 
@@ -246,17 +255,13 @@ impl Tree {
         String::from_utf8(path).unwrap_or_default()
     }
 
-    /// Adds a new znode to the digest, the data size, the usages of quotas, and `owners` or `expiring`. The caller sets
-    /// the ACL.
-    fn add_to_totals(&mut self, index: u32, path: &str) {
-        let node = self.arena.node_mut(index);
-        if !node.is_outside_digest() {
-            node.content_crc = content_crc(path.as_bytes(), node.data());
+    /// Creates a znode, and adds it to the digest, the data size, the usages of quotas, and `owners` or `expiring`.
+    fn insert(&mut self, path: &str, new: &NewNode<'_>, digest: u32) -> u32 {
+        let index = self.arena.insert(new);
+        if !new.is_outside_digest {
+            self.replace_in_digest(0, digest);
         }
-        let digest = node.digest();
-        self.replace_in_digest(0, digest);
-        let node = self.arena.node(index);
-        let (len, owner) = (node.data_len(), node.owner());
+        let (len, owner) = (new.data.map_or(0, <[u8]>::len), new.stat.owner);
         self.data_bytes += (path.len() + len) as u64;
         self.change_usage(path, 1, len as i64);
         match OwnerKind::of(owner, self.options.extended_types) {
@@ -268,9 +273,10 @@ impl Tree {
                 self.expiring.insert(index);
             }
         }
+        index
     }
 
-    /// Reverses `add_to_totals` for a znode that is about to be removed.
+    /// Takes a znode that is about to be removed out of everything that `insert` added it to.
     fn remove_from_totals(&mut self, index: u32, path_len: usize) {
         self.remove_from_usages(index);
         let node = self.arena.node(index);
@@ -294,10 +300,10 @@ impl Tree {
 
     /// Sets a znode's stat and updates the tree's digest.
     fn change_stat(&mut self, index: u32, stat: &StoredStat) {
-        let node = self.arena.node_mut(index);
+        let node = self.arena.node(index);
         let before = node.digest();
-        node.set_stat(stat);
-        let after = node.digest();
+        let after = if node.is_outside_digest() { 0 } else { node_digest(node.content_crc(), stat) };
+        self.arena.set_stat(index, stat);
         self.replace_in_digest(before, after);
     }
 
@@ -306,9 +312,12 @@ impl Tree {
     }
 }
 
+/// Cloning it is faster than a new hasher, which looks up the processor's features.
+static CRC: LazyLock<crc32fast::Hasher> = LazyLock::new(crc32fast::Hasher::new);
+
 /// CRC-32 of a znode's path and data, from which `node_digest` continues. `path` is empty for the root.
 pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
-    let mut crc = crc32fast::Hasher::new();
+    let mut crc = CRC.clone();
     crc.update(path);
     crc.update(data.unwrap_or_default());
     crc.finalize()
@@ -316,8 +325,13 @@ pub fn content_crc(path: &[u8], data: Option<&[u8]>) -> u32 {
 
 /// A znode's digest: CRC-32 of path, data and stat. Znodes below `/zookeeper` have none (`is_outside_digest`).
 pub fn node_digest(content_crc: u32, stat: &StoredStat) -> u32 {
-    let mut crc = crc32fast::Hasher::new_with_initial(content_crc);
-    crc.update(&stat.digest_bytes());
+    // Four whole blocks are faster than 60 bytes. The first four bytes clear the CRC's register, and the next four set it
+    // to where `content_crc` left it.
+    let mut bytes = [0xff; 4 + StoredStat::LEN];
+    let czxid = stat.czxid ^ i64::from((!content_crc).swap_bytes()) << 32;
+    bytes[4..].copy_from_slice(&StoredStat { czxid, ..*stat }.digest_bytes());
+    let mut crc = CRC.clone();
+    crc.update(&bytes);
     crc.finalize()
 }
 
@@ -340,7 +354,7 @@ impl EphemeralPlace {
 pub struct Znode<'a> {
     tree: &'a Tree,
     index: u32,
-    node: &'a Node,
+    node: Node<'a>,
 }
 
 impl<'a> Znode<'a> {
@@ -350,12 +364,12 @@ impl<'a> Znode<'a> {
     }
 
     pub fn acl(self) -> AclList<'a> {
-        self.tree.acls.list(self.node.acl)
+        self.tree.acls.list(self.node.acl())
     }
 
     /// The parsed form of `acl`; `None` stands for the open one.
     pub(crate) fn shared_acl(self) -> Option<&'a SharedAcl> {
-        self.tree.acls.shared(self.node.acl)
+        self.tree.acls.shared(self.node.acl())
     }
 
     pub fn stored(self) -> StoredStat {
@@ -363,11 +377,11 @@ impl<'a> Znode<'a> {
     }
 
     pub fn stat(self) -> Stat {
-        client_stat(&self.node.stat(), self.node.data_len(), self.node.children, self.tree.options)
+        client_stat(&self.node.stat(), self.node.data_len(), self.node.child_count(), self.tree.options)
     }
 
     pub fn child_count(self) -> usize {
-        self.node.children as usize
+        self.node.child_count() as usize
     }
 
     /// Names of the children, in no particular order.
@@ -384,7 +398,7 @@ impl<'a> Znode<'a> {
     }
 
     pub fn content_crc(self) -> u32 {
-        self.node.content_crc
+        self.node.content_crc()
     }
 }
 

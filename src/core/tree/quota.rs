@@ -139,9 +139,8 @@ impl Tree {
         let Some(slot) = slot else { return };
         self.save_before_image(slot);
         let text = format!("count={},bytes={}", usage.znodes, usage.bytes);
-        let node = self.arena.node_mut(slot);
-        let len_before = node.data_len() as u64;
-        node.set_data(Some(text.as_bytes()));
+        let len_before = self.arena.node(slot).data_len() as u64;
+        self.arena.set_data(slot, Some(text.as_bytes()), 0);
         self.data_bytes = self.data_bytes - len_before + text.len() as u64;
     }
 
@@ -170,10 +169,19 @@ impl Tree {
     /// The lowest path at or above `path` that has limits. It is searched downwards, so that a deep path is walked once.
     fn nearest_limits<'p>(&self, path: &'p str) -> Option<(&'p str, Quota)> {
         let (mut slot, mut len, mut nearest) = (self.arena.find(path::QUOTA.as_bytes())?, 0, None);
+        let mut hasher = self.arena.hasher.clone();
+        let mut below = Vec::with_capacity(path::QUOTA.len() + path.len() + 1 + LIMITS.len());
+        below.extend_from_slice(path::QUOTA.as_bytes());
         for name in path.split('/').skip(1) {
-            let Some(child) = self.arena.child(slot, name.as_bytes()) else { break };
+            below.push(b'/');
+            below.extend_from_slice(name.as_bytes());
+            let Some(child) = self.arena.child(slot, name.as_bytes(), hasher.extend(&below)) else { break };
             (slot, len) = (child, len + 1 + name.len());
-            let limits = self.arena.child(slot, LIMITS.as_bytes()).and_then(|at| self.arena.node(at).data());
+            below.push(b'/');
+            below.extend_from_slice(LIMITS.as_bytes());
+            let limits = self.arena.child(slot, LIMITS.as_bytes(), hasher.hash(&below));
+            below.truncate(path::QUOTA.len() + len);
+            let limits = limits.and_then(|at| self.arena.node(at).data());
             nearest = limits.map(|limits| (&path[..len], limits)).or(nearest);
         }
         nearest.map(|(above, limits)| (above, Quota::parse(limits)))

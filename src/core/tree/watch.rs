@@ -7,7 +7,6 @@
 //! Deliberately absent: permissions (the caller checks them against the ACL in the `Trigger`, ZOOKEEPER-4799), and
 //! sessions: watches end with the connection.
 
-use super::arena::spread;
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use std::collections::BTreeMap;
@@ -17,6 +16,11 @@ use zkctl_proto::keyed_map::KeyedMap;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::reply::EventKind;
+
+/// Widens a hash for `HashTable`, which picks the bucket by the lowest bits and compares the highest seven first.
+fn spread(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
 
 const ONE_SHOT: u8 = 1;
 const PERSISTENT: u8 = 2;

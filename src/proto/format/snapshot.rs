@@ -106,6 +106,7 @@ impl StoredStat {
     }
 
     /// The stat as input of the znode's digest. The fields have another order than on disk (`DigestCalculator`).
+    #[inline]
     pub fn digest_bytes(&self) -> [u8; StoredStat::LEN] {
         let mut raw = [0; StoredStat::LEN];
         raw[0..8].copy_from_slice(&self.czxid.to_be_bytes());
