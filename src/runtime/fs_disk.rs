@@ -1,7 +1,7 @@
 //! Implements `Disk` on the file system. Files that are written stay open between operations.
 
 use super::direct_log::{self, DirectLog};
-use super::{file_system, logging};
+use super::{file_system, logging, read_ahead};
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 use std::collections::HashMap;
@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::thread;
 use std::time::Duration;
-use zkctl_core::storage::{Dir, Disk, DiskError, FileRef, Space, Spaces, TEMPORARY, write_zeros};
+use zkctl_core::storage::{
+    ApplyPart, Dir, Disk, DiskError, FileRef, ReadPart, Space, Spaces, TEMPORARY, write_zeros,
+};
 
 #[derive(Clone, Debug)]
 pub(super) struct Directories {
@@ -246,6 +248,10 @@ impl Disk for FsDisk {
             }
         });
         read.map_err(|e| failed(READ, &path, &e))
+    }
+
+    fn read_ahead(&mut self, read: ReadPart<'_>, apply: ApplyPart<'_>) -> bool {
+        read_ahead::run(self, read, apply)
     }
 
     fn write(&mut self, file: &FileRef, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {

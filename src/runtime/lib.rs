@@ -36,6 +36,7 @@ mod output_budget;
 mod peer_names;
 mod ports;
 mod preflight;
+mod read_ahead;
 mod relocation;
 mod serve;
 mod signals;

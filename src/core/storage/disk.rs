@@ -11,6 +11,7 @@ use super::install::{self, OldFiles};
 use super::log_part::{self, LogPart, LogPosition};
 use super::names;
 use super::purge;
+use super::read_ahead::{ApplyPart, ReadPart};
 use super::recovery::{self, Recovered, RecoveryOptions};
 use super::recovery_error::RecoveryError;
 use super::untrusted;
@@ -99,6 +100,11 @@ pub trait Disk {
     /// `None` if disk space is unlimited or cannot be measured.
     fn spaces(&mut self) -> Option<Spaces> {
         None
+    }
+    /// Passes the parts of a file from `read`, which runs in another thread, to `apply`, until one of the two stops. False
+    /// if it has no thread, and has called neither.
+    fn read_ahead(&mut self, _read: ReadPart<'_>, _apply: ApplyPart<'_>) -> bool {
+        false
     }
 }
 

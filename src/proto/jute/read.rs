@@ -32,6 +32,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { bytes, at: 0, field_max: usize::MAX }
     }
@@ -41,14 +42,17 @@ impl<'a> Reader<'a> {
         Reader { bytes, at: 0, field_max }
     }
 
+    #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
 
+    #[inline]
     pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.at..]
     }
 
+    #[inline]
     pub fn is_done(&self) -> bool {
         self.at == self.bytes.len()
     }
@@ -61,6 +65,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     pub fn take(&mut self, n: usize) -> Result<&'a [u8], Error> {
         let rest = self.rest();
         if rest.len() < n {
@@ -70,30 +75,36 @@ impl<'a> Reader<'a> {
         Ok(&rest[..n])
     }
 
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Error> {
         let mut out = [0; N];
         out.copy_from_slice(self.take(N)?);
         Ok(out)
     }
 
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, Error> {
         Ok(self.array::<1>()?[0])
     }
 
     /// Reads a boolean. Every byte except 0 is true, as in Java.
+    #[inline]
     pub fn bool(&mut self) -> Result<bool, Error> {
         Ok(self.u8()? != 0)
     }
 
+    #[inline]
     pub fn i32(&mut self) -> Result<i32, Error> {
         Ok(i32::from_be_bytes(self.array()?))
     }
 
+    #[inline]
     pub fn i64(&mut self) -> Result<i64, Error> {
         Ok(i64::from_be_bytes(self.array()?))
     }
 
     /// Reads a byte string; `None` stands for null, which has the length -1.
+    #[inline]
     pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, Error> {
         let len = self.i32()?;
         if len == -1 {
@@ -107,6 +118,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a string; `None` stands for null.
+    #[inline]
     pub fn string_or_null(&mut self) -> Result<Option<&'a str>, Error> {
         match self.buffer()? {
             None => Ok(None),
@@ -115,12 +127,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a string that must not be null.
+    #[inline]
     pub fn string(&mut self) -> Result<&'a str, Error> {
         self.string_or_null()?.ok_or(Error::Length(-1))
     }
 
     /// Reads the count of a vector; `None` stands for null. Each element takes at least one byte, so a count greater
     /// than the number of remaining bytes gives `Error::Short`.
+    #[inline]
     pub fn vec_len(&mut self) -> Result<Option<usize>, Error> {
         let len = self.i32()?;
         if len == -1 {
