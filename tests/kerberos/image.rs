@@ -65,9 +65,10 @@ fn a_failover_in_the_read_only_image_needs_neither_kdc_nor_dns() {
         let jaas = ["Server", "QuorumServer", "QuorumLearner", "Client"].map(section).concat();
         std::fs::write(dir.join(format!("{name}.jaas")), jaas).unwrap();
         let line = format!(
-            "run -d --name {} --network zk_default --ip {ip} --read-only --read-only-tmpfs=false --user 1000:1000 --cap-drop ALL \
+            "run -d --name {} --hostname {} --network zk_default --ip {ip} --read-only --read-only-tmpfs=false --user 1000:1000 --cap-drop ALL \
              --tmpfs /dev/shm:mode=1777 -v {dir}:/secrets:ro -v {dir}/resolv.conf:/etc/resolv.conf:ro",
             container(name),
+            domain_name(name),
             dir = dir.display()
         );
         let variables = variables(id);

@@ -53,7 +53,8 @@ fn imported() -> (SshHosts, Kdc) {
         let principal = format!("zookeeper/{}@EXAMPLE.TEST", domain_name(name));
         let jaas = ["Server", "QuorumServer", "QuorumLearner"]
             .map(|section| jaas_section(section, KEYTAB.as_ref(), &principal));
-        let commands = ManualApache { id, dir: "/data/zookeeper", port: 2181 }.commands(&lines);
+        // The hosts see each other's processes, which their paths tell apart.
+        let commands = ManualApache { id, dir: &format!("/data/{name}"), port: 2181 }.commands(&lines);
         let files = format!(
             "cat >/data/zookeeper_jaas.conf <<'END'\n{}END\ncat >>conf/java.env <<'END'\n{flags}\nEND\nbin/zkServer.sh start",
             jaas.concat()
