@@ -3,13 +3,14 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use super::clients_site::{SERVICE, Site, patiently};
 use harness::command::Finished;
 use harness::engine::Engine;
 use harness::kdc::jaas_section;
 use harness::project::{INVENTORY, Project};
+use harness::run_dir::fresh_dir;
 use harness::server::Server;
 use harness::wait::{DEADLINE, until};
 
@@ -97,6 +98,21 @@ fn the_commands_authenticate_to_both_engines() {
 }
 
 #[test]
+fn only_kerberos_needs_the_library() {
+    let dir = fresh_dir("no-library");
+    fs::write(dir.join("libgssapi_krb5.so.2"), "").unwrap();
+    let shell = |arguments: &[&str]| {
+        let mut command = Command::new(harness::paths::zkctl());
+        Finished::of(command.env("LD_LIBRARY_PATH", &dir).arg("shell").args(arguments), "shell")
+    };
+    shell(&["version"]).expect(0);
+    shell(&["--kerberos", "version"])
+        .expect(2)
+        .says("the Kerberos library cannot be loaded")
+        .says("libgssapi-krb5-2");
+}
+
+#[test]
 fn a_shell_authenticates_again_after_each_reconnect() {
     let site = Site::new();
     let mut server = site.server(Engine::Zkctl, REQUIRED);
@@ -120,9 +136,6 @@ fn a_shell_authenticates_again_after_each_reconnect() {
     // The ticket is kept, so the KDC is not needed.
     server.kill();
     site.kdc.stop();
-    let jaas = site.kdc.dir().join("server-jaas.conf");
-    fs::write(&jaas, fs::read_to_string(&jaas).unwrap().replace("storeKey=true", "isInitiator=false"))
-        .unwrap();
     server.start();
     is_served("/without-kdc");
 
@@ -138,7 +151,7 @@ fn a_shell_authenticates_again_after_each_reconnect() {
     shell.wait().unwrap();
 }
 
-/// The body of the answer to a GET, and its head.
+/// The whole answer to a GET.
 fn get(port: &str, path: &str, cookie: &str) -> String {
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();

@@ -64,7 +64,8 @@ impl Site {
 
 /// Repeats a command that has found no server within its ten seconds, as happens when a busy machine pauses one of them.
 pub(super) fn patiently(mut run: impl FnMut() -> Finished) -> Finished {
-    until("the command reaches a server", || {
-        Some(run()).filter(|done| !done.both().contains("no answer within"))
-    })
+    let is_late = |done: &Finished| {
+        ["be reached within", "no session within"].iter().any(|text| done.both().contains(text))
+    };
+    until("the command reaches a server", || Some(run()).filter(|done| !is_late(done)))
 }

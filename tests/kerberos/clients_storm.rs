@@ -33,7 +33,8 @@ fn storm(count: u64) -> Duration {
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let site = Site::new();
     let mut ensemble = Ensemble::start("kerberos-storm", |dir| {
-        let mut servers = three_servers(dir, &site.lines);
+        // The two servers that remain keep their quorum if one of them is paused.
+        let mut servers = three_servers(dir, &format!("{}syncLimit=30\n", site.lines));
         let wrapper = ["sh", "-c", r#"shift; exec "$0" "$@""#, &harness::command::program()];
         servers.iter_mut().for_each(|server| server.run_under(&wrapper));
         servers
