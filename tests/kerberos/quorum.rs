@@ -225,7 +225,7 @@ fn a_new_server_is_admitted_once_it_is_announced_and_until_it_is_removed() {
 }
 
 #[test]
-fn members_with_aliases_are_known_by_their_canonical_names() {
+fn members_may_have_aliases_and_a_ticket_cache() {
     let mut site =
         Site::new("kerberos-aliases", &format!("{}kerberos.canonicalizeHostNames=true\n", STEPS.concat()));
     let hosts = site.dir.join("hosts");
@@ -235,6 +235,13 @@ fn members_with_aliases_are_known_by_their_canonical_names() {
         site.give_principal(n, &format!("zookeeper/real{n}.test"));
         site.ensemble.servers[n - 1].knows(hosts.clone());
     }
+    // Server 3 dials both others.
+    let (own, keytab) = ("zookeeper/real3.test", site.kdc.dir().join("3.keytab"));
+    let learner = format!(
+        "QuorumLearner {{ com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true ticketCache=\"{}\"; }};",
+        site.kdc.ticket_cache(own).display()
+    );
+    fs::write(site.dir.join("3.jaas"), jaas_section("QuorumServer", &keytab, own) + &learner).unwrap();
     site.start();
     site.write("/a");
 }
@@ -428,6 +435,7 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
         (jaas_section("Server", &keytab, "zookeeper/zk2.test"), "", "principal not in the keytab"),
         (jaas_section("Server", &keytab, "zookeeper/_HOST"), "", "_HOST is not replaced in a JAAS file"),
         (jaas_section("Server", &keytab, ""), "", "it names no principal"),
+        (right.replace("keyTab", "keytab"), "", "this is the default keytab"),
         (right.clone(), "java.security.krb5.conf=/no/krb5.conf", "/no/krb5.conf: No such file"),
         (right.clone(), "security.auth_to_local=RULE:[1:$1]s/(?=a)//", "look-around"),
     ] {

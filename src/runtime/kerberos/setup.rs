@@ -67,19 +67,22 @@ impl KerberosSetup {
                 }
             };
             let keytab = login.keytab.as_ref().map(PathBuf::from);
-            if let Some(Err(error)) = keytab.as_ref().map(|path| library.check_keytab(path, Some(&principal)))
-            {
-                let fix = written
-                    .contains("_HOST")
-                    .then(|| "write the host's name: _HOST is not replaced in a JAAS file".into());
-                return Err(refuse(&Problem { fix, ..in_section(name, &error) }));
+            if let Err(error) = library.checked_keytab(keytab.as_deref(), Some(&principal)) {
+                let fix = match keytab {
+                    _ if written.contains("_HOST") => {
+                        Some("write the host's name: _HOST is not replaced in a JAAS file")
+                    }
+                    None => Some("this is the default keytab; name another with keyTab=\"PATH\""),
+                    Some(_) => None,
+                };
+                return Err(refuse(&Problem { fix: fix.map(Into::into), ..in_section(name, &error) }));
             }
             Ok((principal, keytab))
         };
         let keys = [sections.clients.map(key).transpose()?, sections.peers.map(key).transpose()?];
         let credentials =
             sections.own.filter(|_| config.logins.peers.logs_in).map(|(name, login)| {
-                match login.uses_ticket_cache && !login.uses_keytab {
+                match login.uses_ticket_cache && !(login.uses_keytab && login.principal.is_some()) {
                     true => Ok(Credentials::TicketCache {
                         name: login.ticket_cache.clone(),
                         principal: login.principal.clone(),
