@@ -42,11 +42,7 @@ impl Library {
     }
 
     /// Checks a keytab, or the default one. Returns the name by which the library knows it.
-    pub(crate) fn checked_keytab(
-        self,
-        path: Option<&Path>,
-        principal: Option<&str>,
-    ) -> Result<Vec<u8>, Error> {
+    pub fn checked_keytab(self, path: Option<&Path>, principal: Option<&str>) -> Result<Vec<u8>, Error> {
         // This also finds the faults of krb5.conf, which GSSAPI's own errors do not attribute to it.
         let krb5 = Krb5::new(self.0)?;
         let name = match path {
