@@ -100,7 +100,12 @@ fn a_secured_kafka_loses_no_record_during_migrations() {
     let (world, kdc) = imported();
     let dir = fresh_dir("kafka-brokers");
     let flags = client_flags(&kdc, "kafka/broker.example.test", &HOSTS);
-    let brokers = Brokers::start_with(&dir, &servers(&HOSTS), &flags, "zookeeper.set.acl=true\n");
+    let brokers = Brokers::start_with(
+        &dir,
+        &servers(&HOSTS),
+        &flags,
+        "zookeeper.set.acl=true\nzookeeper.session.timeout.ms=30000\n",
+    );
     dialogue::run(brokers.load(setting("KAFKA_ROUNDS", 1)), |line| {
         let engine = match line {
             "kill" => "zkctl",
@@ -137,16 +142,18 @@ fn apache_is_deployed_and_operated_with_kerberos_required() {
         .shell(&format!("KRB5_CONFIG={conf} KRB5CCNAME={tickets} zkctl shell getAcl /java"))
         .expect(0)
         .says("'sasl,'app\n");
-    world.zkctl("import 192.168.10.126 -i lost.yaml").expect(0).says("would change nothing either");
-    assert!(world.read("lost.yaml").contains("kerberos:\n  keytab: "), "{}", world.read("lost.yaml"));
 
-    let add = format!("add zk4 --host {} --address {} --yes", HOSTS[3].1, domain_name("zk4"));
-    world.zkctl(&add).expect(0).says("healthy: 4 of 4 voters serve");
+    let at = |(name, ip): (&str, &str)| format!("--host {ip} --address {} --yes", domain_name(name));
+    world.zkctl(&format!("replace zk3 {}", at(HOSTS[3]))).expect(0).says("healthy: 3 of 3 voters serve");
+    world.zkctl(&format!("add-observer zk5 {}", at(HOSTS[2]))).expect(0).says("healthy: 3 of 3 voters serve");
     world.zkctl("backup --to backups").expect(0);
     let text = world.read("inventories/prod.yaml");
     world.write("inventories/prod.yaml", &text.replace("config:\n", "config:\n  reconfigEnabled: true\n"));
     world.zkctl("deploy --yes").expect(0);
-    world.zkctl("remove zk4 --yes").expect(0).says("change the members").says("healthy: 3 of 3 voters serve");
+    world.zkctl("remove zk5 --yes").expect(0).says("change the members");
+    world.zkctl(&format!("add-observer zk6 {}", at(HOSTS[2]))).expect(8).says("would refuse it");
     world.zkctl("migrate --to zkctl --yes").expect(0).says("healthy: 3 of 3 voters serve");
     java.writes();
+    world.zkctl("import 192.168.10.126 -i lost.yaml").expect(0).says("would change nothing either");
+    assert!(world.read("lost.yaml").contains("kerberos:\n  keytab: "), "{}", world.read("lost.yaml"));
 }

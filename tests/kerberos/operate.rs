@@ -53,7 +53,7 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     let said = deploy(&section(&kdc, &keytab, ""));
     assert!(said.contains("In the end servers connect only with logins"), "{said}");
     assert!(zoo_cfg().contains("\nquorum.auth.serverRequireSasl=true\n"), "{}", zoo_cfg());
-    assert!(kdc.log().contains(&format!("for {PRINCIPAL}@")), "{}", kdc.log());
+    until("a server has got a ticket", || kdc.log().contains(&format!("for {PRINCIPAL}@")));
     writers.wait_for(10);
     let written = writers.end();
     let tree = trees::dump(&mut Client::of(servers[0]));
@@ -71,8 +71,11 @@ fn kerberos_is_enabled_and_disabled_in_a_running_ensemble() {
     // A command fails if its server is paused for longer than it waits.
     let answers =
         |tickets: &Path, line: &str, part: &str| until(line, || shell(tickets, line).both().contains(part));
-    answers(&alice, "create /hers secret sasl:alice:cdrwa", "/hers");
-    answers(&admin, "get /hers", "secret");
+    until("the super user reads her znode", || {
+        shell(&alice, "create /hers secret sasl:alice:cdrwa");
+        shell(&admin, "get /hers").stdout.contains("secret")
+    });
+    answers(&alice, "get /hers", "secret");
     answers(&none, "--user bob whoami", "sasl: bob");
     answers(&none, "--user bob get /hers", "Insufficient permission");
     answers(&none, "ls /", "kinit");
