@@ -93,6 +93,7 @@ soak-containers:
 soak-kerberos:
 	./tests/install-deps soak
 	cargo test --locked --test system kerberos:: -- --ignored --test-threads 1
+	cargo test --locked -p zkctl-ops kerberos -- --ignored
 
 # The Helm chart on a one-node Kubernetes: scaling, interruptions, lost pods and volumes, DNS failures, backups, TLS.
 soak-kubernetes:

@@ -51,6 +51,7 @@ fn logins_between_servers_begin_and_end_after_any_fault() {
 }
 
 #[test]
+#[ignore = "slow: make soak-kerberos"]
 fn kerberos_between_servers_begins_and_ends_after_any_fault() {
     begins_and_ends("kerberos", "kerberos: { keytab: /keytab }\n");
 }
