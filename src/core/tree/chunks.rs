@@ -20,6 +20,7 @@ impl<T> Chunks<T> {
     }
 
     /// Appends an item, and returns its number.
+    #[inline(always)]
     pub(super) fn push(&mut self, item: T) -> u32 {
         let chunk = self.len as usize / CHUNK;
         if chunk == self.chunks.len() {

@@ -77,6 +77,7 @@ impl StoredStat {
     /// Length of a stored stat, in bytes.
     pub const LEN: usize = 60;
 
+    #[inline]
     pub fn read(reader: &mut Reader<'_>) -> Result<StoredStat, Error> {
         Ok(StoredStat {
             czxid: reader.i64()?,
@@ -136,6 +137,7 @@ pub struct NodeRecord<'a> {
 
 impl<'a> NodeRecord<'a> {
     /// Reads the next znode; `None` at the end of the body.
+    #[inline]
     pub fn read(reader: &mut Reader<'a>) -> Result<Option<NodeRecord<'a>>, Error> {
         let path = reader.string()?;
         if path == END_PATH {
