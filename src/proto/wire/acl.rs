@@ -52,6 +52,7 @@ impl<'a> AclList<'a> {
     pub const NULL: AclList<'static> = AclList { raw: NULL };
 
     /// Reads a list without copying it.
+    #[inline]
     pub fn read(reader: &mut Reader<'a>) -> Result<AclList<'a>, Error> {
         let rest = reader.rest();
         let from = reader.position();

@@ -31,6 +31,7 @@ impl TxnHeader {
     pub const LEN: usize = 32;
 
     /// Reads a header. Refuses a negative zxid and an unknown operation.
+    #[inline(always)]
     pub fn read(reader: &mut Reader<'_>) -> Result<TxnHeader, Error> {
         let session = SessionId(reader.i64()?);
         let cxid = reader.i32()?;
@@ -146,6 +147,8 @@ pub enum Txn<'a> {
 }
 
 impl<'a> Txn<'a> {
+    // Returned through memory, a txn is copied several times, which takes longer than decoding it.
+    #[inline(always)]
     fn read(op: OpCode, reader: &mut Reader<'a>) -> Result<Txn<'a>, Error> {
         Ok(match op {
             OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
@@ -212,6 +215,7 @@ impl<'a> Txn<'a> {
 }
 
 /// Reads the change of a create, written by a server of any version.
+#[inline(always)]
 fn read_create<'a>(op: OpCode, reader: &mut Reader<'a>) -> Result<CreateTxn<'a>, Error> {
     let path = reader.string()?;
     let data = reader.buffer()?;
