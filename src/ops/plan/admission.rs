@@ -36,6 +36,10 @@ pub(super) fn steps(seen: &mut Observation, views: &[NodeView]) -> (Vec<Step>, C
     }
     let start = seen.change.clone();
     seen.change.unreachable |= new;
+    if seen.change.model.leader().is_none() && seen.change.model.serving() != 0 {
+        // They follow the server that is being replaced, which is stopped first.
+        seen.change.model.elect(None);
+    }
     let (mut steps, listed) = seen.steps(views);
     seen.change = Change { unreachable: start.unreachable, ..listed };
     let (more, end) = seen.steps(views);
