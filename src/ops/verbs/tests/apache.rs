@@ -61,6 +61,11 @@ fn apache_servers_with_kerberos_learn_of_a_new_host_before_its_server_starts() {
         starts.collect::<Vec<_>>(),
         [Action::Restart, Action::Restart, Action::Restart, Action::Start]
     );
+    // One of them leads.
+    for (name, host) in [("zk3", "10.0.0.5"), ("zk2", "10.0.0.6"), ("zk1", "10.0.0.7")] {
+        let plan = world.run(&replace(name, host)).unwrap().plan;
+        assert_eq!(plan.steps.last().map(|step| step.action), Some(Action::Start), "{name}");
+    }
 }
 
 /// Session passwords are derived from the key only once all servers know it.
