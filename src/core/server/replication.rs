@@ -3,7 +3,7 @@
 use super::writes::{Answer, WritePath};
 use super::{Action, Level, Server};
 use crate::storage::{BatchDone, Lane, LogItem, StorageEvent};
-use crate::tree::DigestCheck;
+use crate::tree::{DigestCheck, PREFETCHED};
 use crate::zab::{self, Input, Proposal, Reloaded, Service};
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Now;
@@ -14,13 +14,22 @@ const EXIT_DISK: u8 = 1;
 /// Apache ZooKeeper's exit code for a committed txn that cannot be applied.
 const EXIT_UNMATCHED: u8 = 12;
 
+fn delivered(action: &zab::Action) -> Option<&[u8]> {
+    if let zab::Action::Deliver(proposal) = action { Some(&proposal.bytes) } else { None }
+}
+
 impl Server {
     /// Executes Zab's actions until there are none left; executing one may cause others.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Action>) {
         while let Some(mut actions) = self.replica.take_actions() {
-            for action in actions.drain(..) {
+            let mut rest = actions.drain(..);
+            while let Some(action) = rest.next() {
+                if rest.len().is_multiple_of(PREFETCHED) && rest.len() > 0 {
+                    self.db.tree().prefetch(rest.as_slice().iter().take(PREFETCHED).filter_map(delivered));
+                }
                 self.execute(now, action, out);
             }
+            drop(rest);
             self.replica.reuse(actions);
         }
     }

@@ -3,12 +3,9 @@
 //! Recovery computes hints while it reads, which the runtime does in another thread than the one that builds the tree.
 
 use super::index::PathHasher;
-use super::{Tree, content_crc, new_stat, node_digest, owner_of, path};
+use super::{PREFETCHED, Tree, content_crc, new_stat, node_digest, owner_of, path};
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
-
-/// How many hints are prefetched at once: about as many cache misses as a processor can have pending.
-const PREFETCHED: usize = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hint {
