@@ -428,8 +428,10 @@ impl Krb5 {
         let mut made = Krb5(api, null_mut());
         // SAFETY: the handle stays null after a failure.
         let code = unsafe { (api.krb5_init_context)(&mut made.1) };
-        made.check(code)
-            .map_err(|error| Error::new(Cause::Configuration, format!("krb5.conf: {}", error.detail)))?;
+        made.check(code).map_err(|error| {
+            let file = std::env::var_os("KRB5_CONFIG").unwrap_or_else(|| "/etc/krb5.conf".into());
+            Error::new(Cause::Configuration, format!("{}: {}", file.display(), error.detail))
+        })?;
         Ok(made)
     }
 

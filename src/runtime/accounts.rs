@@ -39,7 +39,7 @@ pub(super) struct Authentication {
 }
 
 impl Authentication {
-    /// Starts the threads for Kerberos, if it is used. The replay caches go into the run directory, or else into `dataDir`.
+    /// Starts the threads for Kerberos, if it is used. The replay cache goes into the run directory, or else into `dataDir`.
     pub(super) fn start_kerberos(
         &self,
         run_dir: Option<&Path>,

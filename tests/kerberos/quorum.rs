@@ -78,7 +78,8 @@ impl Site {
 
     fn give_principal(&self, n: usize, principal: &str) {
         let keytab = self.kdc.keytab(&format!("{n}.keytab"), &[principal]);
-        let sections = ["QuorumServer", "QuorumLearner"].map(|name| jaas_section(name, &keytab, principal));
+        let sections =
+            ["Server", "QuorumServer", "QuorumLearner"].map(|name| jaas_section(name, &keytab, principal));
         fs::write(self.dir.join(format!("{n}.jaas")), sections.concat()).unwrap();
     }
 
@@ -394,6 +395,12 @@ fn only_the_principals_of_servers_pass_the_ports_for_peers() {
     let [first, last] = sent.last_chunk().unwrap();
     assert_eq!(authenticate(&member, quorum_port, |_, token| token.clone_from(first)), Progress::Failed);
     site.ensemble.servers[leader].wait_for_log("its Kerberos authentication has failed: replayed token");
+    // Both ports have one principal, so a token that a client has sent would be valid here.
+    let (_, of_client) = member.start(&principal(leader + 1), false).unwrap();
+    let mut client = Client::of(site.ensemble.servers[leader].address());
+    assert!(super::refusals::send(&mut client, &of_client).err.is_ok());
+    let answer = until("the server answers", || Caller::new(leader, 2888).send(&of_client));
+    assert_eq!(answer.progress, Progress::Failed);
     for (cut, token) in [first, last].into_iter().enumerate() {
         for length in 0..token.len() {
             let shorten = |number, token: &mut Vec<u8>| {
@@ -426,6 +433,8 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
         Server::new(dir.join("server"), harness::ports::free_port(), &lines)
     };
     let right = jaas_section("Server", &keytab, "zookeeper/zk1.test");
+    fs::write(dir.join("broken.conf"), "[libdefaults]\ndefault_realm\n").unwrap();
+    let broken = format!("java.security.krb5.conf={}", dir.join("broken.conf").display());
     for (section, line, refusal) in [
         (
             jaas_section("Server", Path::new("/no/keytab"), "zookeeper/zk1.test"),
@@ -437,6 +446,7 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
         (jaas_section("Server", &keytab, ""), "", "it names no principal"),
         (right.replace("keyTab", "keytab"), "", "this is the default keytab"),
         (right.clone(), "java.security.krb5.conf=/no/krb5.conf", "/no/krb5.conf: No such file"),
+        (right.clone(), &broken, "/broken.conf: Improper format"),
         (right.clone(), "security.auth_to_local=RULE:[1:$1]s/(?=a)//", "look-around"),
     ] {
         let exit = server(&section, line).start_and_fail();
@@ -464,8 +474,14 @@ fn a_server_says_at_its_start_what_kerberos_lacks() {
     plain.start();
     plain.wait_serving();
     plain.kill();
-    let mut server = server(&right, "fips-mode=true");
+    // The library skips an indented first section.
+    let indented = dir.join("indented.conf");
+    fs::write(&indented, format!(" {}", fs::read_to_string(kdc.conf()).unwrap())).unwrap();
+    let with_realm = jaas_section("Server", &keytab, &format!("zookeeper/zk1.test@{REALM}"));
+    let mut server =
+        server(&with_realm, &format!("fips-mode=true\njava.security.krb5.conf={}", indented.display()));
     server.start();
     server.wait_serving();
-    assert!(server.data().join("kerberos-clients.rcache").exists());
+    server.wait_for_log("krb5.conf gives no default realm");
+    assert!(server.data().join("kerberos.rcache").exists());
 }

@@ -27,7 +27,7 @@ fn has_logged(server: &Server, cause: &str) {
     println!("{}", until(cause, || server.log().lines().find(is_it).map(str::to_owned)));
 }
 
-fn send(client: &mut Client, token: &[u8]) -> Reply {
+pub(super) fn send(client: &mut Client, token: &[u8]) -> Reply {
     let mut body = Vec::new();
     jute::put_buffer(&mut body, token);
     client.call(OpCode::Sasl, body).unwrap()

@@ -51,7 +51,7 @@ pub(super) struct Kerberos {
 }
 
 impl Kerberos {
-    /// Starts the threads. The replay caches are files in `dir`.
+    /// Starts the threads. The replay cache is a file in `dir`.
     pub(super) fn start(
         setup: &KerberosSetup,
         dir: &Path,

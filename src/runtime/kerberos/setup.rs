@@ -1,13 +1,19 @@
 //! Checks what the JAAS file asks of Kerberos, before the server starts. Nothing here needs the KDC, or changes a file.
 
 use crate::failure::{ServeFailure, exit_code};
+use crate::logging;
 use std::path::{Path, PathBuf};
 use zkctl_core::server::{KerberosRoles, PeerPrincipals};
 use zkctl_gssapi::{Acceptor, Credentials, Initiator, Library};
 use zkctl_proto::config::{KerberosLogin, KerberosSettings, Principal, Problem, ServerConfig};
 
-/// The files in which tokens are remembered, so that none is accepted twice. Peers do not wait for the lock of the clients' file.
-const REPLAY_CACHES: [&str; 2] = ["kerberos-clients.rcache", "kerberos-peers.rcache"];
+/// The file in which tokens are remembered, so that none is accepted twice. All ports share it: they commonly have one principal,
+/// so the tokens that were sent to one are valid at the others.
+const REPLAY_CACHE: &str = "kerberos.rcache";
+
+/// The library skips all that precedes the first line beginning with `[`.
+const NO_DEFAULT_REALM: &str = "krb5.conf gives no default realm, so the rule DEFAULT of security.auth_to_local matches no principal; \
+    set default_realm under [libdefaults], with no space or byte order mark before the `[`";
 
 /// The name of a section, and its `Krb5LoginModule`.
 type Section<'a> = Option<(&'a str, &'a KerberosLogin)>;
@@ -92,6 +98,10 @@ impl KerberosSetup {
                 }
             });
         let credentials = credentials.transpose()?;
+        if default_realm.is_err() && sections.clients.is_some() && settings.auth_to_local.contains("DEFAULT")
+        {
+            logging::warn(NO_DEFAULT_REALM);
+        }
         let default_realm = default_realm.unwrap_or_default();
         let mapping = sections.clients.map(|_| settings.mapping(&default_realm)).transpose();
         let clients = mapping
@@ -108,14 +118,14 @@ impl KerberosSetup {
         Ok(Some(KerberosSetup { roles, settings, initiator, library, keys }))
     }
 
-    /// The acceptors for clients and for peers, with their replay caches in `dir`.
+    /// The acceptors for clients and for peers, with their replay cache in `dir`.
     pub(super) fn acceptors(&self, dir: &Path) -> Result<[Option<Acceptor>; 2], ServeFailure> {
         let acceptor = |at: usize, whom: &str| {
             let Some((principal, keytab)) = &self.keys[at] else { return Ok(None) };
             // If this fails, the acceptor says that it cannot write its file.
             let _ = std::fs::create_dir_all(dir);
             let acceptor =
-                Acceptor::new(self.library, keytab.as_deref(), Some(principal), &dir.join(REPLAY_CACHES[at]))
+                Acceptor::new(self.library, keytab.as_deref(), Some(principal), &dir.join(REPLAY_CACHE))
                     .map_err(|error| {
                         ServeFailure::new(
                             exit_code::CONFIG,
