@@ -91,7 +91,17 @@ impl Acceptor {
 impl Keys {
     fn credential(&self) -> Result<Credential, Error> {
         let store = [(c"keytab", &self.keytab[..]), (c"rcache", &self.replay_cache[..])];
-        self.library.0.acquire(self.principal.as_deref(), Usage::Accept, &store)
+        self.library.0.acquire(self.principal.as_deref(), Usage::Accept, &store).map_err(|error| match error
+            .cause
+        {
+            // The library's "no credentials": the file has been removed, or replaced by one that this user may not read.
+            Cause::NoTicket => {
+                let keytab =
+                    String::from_utf8_lossy(self.keytab.strip_prefix(b"FILE:").unwrap_or(&self.keytab));
+                Error::new(Cause::KeytabUnreadable, format!("{keytab}: {}", error.detail))
+            }
+            _ => error,
+        })
     }
 
     /// Verifies the client's ticket. The token is empty unless the client wants mutual authentication.

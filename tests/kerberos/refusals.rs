@@ -143,6 +143,8 @@ fn tickets_that_do_not_fit_are_refused_and_the_log_says_why() {
     // The same process takes a new key as soon as its keytab has it.
     site.kdc.rotate(&site.kdc.dir().join("elsewhere.keytab"), SERVICE);
     refused(whoami(SERVICE), "unknown key version");
+    fs::remove_file(&site.keytab).unwrap();
+    refused(whoami(SERVICE), "unreadable keytab");
     site.kdc.keytab("server.keytab", &[SERVICE]);
     whoami(SERVICE).expect(0).says("sasl: alice@EXAMPLE.TEST");
 }
