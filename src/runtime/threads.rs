@@ -15,7 +15,7 @@ use super::logging;
 use mio::{Events, Waker};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -27,6 +27,8 @@ const PATIENCE: Duration = Duration::from_millis(2);
 const SLOW: Duration = Duration::from_micros(700);
 /// How many batches are compared for that.
 const COMPARED: u32 = 16;
+/// How often free memory is returned to the system.
+const RELEASE_EVERY: Duration = Duration::from_secs(2);
 
 /// How many writes to the log took longer than `fsync.warningthresholdms`.
 pub(super) static SLOW_LOG_WRITES: AtomicU64 = AtomicU64::new(0);
@@ -194,7 +196,21 @@ pub(super) fn run(
             let _ = report.0.send(shared.take_turns(first));
         })?;
     }
-    exit.recv().unwrap_or_else(|_| Err(io::Error::other("both serving threads terminated unexpectedly")))
+    loop {
+        match exit.recv_timeout(RELEASE_EVERY) {
+            Ok(exit) => return exit,
+            Err(RecvTimeoutError::Timeout) => release_free_memory(),
+            Err(RecvTimeoutError::Disconnected) => {
+                return Err(io::Error::other("both serving threads terminated unexpectedly"));
+            }
+        }
+    }
+}
+
+/// Makes mimalloc return what has been free for a second, which it does only when a whole page is freed. An idle server would
+/// keep the buffers of its recovery, or of its last burst of writes. This allocation has a page of its own, and is not touched.
+fn release_free_memory() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(1 << 20)));
 }
 
 #[cfg(test)]
