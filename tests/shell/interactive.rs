@@ -139,6 +139,8 @@ fn a_person_types_completes_and_watches() {
     terminal.shows("ls /appli");
     terminal.type_keys("cation\r");
     terminal.shows("[one]");
+    // Before the prompt, the terminal would make a signal of Ctrl-C and discard the line.
+    terminal.shows("(CONNECTED) 4] ");
     terminal.type_keys(&format!("delete /application/one{CTRL_C}"));
     terminal.shows("one");
     terminal.shows("(CONNECTED) 4] ");
@@ -165,6 +167,7 @@ fn tab_completes_only_to_paths() {
     terminal.shows("/brokers/topics");
     terminal.type_keys("\r");
     terminal.shows("[ids, topics]");
+    terminal.shows("(CONNECTED) 4] ");
     terminal.type_keys(CTRL_D);
     assert!(until("Ctrl-D leaves", || terminal.child.try_wait().unwrap()).success());
 }
