@@ -94,7 +94,8 @@ fn run(options: &ServeOptions, record: Arc<dyn Record>, stop: &Stop) -> Result<(
         [config.multi_address_ms, config.cnx_timeout_ms].map(|ms| Duration::from_millis(ms.into()));
     let parts = startup::server_parts(&config, recovered, seed, &dirs)?;
     let server = authentication.server(parts).with_disk_space_marks(startup::disk_space_marks(&config));
-    let server = server.preallocating_from(Millis(PREALLOCATE_AFTER_MS));
+    let server =
+        if config.is_standalone() { server } else { server.preallocating_from(Millis(PREALLOCATE_AFTER_MS)) };
     let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
     let (inspector, looks) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();
