@@ -257,13 +257,12 @@ fn requests_in_flight_are_listed() {
         let mut client = Client::of(server.address());
         client.create("/a", b"");
         assert_eq!(ask(server, "reqs"), "");
-        let signal =
-            |signal| stopped.iter().for_each(|s| run_dir::signal(ensemble.servers[*s].pid(), signal));
-        signal(Signal::STOP);
+        let pids = || stopped.iter().map(|s| ensemble.servers[*s].pid());
+        pids().for_each(run_dir::freeze);
         let listed = std::thread::scope(|scope| {
             scope.spawn(|| client.set("/a", b"x"));
             let listed = until("the write is listed", || server.word("reqs").filter(|a| !a.is_empty()));
-            signal(Signal::CONT);
+            pids().for_each(|pid| run_dir::signal(pid, Signal::CONT));
             listed
         });
         let fields: Vec<&str> = listed.trim_end().split('\t').collect();
