@@ -73,7 +73,7 @@ soak-clients:
 	cargo build --release --locked
 	./tests/soak/kazoo
 	cargo test --locked --test system processes::kafka -- --ignored --nocapture
-	cargo test --locked --test system kerberos::quorum -- --ignored --test-threads 1
+	cargo test --locked --test system -- --ignored an_ensemble_of_both_kinds_is_locked exchanged_and_back_across_reboots
 	cargo test --locked --test system operate::tls_rotation -- --ignored --nocapture --test-threads 1
 	cargo test --locked --test system operate::migrations -- --ignored --nocapture --test-threads 1
 

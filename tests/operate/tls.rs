@@ -311,6 +311,7 @@ fn certificates_of_ones_own_are_checked_before_they_are_brought_to_hosts() {
 
 /// Apache's servers take their time, but go the same way.
 #[test]
+#[ignore = "takes minutes of Apache's servers: make soak-clients"]
 fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
     let project = Project::new("locked-both");
     harness::apache::archives(&project.path);

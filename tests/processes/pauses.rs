@@ -31,7 +31,7 @@ fn a_leader_that_was_paused_expires_no_session_that_lived_on() {
         let made = client.call(OpCode::Create, ephemeral_body(&format!("/e{n}")));
         assert!(made.unwrap().err.is_ok());
     }
-    signal(ensemble.servers[leader].pid(), Signal::STOP);
+    freeze(ensemble.servers[leader].pid());
     let began = Instant::now();
     while began.elapsed() < PAUSE {
         clients.iter_mut().for_each(|c| drop(c.get("/")));

@@ -309,6 +309,7 @@ systemctl enable --now zookeeper"#;
 
 /// Sessions and data go on, and after a reboot the server starts that is meant to.
 #[test]
+#[ignore = "takes minutes of Apache's servers: make soak-clients"]
 fn an_installed_apache_ensemble_is_exchanged_and_back_across_reboots() {
     let world = SystemdHosts::boot(&HOSTS);
     for name in ALL {

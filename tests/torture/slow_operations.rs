@@ -2,7 +2,7 @@
 
 use harness::client::Client;
 use harness::ensemble::Ensemble;
-use harness::run_dir::signal;
+use harness::run_dir::{freeze, signal};
 use harness::server::Server;
 use harness::strace::Strace;
 use harness::wait::until;
@@ -79,7 +79,7 @@ fn a_slow_sync_is_named() {
     let mut client = client_of(leader);
     let silent = silent.pid();
     let line = until("a slow sync is logged", || {
-        signal(silent, Signal::STOP);
+        freeze(silent);
         let syncing = std::thread::scope(|scope| {
             let syncing = scope.spawn(|| client.sync());
             // Longer than the limit.
