@@ -99,7 +99,7 @@ def headlines(results: Results) -> str:
     rows = (("reads of 1 KB", "get on tmpfs", "per_second", "as many"), ("writes of 1 KB, on the disk", "set on disk", "per_second", "as many"),
             ("leader killed, until the next write", "failover", "ms", "as fast"),
             ("restart of one server with a million znodes", "a million", "restart_s", "as fast"),
-            ("memory of an idle server", "idle", "resident_mib", "as small"))
+            ("memory of an idle server", "idle", "resident_mib", "smaller"))
     lines = [[title, cell(results, row, key), f"{gain(results, row, key)} times {word}"] for title, row, key, word in rows]
     return table(["figure", "zkctl", "compared with Apache"], lines)
 
