@@ -9,7 +9,11 @@ use zkctl::runtime::exit_code;
 
 /// A standalone server that has written some, stopped in order: all of it is durable.
 fn written(name: &str) -> Ensemble {
-    let mut ensemble = Ensemble::standalone(name, "");
+    written_with(name, "")
+}
+
+fn written_with(name: &str, settings: &str) -> Ensemble {
+    let mut ensemble = Ensemble::standalone(name, settings);
     let mut client = Client::of(ensemble.servers[0].address());
     client.create("/a", b"");
     client.set_many("/a", &[0x55; 100], 200);
@@ -56,8 +60,10 @@ fn a_damaged_record_below_the_durable_mark() {
 /// What is left is served only when the operator has accepted the loss.
 #[test]
 fn a_damaged_log_is_cut_and_the_loss_accepted() {
-    let mut ensemble = written("repaired-log");
+    // Only the last log can be cut. With preallocation, a second one begins whenever it is ready.
+    let mut ensemble = written_with("repaired-log", "preAllocSize=0\n");
     let server = &mut ensemble.servers[0];
+    assert_eq!(server.files("log.").len(), 1);
     let name = flip(server, "log.");
     let log = server.database().join(&name);
     let repair = || {
