@@ -27,7 +27,7 @@ pub fn cgroup_limit(process: &str, read: impl Fn(&Path) -> Option<String>) -> Op
 }
 
 /// The number that follows `key` at the start of a line.
-fn number(text: Option<&str>, key: &str) -> Option<u64> {
+pub fn number(text: Option<&str>, key: &str) -> Option<u64> {
     text?.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
 }
 

@@ -110,12 +110,30 @@ mutants! {
     MovesNotRecorded = "moves_not_recorded" from "failover, moved sessions",
     /// Clients are held although sessions could move without a txn while disks were full.
     UnrecordedMovesIgnored = "unrecorded_moves_ignored" from "failover, moved sessions",
+    /// Clients are held although the leader has not announced that all members can do that.
+    HeldWithoutAgreement = "held_without_agreement" from "failover, mixed ensembles",
+    /// Held clients are read without a limit.
+    HeldBytesUnbounded = "held_bytes_unbounded" from "failover, bounded memory",
+    /// A write is resubmitted although a later one of its client is in the new history.
+    OvertakenWriteResubmitted = "overtaken_write_resubmitted" from "failover, order of writes",
+    /// A follower that was suspended takes its leader for silent, before it has read what arrived meanwhile.
+    PausedFollowerLeaves = "paused_follower_leaves" from "failover, no needless election",
+    /// Only whole messages count as signs of a leader's life.
+    SlowMessageIsSilence = "slow_message_is_silence" from "failover, no needless election",
+    /// A follower gives up a silent leader early, although other members cannot do that.
+    SilenceWithoutAgreement = "silence_without_agreement" from "failover, mixed ensembles",
+    /// A TRUNC deletes txns without a copy.
+    TruncatedWithoutCopy = "truncated_without_copy" from "truncation, the only copy",
     /// A candidate whose quorum port is unreachable is elected again and again.
     UnreachableCandidateStays = "unreachable_candidate_stays" from "failover, a connected majority serves",
 
     // --- memory ---
     /// A write is admitted if it fits beside the tree, whatever has been proposed before it.
     ProposedGrowthIgnored = "proposed_growth_ignored" from "limit of the tree",
+    /// Clients are read however many bytes their unanswered requests have.
+    RequestBytesUnbounded = "request_bytes_unbounded" from "bounded memory",
+    /// A snapshot keeps the old values of changed znodes without a limit.
+    BeforeImagesUnbounded = "before_images_unbounded" from "bounded memory",
 
     // --- reconfig ---
     /// During a reconfig, a majority of the new voters is enough to elect a leader and to commit txns.

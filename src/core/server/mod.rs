@@ -90,6 +90,7 @@ use replica::Replica;
 use sessions::Sessions;
 use writes::WritePath;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
+use zkctl_proto::limits;
 use zkctl_proto::time::{Millis, Now};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
@@ -118,6 +119,14 @@ pub fn limit_memory(server: &mut Server, limit: MemoryLimit) {
 /// The memory of the server's tree in bytes, as its limit counts it.
 pub fn tree_bytes(server: &Server) -> u64 {
     server.db.tree().memory_bytes()
+}
+
+/// How many unsent bytes a link to another server may have before it is closed.
+pub fn peer_output_max(server: &Server) -> usize {
+    server
+        .db
+        .copy_bytes_max()
+        .clamp(limits::COMMITTED_WINDOW_BYTES + limits::SNAP_AHEAD_BYTES, limits::PEER_OUT_BYTES_MAX)
 }
 
 /// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given
@@ -409,7 +418,7 @@ impl Server {
             self.peers.abort_transfer(peer_ctx!(self, now, out), link, "it receives too slowly");
             self.drain(now, out);
         }
-        self.db.continue_snapshot(self.replica.is_stopping(), self.settings.slice, &mut self.metrics);
+        self.db.continue_snapshot(self.replica.is_stopping(), self.settings.slice, &mut self.metrics, out);
         self.peers.flush(out);
         self.connections.limit_watches(ctx!(self, now, out));
         self.connections.flush(ctx!(self, now, out));

@@ -97,6 +97,6 @@ fn delete_after(disk: &mut dyn Disk, after: Zxid, rest: Rest) -> Result<(), Disk
     {
         return Ok(());
     }
-    safety_copy::keep(disk, after, rest)?;
+    mutant!(safety_copy::keep(disk, after, rest)?, TruncatedWithoutCopy => ());
     cut::delete_after(disk, after, rest)
 }

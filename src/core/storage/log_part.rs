@@ -8,7 +8,7 @@
 use super::disk::{Dir, Disk, DiskError, FileRef};
 use super::log_reader::LogReader;
 use super::names;
-use crate::zab::{History, Proposal};
+use crate::zab::{CommonTxn, History, Proposal};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
@@ -21,6 +21,10 @@ pub struct LogPosition {
     segment: Option<(Zxid, u64)>,
     /// That segment is zkctl's.
     is_own: bool,
+    /// The last txn up to `after` that this log holds.
+    pub(crate) common: Option<CommonTxn>,
+    /// Why reading cannot go on. It is reported with the next part, so that `common` is not lost.
+    failure: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,11 +36,11 @@ pub struct LogPart {
 
 impl LogPosition {
     pub fn after(zxid: Zxid) -> LogPosition {
-        LogPosition { after: zxid, last: None, segment: None, is_own: false }
+        LogPosition { after: zxid, last: None, segment: None, is_own: false, common: None, failure: None }
     }
 
     pub fn has_reached(&self, upto: Zxid) -> bool {
-        self.last >= Some(upto)
+        self.last >= Some(upto) && self.failure.is_none()
     }
 
     /// Checks that no txn is missing before `next`. If it is the first record of its segment, `segment_after` is the txn that
@@ -68,6 +72,21 @@ pub(super) fn read(
     upto: Zxid,
     bytes: usize,
 ) -> Result<LogPart, String> {
+    position.failure.take().map_or(Ok(()), Err)?;
+    let known = position.common;
+    match read_txns(disk, &mut position, upto, bytes) {
+        Ok(txns) => Ok(LogPart { txns, next: position }),
+        Err(why) if position.common == known => Err(why),
+        Err(why) => Ok(LogPart { txns: Vec::new(), next: LogPosition { failure: Some(why), ..position } }),
+    }
+}
+
+fn read_txns(
+    disk: &mut dyn Disk,
+    position: &mut LogPosition,
+    upto: Zxid,
+    bytes: usize,
+) -> Result<Vec<Proposal>, String> {
     let text = |error: DiskError| error.to_string();
     let logs = names::all(&disk.list(Dir::Log).map_err(text)?, "log");
     let file = |first: Zxid| FileRef::log(names::log_name(first));
@@ -104,6 +123,8 @@ pub(super) fn read(
         if record.zxid > position.after {
             position.check(record.zxid, after)?;
             txns.push(Proposal { zxid: record.zxid, bytes: record.bytes });
+        } else {
+            position.common = Some(CommonTxn::of(record.zxid, &record.bytes));
         }
         position.last = Some(record.zxid);
         position.segment = position.segment.zip(reader.as_ref()).map(|((first, _), r)| (first, r.offset()));
@@ -111,7 +132,7 @@ pub(super) fn read(
     if position.last > Some(upto) {
         return Err(format!("the log does not hold {upto}"));
     }
-    Ok(LogPart { txns, next: position })
+    Ok(txns)
 }
 
 #[cfg(test)]
@@ -146,7 +167,7 @@ mod tests {
             (z(2, 0), None, true, z(3, 1), None, false),
         ];
         for (after, last, is_own, next, segment_after, sent) in cases {
-            let position = LogPosition { after, last, segment: None, is_own };
+            let position = LogPosition { last, is_own, ..LogPosition::after(after) };
             let checked = position.check(next, segment_after);
             assert_eq!(checked.is_ok(), sent, "{position:?} {next} {segment_after:?}: {checked:?}");
         }

@@ -4,9 +4,9 @@
 //! Before DIFF, TRUNC or SNAP the leader sends a PING with the fingerprint of the last txn that both seem to have. A learner whose
 //! own txn differs asks for a SNAP, and copies its database before that replaces it.
 
+use super::features::{notice, read_notice};
 use super::message::Message;
 use super::shared::Shared;
-use zkctl_proto::jute::Reader;
 use zkctl_proto::zxid::Zxid;
 
 /// Stands for a fingerprint among the (session, number) pairs of a leader's PING. No session has this id.
@@ -15,27 +15,34 @@ const KEY: i64 = i64::MIN + 17;
 const OF_SOLE_VOTER: i32 = 0;
 
 /// The fingerprint of the leader's txn with this zxid.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct CommonTxn(Zxid, i32);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CommonTxn(Zxid, i32);
 
 impl CommonTxn {
+    /// The fingerprint is above 0, and is of the txn's session, cxid and time.
+    pub(crate) fn of(zxid: Zxid, txn: &[u8]) -> CommonTxn {
+        CommonTxn(zxid, (crc32fast::hash(&txn[..txn.len().min(28)]) >> 1).max(1) as i32)
+    }
+
+    fn in_memory(shared: &Shared, zxid: Zxid) -> Option<CommonTxn> {
+        Some(CommonTxn::of(zxid, &shared.history.remembered(zxid)?.bytes))
+    }
+
     pub(super) fn of_leader(shared: &Shared, zxid: Zxid) -> Option<CommonTxn> {
         let was_alone = shared.ran_alone.as_ref().is_some_and(|all| all.contains(&zxid));
-        Some(CommonTxn(zxid, shared.history.fingerprint(zxid).or(was_alone.then_some(OF_SOLE_VOTER))?))
+        CommonTxn::in_memory(shared, zxid).or(was_alone.then_some(CommonTxn(zxid, OF_SOLE_VOTER)))
     }
 
     pub(super) fn message(self) -> Message {
-        let body = [&KEY.to_be_bytes()[..], &self.1.to_be_bytes()].concat();
-        Message::Ping { zxid: self.0.wire(), touched: Some(body.into()) }
+        Message::Ping { zxid: self.0.wire(), touched: Some(notice(KEY, self.1)) }
     }
 
     pub(super) fn of_ping(zxid: i64, body: &[u8]) -> Option<CommonTxn> {
-        let mut reader = Reader::new(body);
-        (reader.i64().ok()? == KEY).then_some(CommonTxn(Zxid(zxid as u64), reader.i32().ok()?))
+        Some(CommonTxn(Zxid(zxid as u64), read_notice(KEY, body)?))
     }
 
     /// On a learner. False if it does not have that txn in memory.
     pub(super) fn differs(self, shared: &Shared) -> bool {
-        self.1 == OF_SOLE_VOTER || shared.history.fingerprint(self.0).is_some_and(|own| own != self.1)
+        self.1 == OF_SOLE_VOTER || CommonTxn::in_memory(shared, self.0).is_some_and(|own| own != self)
     }
 }

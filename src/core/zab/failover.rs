@@ -6,6 +6,7 @@ use super::progress::Stage;
 use super::shared::{Ctx, Shared};
 use super::{Role, Zab};
 use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 
 /// How long a candidate lets others go first after no follower could reach it, in milliseconds; at least one tick.
@@ -14,7 +15,8 @@ const YIELD_MS: u64 = 1000;
 impl Shared {
     /// The default limit for a leader's silence, if it is in effect.
     pub(super) fn agreed_silence_ms(&self) -> Option<u64> {
-        let is_agreed = self.failover.agreed.has(Features::GIVES_UP_EARLY);
+        let is_agreed =
+            mutant!(self.failover.agreed.has(Features::GIVES_UP_EARLY), SilenceWithoutAgreement => true);
         self.failover.settings?.silence_ms.filter(|ms| is_agreed && *ms < self.cfg.sync_ms())
     }
 
@@ -95,7 +97,8 @@ impl Zab {
 
     /// How long clients may be held after the loss of the last leader, in milliseconds; `None` if they may not.
     pub(crate) fn hold_ms(&self) -> Option<u64> {
-        let is_agreed = self.shared.failover.agreed.has(Features::HOLDS);
+        let is_agreed =
+            mutant!(self.shared.failover.agreed.has(Features::HOLDS), HeldWithoutAgreement => true);
         self.failover().map(|settings| settings.hold_ms).filter(|ms| is_agreed && *ms > 0)
     }
 

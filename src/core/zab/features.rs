@@ -14,6 +14,16 @@ use zkctl_proto::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
 /// Stands for an announcement among the (session, number) pairs of a leader's PING. No session has this id.
 const ANNOUNCEMENT_KEY: i64 = i64::MIN + 16;
 
+/// The body of a leader's PING that has this key in place of a session.
+pub(super) fn notice(key: i64, value: i32) -> Bytes {
+    [&key.to_be_bytes()[..], &value.to_be_bytes()].concat().into()
+}
+
+pub(super) fn read_notice(key: i64, body: &[u8]) -> Option<i32> {
+    let mut reader = Reader::new(body);
+    (reader.i64().ok()? == key).then(|| reader.i32().ok())?
+}
+
 /// The settings `zkctl.election.holdMs` and `zkctl.leader.silenceMs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
@@ -60,12 +70,11 @@ impl Features {
 
     /// The features that the body of a leader's PING announces, if it is an announcement.
     pub(super) fn announced_in(body: &[u8]) -> Option<Features> {
-        let mut reader = Reader::new(body);
-        (reader.i64().ok()? == ANNOUNCEMENT_KEY).then(|| reader.i32().ok().map(Features))?
+        read_notice(ANNOUNCEMENT_KEY, body).map(Features)
     }
 
     pub(super) fn announcement(self) -> Bytes {
-        [&ANNOUNCEMENT_KEY.to_be_bytes()[..], &self.0.to_be_bytes()].concat().into()
+        notice(ANNOUNCEMENT_KEY, self.0)
     }
 }
 

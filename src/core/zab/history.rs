@@ -126,10 +126,9 @@ impl History {
         self.window.get(self.count_upto(zxid).checked_sub(1)?).filter(|p| p.zxid == zxid)
     }
 
-    /// A number above 0 that tells a txn in memory from another one with its zxid: by its session, cxid and time.
-    pub(super) fn fingerprint(&self, zxid: Zxid) -> Option<i32> {
-        let txn = self.get(zxid).or(self.base_txn.as_ref().filter(|p| p.zxid == zxid))?;
-        Some((crc32fast::hash(&txn.bytes[..txn.bytes.len().min(28)]) >> 1).max(1) as i32)
+    /// Like `get`, but also finds the base.
+    pub(super) fn remembered(&self, zxid: Zxid) -> Option<&Proposal> {
+        self.get(zxid).or(self.base_txn.as_ref().filter(|p| p.zxid == zxid))
     }
 
     /// Whether a counter is skipped among the txns after `after`. They must not be sent as a DIFF: the learner could not

@@ -287,7 +287,8 @@ impl Learner {
             let ((limit, limit_ms), late_ms) = (self.limit(ctx), ctx.now - self.deadline);
             let is_early = limit_ms + late_ms < ctx.shared.cfg.sync_ms();
             if self.is_active() {
-                if is_early && ctx.shared.agreed_silence_ms().is_some() && !self.is_forgiven {
+                let is_forgiven = mutant!(self.is_forgiven, PausedFollowerLeaves => true);
+                if is_early && ctx.shared.agreed_silence_ms().is_some() && !is_forgiven {
                     self.forgive(ctx.now + if late_ms < SUSPENDED_MS { LAST_LOOK_MS } else { limit_ms });
                     return NextRole::Same;
                 }
@@ -334,7 +335,7 @@ impl Learner {
 
     pub(super) fn on_bytes(&mut self, now: Millis, shared: &Shared) {
         if let Some(ms) = shared.agreed_silence_ms().filter(|_| self.is_active()) {
-            (self.deadline, self.is_forgiven) = (now + ms, false);
+            mutant!((self.deadline, self.is_forgiven) = (now + ms, false), SlowMessageIsSilence => ());
         }
     }
 

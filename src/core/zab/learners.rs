@@ -253,8 +253,8 @@ impl Learners {
             .map_or("whose database is incomplete".into(), |last| format!("whose last txn is {last}"));
         let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
         let common = if let SyncPlan::Trunc(to) = chosen { Some(to) } else { learner.last };
+        let common = common.and_then(|zxid| CommonTxn::of_leader(ctx.shared, zxid)).or(learner.logged_txn);
         let common = common.filter(|_| learner.features.has(Features::ANNOUNCES));
-        let common = common.and_then(|zxid| CommonTxn::of_leader(ctx.shared, zxid));
         let observer = learner.kind == Kind::Observer;
         learner.stage = Stage::Synchronizing;
         learner.gets_snap = chosen == SyncPlan::Snap;

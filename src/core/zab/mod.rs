@@ -31,6 +31,7 @@ mod votes;
 pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
 pub(crate) use buffers::{TurnCapacity, TxnBlocks};
 pub use disk_space::DiskSpace;
+pub(crate) use divergence::CommonTxn;
 pub use features::Failover;
 pub use history::{Gap, History, Proposal};
 pub use members::{MemberLists, Members, MembersDiffer};
@@ -130,6 +131,13 @@ impl Zab {
     /// Whether this learner's database may hold txns that its leader lacks, whatever their zxids are.
     pub(crate) fn has_diverged(&self) -> bool {
         self.shared.has_diverged
+    }
+
+    /// The search of the log for the learner on this link has found a txn that it should have too.
+    pub(crate) fn on_logged_txn(&mut self, link: LinkId, txn: CommonTxn) {
+        if let Some(learner) = self.role.learners().and_then(|learners| learners.by_link.get_mut(&link)) {
+            learner.logged_txn = Some(txn);
+        }
     }
 
     /// A DIFF of more bytes than this is refused for a SNAP. Its txns would stay in memory until the synchronization ends.

@@ -1,6 +1,7 @@
 //! What a leader knows about one of its learners: the state of Apache ZooKeeper's LearnerHandler, without its thread.
 
 use super::disk_space::DiskSpace;
+use super::divergence::CommonTxn;
 use super::features::Features;
 use super::history::Proposal;
 use super::message::Message;
@@ -82,6 +83,8 @@ pub(super) struct LearnerProgress {
     pub(super) last: Option<Zxid>,
     /// Whether the log on disk can be sent to it; `None` until it has been searched.
     pub(super) log_is_usable: Option<bool>,
+    /// What the search of the log has found of the learner's last txns.
+    pub(super) logged_txn: Option<CommonTxn>,
     pub(super) gets_snap: bool,
     pub(super) acked: Zxid,
     /// Its link is closed if nothing arrives until then.
@@ -115,6 +118,7 @@ impl LearnerProgress {
             history: None,
             last: None,
             log_is_usable: None,
+            logged_txn: None,
             gets_snap: false,
             acked: Zxid::ZERO,
             deadline,

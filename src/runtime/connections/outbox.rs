@@ -97,6 +97,10 @@ impl Outbox {
                 last.extend_from_slice(&bytes);
                 *before += events;
             }
+            // An rlimit counts the unused capacity too, and the allocator does not shrink it in place.
+            _ if bytes.capacity() > bytes.len() + PIECE => {
+                self.queue.push_back(Chunk::Bytes { bytes: bytes.as_slice().into(), from: 0, events })
+            }
             _ => self.queue.push_back(Chunk::Bytes { bytes, from: 0, events }),
         }
         true

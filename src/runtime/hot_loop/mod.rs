@@ -7,6 +7,7 @@
 
 mod acceptor;
 mod alarm;
+mod backstop;
 mod clients;
 mod ctx;
 mod encryption;
@@ -27,9 +28,9 @@ use crate::kerberos::Kerberos;
 use crate::logging;
 use crate::net::listeners::Listeners;
 use crate::net::relocation::Relocation;
-use crate::startup::memory::Backstop;
 use crate::tls::ReadyConnection;
 use acceptor::{Acceptor, CLIENTS, ELECTION, QUORUM, SECURE};
+pub(crate) use backstop::Backstop;
 use clients::{Clients, STREAMS_PER_TURN};
 use ctx::{Ctx, StreamOwner};
 use encryption::{HandshakeOrigin, OpenConnection, WarningKind};

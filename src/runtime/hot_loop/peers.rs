@@ -14,10 +14,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
-use zkctl_core::server::Event;
+use zkctl_core::server::{Event, peer_output_max};
 use zkctl_proto::config::{HostPort, MemberList, ServerConfig};
 use zkctl_proto::ids::LinkId;
-use zkctl_proto::limits;
 
 #[derive(Debug)]
 struct Dial {
@@ -85,7 +84,7 @@ impl Peers {
     pub(super) fn send(&self, ctx: &mut Ctx, link: LinkId, bytes: Vec<u8>, tell: bool) -> Option<Change> {
         let token = self.links.get(&link).copied()?;
         let (_, stream) = ctx.streams.get(token)?;
-        if stream.backlog() > limits::PEER_OUT_BYTES_MAX {
+        if stream.backlog() > peer_output_max(&ctx.server) {
             return ctx.streams.lose(token);
         }
         ctx.streams.send(token, bytes, 0, tell)

@@ -9,9 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_core::storage::{
-    self, Dir, Disk, DiskError, DurableMark, FileRef, SnapshotName, Space, Spaces, write_zeros,
+    self, Dir, Disk, DiskError, DurableMark, FileRef, SafetyCopy, SnapshotName, Space, Spaces, write_zeros,
 };
 use zkctl_proto::prng::Prng;
+use zkctl_proto::zxid::Zxid;
 
 const SECTOR: usize = 512;
 /// The small files of a server.
@@ -148,6 +149,8 @@ pub struct SimDisk {
     pub fault: Option<(u64, DiskFault)>,
     /// What went wrong, as the server was told.
     pub erred: Option<String>,
+    /// Of each safety copy: the last txn that stayed, and the last one that was copied.
+    pub copies: Vec<(Zxid, Zxid)>,
 }
 
 /// What kind of file this is.
@@ -173,6 +176,7 @@ impl SimDisk {
             dead: false,
             fault: None,
             erred: None,
+            copies: Vec::new(),
         }
     }
 
@@ -530,6 +534,11 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
+    fn keep_copy(&mut self, copy: &SafetyCopy) -> Result<(), DiskError> {
+        self.copies.push((copy.kept, copy.last));
+        Ok(())
+    }
+
     fn list(&mut self, dir: Dir) -> Result<Vec<String>, DiskError> {
         Ok(self.dirs[&dir].now.keys().cloned().collect())
     }

@@ -2,10 +2,16 @@
 
 use harness::client::{Client, create_body, ephemeral_body, get_body, set_body};
 use harness::ensemble::{COMMON, Ensemble, three_servers};
+use harness::memory::client::request;
+use harness::memory::cluster::hello;
 use harness::ports::free_port;
 use harness::project::Project;
+use harness::run_dir::{freeze, signal};
 use harness::server::Server;
 use harness::wait::until;
+use rustix::process::Signal;
+use std::io::Write;
+use std::net::TcpStream;
 use zkctl::jute;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -101,22 +107,82 @@ fn a_server_under_an_rlimit_refuses_growth_instead_of_aborting() {
     let server = &mut ensemble.servers[0];
     let created = fill(&mut Client::of(server.address()), 50);
     assert!(created > 1600, "{created}");
-    server.wait_for_log("zkctl.clientOutputMb is 23");
+    server.wait_for_log("zkctl.clientOutputMb is 11");
     server.kill();
     server.start();
     server.wait_serving();
     assert_eq!(Client::of(server.address()).get(&format!("/n{}", created - 1)).0, VALUE);
 }
 
+fn three_with_data_limit(name: &str, mb: u64, config: &str) -> Ensemble {
+    Ensemble::start(name, |dir| {
+        let mut servers = three_servers(dir, config);
+        servers.iter_mut().for_each(|server| server.run_under(&["prlimit", &format!("--data={}", mb << 20)]));
+        servers
+    })
+}
+
+#[test]
+#[ignore = "writes gigabytes: make soak-slow"]
+fn a_full_tree_is_overwritten_in_bursts_and_beside_a_paused_follower() {
+    let ensemble = three_with_data_limit("bursts", 384, "");
+    let (leader, follower) = (ensemble.leader(), ensemble.follower());
+    let created = fill(&mut Client::of(ensemble.servers[leader].address()), 10);
+    let set = |n: usize| (OpCode::SetData, set_body(&format!("/n{}", n * 7919 % created), &VALUE));
+    let burst = Vec::from_iter((0..2000).map(set));
+    for (server, is_paused) in [(leader, false), (follower, false), (leader, true)] {
+        if is_paused {
+            freeze(ensemble.servers[follower].pid());
+        }
+        let replies = Client::of(ensemble.servers[server].address()).pipeline(&burst).unwrap();
+        assert!(replies.iter().all(|reply| reply.err.is_ok()));
+    }
+    signal(ensemble.servers[follower].pid(), Signal::CONT);
+    ensemble.wait_serving();
+}
+
+#[test]
+#[ignore = "writes gigabytes: make soak-slow"]
+fn gaps_of_another_size_do_not_abort_a_server() {
+    let ensemble = with_data_limit("gaps", 384);
+    let server = &ensemble.servers[0];
+    let mut client = Client::of(server.address());
+    for size in [20_000, 4000, 9000] {
+        let mut paths = Vec::new();
+        let is_refused = |_: &usize| {
+            let batch = Vec::from_iter((0..200).map(|n| format!("/{size}-{}", paths.len() + n)));
+            let creates = batch.iter().map(|path| (OpCode::Create, create_body(path, &VALUE[..size])));
+            let replies = client.pipeline(&Vec::from_iter(creates)).unwrap();
+            paths.extend(batch);
+            replies.iter().any(|reply| reply.err == ErrorCode::BADARGUMENTS)
+        };
+        assert!((0..1000).find(is_refused).is_some());
+        let deletes =
+            paths.chunks(8).flat_map(|eight| &eight[1..]).map(|path| (OpCode::Delete, delete_body(path)));
+        Vec::from_iter(deletes).chunks(500).for_each(|batch| drop(client.pipeline(batch).unwrap()));
+    }
+    assert_eq!(client.get("/20000-0").0.len(), 20_000);
+}
+
+#[test]
+#[ignore = "fills the memory: make soak-slow"]
+fn unread_answers_fit_beside_a_full_tree() {
+    let ensemble = with_data_limit("deaf", 384);
+    let server = &ensemble.servers[0];
+    let mut client = Client::of(server.address());
+    fill(&mut client, 50);
+    let mut reads = Vec::new();
+    hello(&mut reads);
+    reads.extend((1..500).flat_map(|xid| request(xid, OpCode::GetData, &get_body("/n0"))));
+    let deaf = Vec::from_iter((0..50).map(|_| TcpStream::connect(server.address()).unwrap()));
+    deaf.iter().for_each(|mut socket| drop(socket.write_all(&reads)));
+    server.wait_for_log("exceeds zkctl.clientOutputMb");
+    assert_eq!(client.get("/n0").0, VALUE);
+}
+
 #[test]
 fn a_follower_with_a_nearly_full_tree_takes_a_snapshot() {
-    let mut ensemble = Ensemble::start("two-trees", |dir| {
-        let mut servers = three_servers(dir, "snapshotSizeFactor=-1\n");
-        servers
-            .iter_mut()
-            .for_each(|server| server.run_under(&["prlimit", &format!("--data={}", 320 << 20)]));
-        servers
-    });
+    let mut ensemble = three_with_data_limit("two-trees", 320, "snapshotSizeFactor=-1\n");
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
     let mut client = Client::of(ensemble.servers[leader].address());
     fill(&mut client, 10);

@@ -104,9 +104,10 @@ fn a_leader_of_a_later_epoch_that_needs_the_server_sends_no_diff_over_other_txns
 
 #[test]
 fn a_sole_voter_that_left_no_record_is_recognized_by_its_txns() {
-    // The leader's history is shorter, as long, and longer.
-    for writes in [5, 302, 400] {
+    // The leader's history is shorter, as long, longer, and too long for its memory. Then it sends its tree, or its log.
+    for (writes, config) in [(5, ""), (302, ""), (400, ""), (1000, ""), (1000, "snapshotSizeFactor=0\n")] {
         let mut ensemble = run_alone("server.1");
+        ensemble.servers.iter().for_each(|server| server.configure(&(server.configuration() + config)));
         fs::remove_file(ensemble.servers[0].database().join("zkctl.alone")).unwrap();
         go_on_without_it(&mut ensemble, writes, 1);
         rejoin(&mut ensemble);

@@ -1,20 +1,18 @@
 //! One server at a time, event by event: what it answers, writes and keeps when something happens in an unusual order.
 //!
 //! Servers have disks and links in memory (`harness::memory`). A test may hold back a disk, let a client not read,
-//! or be the leader itself (`scripted_leader.rs`).
+//! or be the leader itself (`scripted_leader`).
 
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 #![allow(clippy::too_many_lines, reason = "a scenario reads best in one piece")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "measurements are printed")]
 
-mod client;
-mod scripted_leader;
+use harness::memory::{client, scripted_leader};
 
 mod certificates;
 mod client_log;
 mod costly_requests;
 mod digests;
-mod failover;
 mod far_behind;
 mod formats;
 mod full_disk;

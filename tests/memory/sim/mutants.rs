@@ -5,8 +5,8 @@
 //! and `MUTANT_SEEDS` (first seed, how many at most), `MUTANT_TABLE` (the file to write what was found to).
 
 use crate::options::{Newcomer, STEPS_MAX};
-use crate::run_in;
 use crate::world::World;
+use crate::{run_in, scripts};
 use harness::ledger;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,6 +78,22 @@ const OF_FAILOVER: [Mutant; 15] = [
     Mutant::MovesNotRecorded,
     Mutant::UnrecordedMovesIgnored,
     Mutant::UnreachableCandidateStays,
+];
+
+/// Bugs that a script shows, whatever the seed is.
+const SCRIPTS: [(Mutant, fn()); 9] = [
+    (Mutant::HeldWithoutAgreement, scripts::no_client_is_held_unless_the_leader_has_announced_it),
+    (Mutant::HeldBytesUnbounded, scripts::held_requests_are_bounded_in_bytes),
+    (Mutant::OvertakenWriteResubmitted, scripts::a_write_is_not_resubmitted_behind_a_later_one),
+    (Mutant::PausedFollowerLeaves, scripts::a_follower_that_was_paused_reads_before_it_gives_up_its_leader),
+    (Mutant::SlowMessageIsSilence, scripts::a_leader_whose_long_message_arrives_slowly_is_not_silent),
+    (
+        Mutant::SilenceWithoutAgreement,
+        scripts::a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_members_can_do_that,
+    ),
+    (Mutant::TruncatedWithoutCopy, scripts::a_tail_is_copied_before_it_is_truncated),
+    (Mutant::RequestBytesUnbounded, scripts::unanswered_writes_are_bounded_in_bytes),
+    (Mutant::BeforeImagesUnbounded, scripts::a_snapshot_gives_way_when_old_values_exhaust_the_memory),
 ];
 
 /// A line of the table.
@@ -153,7 +169,14 @@ fn keep_panics() {
 
 /// Runs a seed with a mutant; what was seen of it, if anything.
 fn seen(mutant: Option<Mutant>, seed: u64) -> Option<String> {
-    seen_in(world_for(mutant, seed), mutant)
+    match SCRIPTS.iter().find(|(scripted, _)| Some(*scripted) == mutant) {
+        Some((_, script)) => seen_by(mutant, || {
+            script();
+            Ok(())
+        })
+        .map(|_| "a script".into()),
+        None => seen_in(world_for(mutant, seed), mutant),
+    }
 }
 
 /// There are no strangers: these bugs show among members, and a seed that found one goes on finding it. For the same reason
@@ -237,10 +260,14 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
 }
 
 fn seen_in(world: World, mutant: Option<Mutant>) -> Option<String> {
+    seen_by(mutant, || run_in(world).map(drop).map_err(|(e, _)| e))
+}
+
+fn seen_by(mutant: Option<Mutant>, run: impl FnOnce() -> Result<(), String>) -> Option<String> {
     keep_panics();
     PANIC.set(Some(String::new()));
     mutants::choose(mutant);
-    let result = panic::catch_unwind(AssertUnwindSafe(|| run_in(world).map(drop).map_err(|(e, _)| e)));
+    let result = panic::catch_unwind(AssertUnwindSafe(run));
     mutants::choose(None);
     let panic = PANIC.take();
     match result {

@@ -67,6 +67,7 @@ pub(super) struct PendingRequest {
     pub(super) state: RequestState,
     /// Its size, if it is a large one (`largeRequestThreshold`).
     pub(super) large: usize,
+    pub(super) bytes: usize,
     /// The request's body, kept for syncs, for multis, and for writes that a learner has forwarded.
     pub(super) body: Bytes,
 }
@@ -214,6 +215,10 @@ impl Client {
     /// When the connection counts as idle, if nothing arrives until then.
     pub(crate) fn idle_at(&self, sessionless_ms: u64) -> Millis {
         self.last_active + if self.session.0 == 0 { sessionless_ms } else { self.timeout_ms as u64 }
+    }
+
+    pub(super) fn counted_bytes(&self) -> usize {
+        self.pending.iter().take(self.counted).map(|request| request.bytes).sum()
     }
 
     /// The unanswered requests: xid, operation, arrival time in microseconds, and the path if the body was kept.

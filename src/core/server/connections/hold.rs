@@ -67,10 +67,11 @@ impl Connections {
         self.hold.as_ref().map(|hold| hold.next_end)
     }
 
-    pub(super) fn has_held_enough(&self, client: &Client) -> bool {
+    pub(super) fn has_held_enough(&self, client: &Client, bytes_max: usize) -> bool {
         // A new connection may bring a four-letter word.
         let is_new = client.stage == ClientStage::AwaitingHandshake && client.inbound.len() < 4;
-        !is_new && self.hold.as_ref().is_some_and(|hold| hold.bytes >= HELD_BYTES_MAX)
+        let bytes_max = mutant!(HELD_BYTES_MAX.min(bytes_max), HeldBytesUnbounded => usize::MAX);
+        !is_new && self.hold.as_ref().is_some_and(|hold| hold.bytes >= bytes_max)
     }
 
     /// Whether the output for sessions must not leave. It may show txns that are not committed: an elected server applies its
@@ -149,7 +150,7 @@ impl Connections {
                 || client.has_moved
                 || (is_undecided && !may_resubmit)
                 || (was_held && last.led && client.has_submitted_write())
-                || client.has_overtaken_write()
+                || mutant!(client.has_overtaken_write(), OvertakenWriteResubmitted => false)
         };
         let in_doubt = self.range(..).filter(|(_, client)| client.is_in_session() && is_in_doubt(client));
         let in_doubt = in_doubt.map(|(conn, _)| *conn).collect();

@@ -59,6 +59,7 @@ pub(crate) struct Connections {
     closed: Vec<ConnId>,
     /// Requests in flight: the sum of `Client::counted`.
     outstanding: usize,
+    outstanding_bytes: usize,
     /// Bytes of the large requests among them.
     large_bytes: usize,
     /// Holds the bodies of writes that were forwarded to the leader.
@@ -98,6 +99,7 @@ impl Connections {
             dirty: Vec::new(),
             closed: Vec::new(),
             outstanding: 0,
+            outstanding_bytes: 0,
             large_bytes: 0,
             forwarded: TxnBlocks::default(),
             watches: WatchTable::new(seed),
@@ -224,6 +226,7 @@ impl Connections {
             ctx.sessions.keep_close(client.session, cxid, is_submitted && ctx.replica.has_leader());
         }
         self.outstanding -= client.counted;
+        self.outstanding_bytes -= client.counted_bytes();
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
         self.remove_watches(conn);
         self.kerberos.iter_mut().for_each(|kerberos| kerberos.on_closed(conn));
@@ -358,18 +361,20 @@ impl Connections {
         self.audit.flush(ctx.out);
     }
 
-    /// Whether the runtime should read from a client connection now.
-    pub(crate) fn intake(&self, settings: &Settings, conn: ConnId) -> Intake {
+    /// Whether the runtime should read from a client connection now. `bytes_max` bounds the unanswered requests of all clients.
+    pub(crate) fn intake(&self, settings: &Settings, bytes_max: usize, conn: ConnId) -> Intake {
         // The server has closed the connection, and the runtime still has to write the last answer. To read the
         // client's end (`nc -N`) before that would drop the answer.
         let Some(client) = self.clients.get(&conn) else { return Intake::Paused };
         let held_back =
             client.stage == ClientStage::OpeningSession && client.inbound.len() > settings.frame_max;
+        let is_full = self.outstanding >= settings.outstanding_max.max(1)
+            || mutant!(self.outstanding_bytes >= bytes_max, RequestBytesUnbounded => false);
         if client.paused || held_back {
             Intake::Paused
-        } else if client.postponed || self.budget.is_spent() || self.has_held_enough(client) {
+        } else if client.postponed || self.budget.is_spent() || self.has_held_enough(client, bytes_max) {
             Intake::Throttled
-        } else if self.outstanding >= settings.outstanding_max.max(1) && !client.pending.is_empty() {
+        } else if is_full && !client.pending.is_empty() {
             // Other connections are still read: their pings keep sessions alive (`shouldThrottle` in Apache ZooKeeper).
             Intake::Throttled
         } else {

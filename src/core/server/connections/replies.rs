@@ -151,6 +151,7 @@ impl Connections {
         if std::mem::take(&mut client.paused) {
             client.counted = client.pending.len();
             self.outstanding += client.counted;
+            self.outstanding_bytes += client.counted_bytes();
             self.write_due_replies(ctx, writes, conn);
             self.handle_buffered(ctx, writes, conn);
         }
@@ -161,6 +162,7 @@ impl Connections {
     pub(super) fn pause(&mut self, conn: ConnId) {
         if let Some(client) = self.clients.get_mut(&conn) {
             client.paused = true;
+            self.outstanding_bytes -= client.counted_bytes();
             self.outstanding -= std::mem::take(&mut client.counted);
         }
     }
@@ -173,6 +175,7 @@ impl Connections {
         if client.counted > 0 {
             client.counted -= 1;
             self.outstanding -= 1;
+            self.outstanding_bytes -= pending.bytes;
         }
         Some(pending)
     }

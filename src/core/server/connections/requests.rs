@@ -193,7 +193,8 @@ impl Connections {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
             return client.refuse(ctx, "Received packet at server of unknown type");
         };
-        let pending = |state, body| PendingRequest { xid, op, since, state, large, body };
+        let pending =
+            |state, body| PendingRequest { xid, op, since, state, large, bytes: payload.len(), body };
         match op {
             OpCode::Auth => return client.on_auth(ctx, conn, xid, body),
             OpCode::Sasl => return self.on_sasl(ctx, conn, xid, body),
@@ -249,11 +250,12 @@ impl Connections {
     fn push_request(&mut self, conn: ConnId, request: PendingRequest) {
         if let Some(client) = self.clients.get_mut(&conn) {
             self.large_bytes += request.large;
-            client.pending.push_back(request);
             if !client.paused {
                 client.counted += 1;
                 self.outstanding += 1;
+                self.outstanding_bytes += request.bytes;
             }
+            client.pending.push_back(request);
         }
     }
 

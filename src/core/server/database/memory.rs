@@ -10,6 +10,11 @@ use zkctl_proto::time::Millis;
 const SESSION_BYTES: u64 = 192;
 /// Watches, and likewise sessions, can take this part of the capacity even beside a full tree.
 const SPARE_PART: u64 = 16;
+/// Unanswered requests can take this part of the capacity, and at most these bytes. A leader holds several copies of each.
+const REQUESTS_PART: u64 = 128;
+const REQUEST_BYTES_MAX: u64 = 64 << 20;
+/// Copies of znodes or txns for one snapshot or learner can take this part of the capacity even beside a full tree.
+const COPIES_PART: u64 = 8;
 /// How often a tree near its limit is reported, in milliseconds.
 const WARNING_MS: u64 = 10 * 60 * 1000;
 
@@ -78,6 +83,20 @@ impl Database {
         self.memory.own.is_some_and(|MemoryLimit { capacity, .. }| {
             bytes > capacity / SPARE_PART && bytes + self.tree.memory_bytes() > capacity
         })
+    }
+
+    /// Above so many bytes of unanswered requests, connections that have some are not read.
+    pub(crate) fn request_bytes_max(&self) -> usize {
+        self.memory
+            .own
+            .map_or(usize::MAX, |own| (own.capacity / REQUESTS_PART).min(REQUEST_BYTES_MAX) as usize)
+    }
+
+    /// The most bytes that are kept for one snapshot or learner that falls behind the writes. Then it is given up.
+    pub(crate) fn copy_bytes_max(&self) -> usize {
+        let Some(own) = self.memory.own else { return usize::MAX };
+        let half_of_the_rest = own.tree.saturating_sub(self.tree.memory_bytes()) / 2;
+        usize::try_from(half_of_the_rest.max(own.capacity / COPIES_PART)).unwrap_or(usize::MAX)
     }
 
     pub(crate) fn lacks_room_for_two_trees(&self) -> bool {

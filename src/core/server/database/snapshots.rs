@@ -8,6 +8,7 @@ use crate::tree::{CursorId, Loader, Tree, TreeOptions};
 use crate::zab::Zab;
 use std::collections::BTreeSet;
 use zkctl_proto::jute::{Error, Reader};
+use zkctl_proto::mutant;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 use zkctl_proto::zxid::Zxid;
 
@@ -171,7 +172,13 @@ impl Database {
     }
 
     /// Writes the next slice of this server's own snapshot. Begins one if it is due, unless the server is `stopping`.
-    pub(crate) fn continue_snapshot(&mut self, stopping: bool, slice_bytes: usize, metrics: &mut Metrics) {
+    pub(crate) fn continue_snapshot(
+        &mut self,
+        stopping: bool,
+        slice_bytes: usize,
+        metrics: &mut Metrics,
+        out: &mut Vec<Action>,
+    ) {
         if self.snapshot_cursor.is_none()
             && !stopping
             && self.tree.last_zxid().0 > 0
@@ -183,6 +190,11 @@ impl Database {
             self.snapshot_cursor = Some(self.open_cursor());
         }
         let Some(cursor) = self.snapshot_cursor else { return };
+        if mutant!(self.tree.saved_bytes(cursor) > self.copy_bytes_max(), BeforeImagesUnbounded => false) {
+            let text = "a snapshot is postponed: there is no memory for the old values of the znodes that change while it is written";
+            out.push(Action::Log(Level::Warn, text.into()));
+            return self.abandon_snapshot();
+        }
         for slice in 0.. {
             let hurry = slice < HURRY_SLICES && self.tree.saved_bytes(cursor) > SAVED_BYTES_MAX;
             if !hurry && !self.storage.can_take_snapshot_bytes() {

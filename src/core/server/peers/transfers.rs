@@ -85,7 +85,8 @@ impl Peers {
         upto: Zxid,
         in_memory: u64,
     ) {
-        let max = log_diff_max(ctx).and_then(|max| max.checked_sub(in_memory));
+        // Even if nothing can be sent, the search finds the txn that the learner compares with its own.
+        let max = log_diff_max(ctx).map(|max| max.saturating_sub(in_memory));
         match self.links.get_mut(link).zip(max) {
             Some((entry, left)) => {
                 entry.log_search = Some(LogSearch { upto, left });
@@ -141,6 +142,9 @@ impl Peers {
         part: Result<LogPart, String>,
     ) {
         let left = part.and_then(|part| {
+            if let Some(common) = part.next.common {
+                ctx.replica.drive(|zab, _| zab.on_logged_txn(link, common));
+            }
             let read = part.txns.iter().map(|txn| txn.bytes.len() as u64).sum();
             let left = search.left.checked_sub(read).ok_or("the tree is smaller, or the log too long")?;
             Ok((left, part.next))
@@ -177,7 +181,7 @@ impl Peers {
         for (&id, link) in &mut self.links.links {
             let Some(sending) = &mut link.sending else { continue };
             let saved = sending.cursor().map_or(0, |cursor| ctx.db.tree().saved_bytes(cursor));
-            if saved + sending.queued.len() > limits::PEER_OUT_BYTES_MAX {
+            if saved + sending.queued.len() > limits::PEER_OUT_BYTES_MAX.min(ctx.db.copy_bytes_max()) {
                 too_slow.push(id);
                 continue;
             }

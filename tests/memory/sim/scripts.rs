@@ -1,18 +1,20 @@
-//! Clients of a learner that loses its leader, and the limit for a leader's silence.
+//! Scripts for the rules of failover and memory that random seeds seldom reach, or do not check. They kill the mutants of
+//! `mutants::SCRIPTS`.
 
-use crate::client::{connect, connect_to_learner, create, exists, take};
-use crate::scripted_leader::{LEARNER, Leader};
+use harness::memory::client::{connect, connect_to_learner, create, exists, request, take};
 use harness::memory::cluster::{MemoryCluster, hello};
+use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
-use zkctl::ids::{ConnId, Sid};
-use zkctl::server::{Event, Intake, Server, ServerParts};
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::Txn;
-use zkctl::zab::{Message, Service};
-use zkctl::zxid::Epoch;
-use zkctl_core::server::with_failover;
+use zkctl_core::server::{Event, Intake, Server, ServerParts};
+use zkctl_core::server::{MemoryLimit, limit_memory, with_failover};
 use zkctl_core::zab::Failover;
+use zkctl_core::zab::{Message, Service};
+use zkctl_proto::ids::{ConnId, SessionId, Sid};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::SetDataRequest;
+use zkctl_proto::wire::txn::Txn;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 const HOLD_MS: u64 = 1500;
 const SILENCE_MS: u64 = 2 * TICK_MS;
@@ -56,7 +58,7 @@ fn write_beside_a_silent_leader(make: fn(ServerParts) -> Server) -> Option<u64> 
 }
 
 #[test]
-fn a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_members_can_do_that() {
+pub(crate) fn a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_members_can_do_that() {
     assert!(write_beside_a_silent_leader(holding).is_some_and(|ms| ms < SILENCE_MS + 50));
     let mixed =
         |parts: ServerParts| if parts.settings.me == Sid(2) { Server::new(parts) } else { holding(parts) };
@@ -109,12 +111,12 @@ fn a_write_is_resubmitted_only_to_a_zkctl_leader_of_a_later_epoch() {
 
 /// A leader with full disks may have refused the first one, and that refusal may be lost.
 #[test]
-fn a_write_is_not_resubmitted_behind_a_later_one() {
+pub(crate) fn a_write_is_not_resubmitted_behind_a_later_one() {
     assert_eq!(resubmitted(3, Epoch(2), true), None);
 }
 
 #[test]
-fn held_requests_are_bounded_in_bytes() {
+pub(crate) fn held_requests_are_bounded_in_bytes() {
     let (mut stage, leader) = learner_with(7);
     stage.give(LEARNER, Event::PeerClosed(leader.link));
     let (write, mut sent) = (create(2, "/a", &[0; 60_000]), 0);
@@ -129,14 +131,14 @@ fn held_requests_are_bounded_in_bytes() {
 }
 
 #[test]
-fn no_client_is_held_unless_the_leader_has_announced_it() {
+pub(crate) fn no_client_is_held_unless_the_leader_has_announced_it() {
     let (mut stage, leader) = learner_with(5);
     stage.give(LEARNER, Event::PeerClosed(leader.link));
     assert!(stage.clients[&(LEARNER, 1)].closed);
 }
 
 #[test]
-fn a_follower_that_was_paused_reads_before_it_gives_up_its_leader() {
+pub(crate) fn a_follower_that_was_paused_reads_before_it_gives_up_its_leader() {
     let (mut stage, leader) = learner_with(7);
     for pause_ms in [SILENCE_MS, SILENCE_MS + 50, 2 * SILENCE_MS] {
         stage.suspend(pause_ms);
@@ -149,7 +151,7 @@ fn a_follower_that_was_paused_reads_before_it_gives_up_its_leader() {
 }
 
 #[test]
-fn a_leader_whose_long_message_arrives_slowly_is_not_silent() {
+pub(crate) fn a_leader_whose_long_message_arrives_slowly_is_not_silent() {
     let (mut stage, leader) = learner_with(7);
     let mut bytes = Vec::new();
     Message::Ping { zxid: 0, touched: None }.encode(&mut bytes);
@@ -181,4 +183,61 @@ fn a_leader_that_hears_no_quorum_closes_a_client_before_its_session_can_expire()
         assert_eq!(stage.clients[&(3, 1)].closed, is_closed);
     }
     assert!(matches!(stage.server(3).service(), Service::Leading(_)), "syncLimit has not run out");
+}
+
+#[test]
+pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
+    let (mut stage, mut leader) = learner_with(7);
+    let kept = stage.server(LEARNER).zab().durable();
+    leader.propose(&mut stage, (SessionId(7), 1), OpCode::Error, Txn::Error { err: ErrorCode::NOAUTH }, None);
+    stage.give(LEARNER, Event::PeerClosed(leader.link));
+    leader.link = stage.follows_played(LEARNER);
+    leader.say(&mut stage, &[Message::LeaderInfo { epoch: Epoch(2), zkctl: true }]);
+    leader.say(&mut stage, &[Message::Trunc(kept)]);
+    assert_eq!(stage.disk(LEARNER).copies, [(kept, Zxid(kept.0 + 1))]);
+}
+
+fn with_a_megabyte(mut parts: ServerParts) -> Server {
+    (parts.settings.slice, parts.settings.storage.snap_count) = (1000, Some(200));
+    let mut server = Server::new(parts);
+    limit_memory(&mut server, MemoryLimit { tree: 1 << 20, capacity: 1 << 20 });
+    server
+}
+
+#[test]
+pub(crate) fn unanswered_writes_are_bounded_in_bytes() {
+    let (mut stage, mut leader) = Leader::of(with_a_megabyte);
+    connect_to_learner(&mut stage, &mut leader, 1);
+    connect_to_learner(&mut stage, &mut leader, 2);
+    let intake = |stage: &MemoryCluster| [1, 2].map(|conn| stage.server(LEARNER).intake(ConnId(conn)));
+    for xid in 1..=4 {
+        assert_eq!(intake(&stage), [Intake::Open; 2]);
+        stage.client_says(LEARNER, 1, &create(xid, "/a", &[0; 2500]));
+    }
+    assert_eq!(intake(&stage), [Intake::Throttled, Intake::Open], "the other client's pings are read");
+    let first = leader.forwarded(&mut stage)[0];
+    leader.decide(&mut stage, first, OpCode::Error, Txn::Error { err: ErrorCode::NOAUTH }, None);
+    assert_eq!(intake(&stage), [Intake::Open; 2]);
+}
+
+#[test]
+pub(crate) fn a_snapshot_gives_way_when_old_values_exhaust_the_memory() {
+    let mut stage = MemoryCluster::standalone_made(with_a_megabyte);
+    connect(&mut stage, 1, 1);
+    (0..90).for_each(|n| stage.client_says(1, 1, &create(n, &format!("/{n}"), &[0; 10_000])));
+    let overwrite = |stage: &mut MemoryCluster| {
+        for n in (0..270).rev() {
+            let mut body = Vec::new();
+            SetDataRequest { path: &format!("/{}", n % 90), data: Some(&[1; 10_000]), version: -1 }
+                .encode(&mut body);
+            stage.client_says(1, 1, &request(1, OpCode::SetData, &body));
+        }
+    };
+    stage.holds_bulk = true;
+    overwrite(&mut stage);
+    assert!(stage.log.iter().any(|line| line.contains("a snapshot is postponed")), "{:?}", stage.log);
+    while stage.release_bulk() {}
+    stage.holds_bulk = false;
+    overwrite(&mut stage);
+    assert!(stage.server(1).stats().snapshots > 0, "a disk that keeps up gets its snapshot");
 }
