@@ -57,14 +57,18 @@ pub(super) fn resume(node: &NodeSpec) {
         }
         let all: String = stopped.iter().chain(&starting).map(|name| format!("{name}\n")).collect();
         let path = list(node, of_user, "starting");
-        let _ = if all.is_empty() { fs::remove_file(path) } else { fs::write(path, all) };
-        let _ = fs::remove_file(list(node, of_user, "stopped"));
+        if all.is_empty() {
+            let _ = fs::remove_file(path);
+        } else if fs::write(path, all).is_ok() {
+            let _ = fs::remove_file(list(node, of_user, "stopped"));
+        }
     }
 }
 
 /// Waits until the units that `resume` has started are active. The error names those that are not.
 pub(super) async fn wait(node: &NodeSpec, until: Instant) -> Done<()> {
-    let of = |of_user| read(node, of_user, "starting").into_iter().map(move |name| Unit { name, of_user });
+    let listed = |of_user| ["stopped", "starting"].map(|stage| read(node, of_user, stage)).concat();
+    let of = |of_user| listed(of_user).into_iter().map(move |name| Unit { name, of_user });
     let all: Vec<Unit> = of(false).chain(of(true)).collect();
     let mut steady_since = Instant::now();
     while !all.is_empty() {

@@ -56,6 +56,13 @@ start_lines() {
   property "$1" ExecStart | sed -n 's/.* argv\[\]=\(.*\) ; ignore_errors=.*/\1/p'
   programs "$1" ExecStart | while read -r program; do script_lines "$program"; done
 }
+# The same, with the scripts that those lines name by their paths, but for the system's libraries of functions.
+deeper_lines() {
+  start_lines "$1" | tr -c '[:alnum:]/._+-' '\n' | grep '^/' | grep -v 'functions$' | sort -u | while read -r file; do
+    [ ! -f "$file" ] || script_lines "$file"
+  done
+  start_lines "$1"
+}
 script_lines() {
   [ "$(head -c 2 "$1" 2>/dev/null)" = '#!' ] && sed -e :a -e '/\\$/{N;s/\\\n//;ba' -e '}' "$1" | grep -v '^[[:space:]]*#'
 }
@@ -66,14 +73,28 @@ starts_one_program() {
   lines=$(script_lines "$program") && printf '%s\n' "$lines" | sed 's/[<>]&//g; s/&>//g' | tr ';&|' '\n' |
     grep -vE '^[[:space:]]*($|(export|cd|set|ulimit|umask|source|[.]) |[A-Za-z_0-9]*=("[^"]*"|[^ ]*) *$)' | awk 'END { exit NR > 1 }'
 }
-# A command with which unit $1 has another manager start something else.
+# The commands with which unit $1 has another manager start a container, or a service that is not named as ZooKeeper's own.
 delegation() {
-  start_lines "$1" | tr ';&|' '\n' | grep -viE 'zookeeper|zk|usage|echo' | sed 's/^[[:space:]]*//' |
-    grep -E '(^|[ /])((systemctl|supervisorctl|docker|podman) (.* )?(start|restart|run|up) |service [^ $]+ (re)?start|systemd-run )'
+  deeper_lines "$1" | tr ';&|' '\n' | sed 's/^[[:space:]]*//' | grep -vE '(^|[ )])(echo|printf|log[a-z_]*) ' |
+    grep -E '(^|[ /])((systemctl|supervisorctl|(docker|podman)(-compose)?) (.* )?(start|restart|run|up)( |$)|service [^ ]+ (re)?start|systemd-run )' |
+    awk '{
+      is_other = /docker|podman|systemd-run/
+      names = $0
+      if (!sub(/.*(systemctl|supervisorctl) (.* )?(re)?start /, "", names) && sub(/(.*[ \/])?service /, "", names)) sub(/ .*/, "", names)
+      for (at = split(tolower(names), word); at > 0; at--)
+        if (word[at] !~ /^(-|[0-9]?>|\/dev\/null)|^"?([a-z-]*-)?(zookeeper|zk)[-0-9]*(server)?(@[^ ]*)?(\.service)?"?$/) is_other = 1
+      if (is_other) print
+    }'
+}
+# Whether a service other than $1 names the user $2 in its commands.
+is_named_by_another() {
+  systemctl list-units --plain --no-legend --type=service --state=active | while read -r other _; do
+    [ "$other" = "$1" ] || start_lines "$other"
+  done | grep -qwF -- "$2"
 }
 # The control groups of the login sessions into which `su` or the like has moved programs of unit $1. $2 is the server's process.
 sessions_of() {
-  since=$(property "$1" InactiveExitTimestampMonotonic) run=$(property "$1" InvocationID) text=$(start_lines "$1") ready=
+  since=$(property "$1" InactiveExitTimestampMonotonic) run=$(property "$1" InvocationID) text=$(deeper_lines "$1") ready=
   case $(property "$1" ActiveState) in inactive | failed) return ;; esac
   case $(property "$1" Type) in
     forking | oneshot) ready=$(property "$1" ActiveEnterTimestampMonotonic) ;;
@@ -83,11 +104,12 @@ sessions_of() {
     field() { sed -n "s/^$1=//p" "$file"; }
     begun=$(field MONOTONIC)
     if [ "${begun:-0}" -lt "${since:-0}" ] || [ "${begun:-0}" -gt "${ready:-$begun}" ]; then continue; fi
-    # Once `su` has exited, only the user tells its session from those of other units that started at the same time.
+    # Once `su` has exited, only the user tells its session from those of other units that started at the same time. In doubt it counts.
     if [ -n "$run" ] && [ -r "/proc/$(field LEADER)/environ" ]; then
       grep -qa "INVOCATION_ID=$run" "/proc/$(field LEADER)/environ"
     else
-      [ "$(field UID)" = "$(stat -c %u "/proc/${2:-0}" 2>/dev/null)" ] || printf '%s\n' "$text" | grep -qwF -- "$(field USER)"
+      [ "$(field UID)" = "$(stat -c %u "/proc/${2:-0}" 2>/dev/null)" ] || printf '%s\n' "$text" | grep -qwF -- "$(field USER)" ||
+        { [ -n "$ready" ] && ! is_named_by_another "$1" "$(field USER)"; }
     fi && echo "/session-${file##*/}.scope"
   done
 }

@@ -196,6 +196,18 @@ impl Surface {
             .map(|(key, _)| key.0)
     }
 
+    /// A port that refused anonymous clients, and of which `later` does not show that it still does.
+    pub(crate) fn unproven_by(&self, later: &Surface) -> Option<u16> {
+        let is_unproven = |key| {
+            later.anonymous.get(key).is_some_and(|now| *now == Anonymous::Unknown)
+                || later.anonymous.is_empty()
+        };
+        self.anonymous
+            .iter()
+            .find(|(key, was)| **was == Anonymous::Refused && is_unproven(*key))
+            .map(|(key, _)| key.0)
+    }
+
     /// How `later` differs, as far as both are known.
     pub(crate) fn differences(&self, later: &Surface) -> Vec<String> {
         let mut out = Vec::new();
@@ -255,6 +267,8 @@ mod tests {
         let [closed, open] =
             ["ffffff84", "00000000"].map(|error| Surface::read(&format!("anonymous 1 {error}")));
         assert_eq!((closed.opened_by(&open), open.opened_by(&closed)), (Some(1), None));
+        let later = [closed.clone(), Surface::read("anonymous 1"), Surface::default()];
+        assert_eq!(later.map(|later| closed.unproven_by(&later)), [None, Some(1), Some(1)]);
     }
 
     #[test]

@@ -19,20 +19,19 @@ done
 # These open a session, ask whether `/` exists, and close it. The error of the second reply is -124 if clients must authenticate.
 requests=$(connect_request)'\0\0\0\016\0\0\0\001\0\0\0\003\0\0\0\001/\0\0\0\0\010\0\0\0\002\377\377\377\365'
 error_of_reply() { head -c 4096 | od -An -tx1 -j 57 -N 4 2>/dev/null | tr -d ' '; }
-if [ -n "$3" ] && has bash && has timeout; then
+if [ -n "$3" ]; then
   for _ in 1 2 3; do said=$(send "$2" "$3" "$requests" | error_of_reply) && [ -n "$said" ] && break; done
   echo "anonymous $3 $said"
 fi
 [ -z "$5" ] || send "$4" "$5" "GET $6/ HTTP/1.0\r\nHost: localhost\r\n\r\n" | tr '<' '\n' |
   sed -n 's|^a href="[^"]*/\([a-z_]*\)".*|command \1|p'
-has openssl && for port in $7; do
+for port in $7; do
   case $2 in *:*) address="[$2]" ;; *) address=$2 ;; esac
   shown=$(timeout 5 openssl s_client -connect "$address:$port" </dev/null 2>/dev/null)
   echo "$shown" | sed -n "/^subject=/{s/^subject= */tls $port /p;q;}"
   # shellcheck disable=SC2059 # the escapes are the bytes
   said=$(printf "$requests" | timeout 5 openssl s_client -quiet -connect "$address:$port" 2>/dev/null | error_of_reply)
   case $shown in *"Requested Signature"* | *"Acceptable client"*) said=${said:-certificate} ;; esac
-  # Without a handshake this openssl cannot tell, however often it is asked.
-  case $shown in *subject=*) echo "anonymous_tls $port $said" ;; esac
+  echo "anonymous_tls $port $said"
 done
 exit 0

@@ -36,7 +36,8 @@ pub(super) async fn announcements(job: &Job<'_>, plan: &Plan, views: &[NodeView]
         let unknown = |why: &str| {
             let what =
                 format!("whether its server admits clients that do not authenticate is not known: {why}");
-            Finding::error(Some(&view.node.name), what, "run the command again when it answers")
+            let fix = "run the command again when it answers. To ask it, its host needs bash, and for TLS an openssl that it accepts";
+            Finding::error(Some(&view.node.name), what, fix)
         };
         let obstacle = match seen.as_ref().map(|before| before.would_open(&view.node)) {
             Ok(Some((port, true))) => {
@@ -153,6 +154,17 @@ async fn compare(
             let what = format!("with {title}, {name} admits clients on port {port} that do not authenticate");
             let failure = Failure::new(exit::FAILED, what)
                 .next("give both engines the same settings for authentication");
+            return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
+        }
+        if let Some(port) = before.unproven_by(now.as_ref().unwrap_or(&Surface::default())) {
+            if begun.elapsed() < OPENING {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+                continue;
+            }
+            let what = format!(
+                "with {title}, {name} could not be shown to refuse clients on port {port} that do not authenticate"
+            );
+            let failure = Failure::new(exit::FAILED, what).next(format!("`zkctl logs {name}` may say why"));
             return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
         }
         let found = now

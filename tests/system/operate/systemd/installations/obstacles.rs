@@ -147,11 +147,18 @@ fn an_init_script_that_also_starts_another_program_is_not_the_servers() {
     let mut site = Site::set_up(include_str!("bigtop.sh"), 1);
     site.import();
     site.on_all("cp /etc/init.d/zookeeper-server /root/script && useradd --system kafka");
+    site.on_all(
+        "useradd --system solr && echo other=solr >/root/users\n\
+         printf '#!/bin/sh\\nsystemctl start --no-block zookeeper-server bystander\\n' >/root/more && chmod +x /root/more",
+    );
     let detached = |user| format!("su -s /bin/sh {user} -c 'setsid -f sleep 600 >/dev/null 2>&1'");
     for (line, why) in [
         (detached("kafka"), "(sleep)"),
         (detached("zookeeper"), "(sleep)"),
+        (format!(". /root/users; {}", detached("$other")), "(sleep)"),
         ("systemctl start --no-block bystander".into(), "`systemctl start --no-block bystander`"),
+        ("/root/more".into(), "`systemctl start --no-block zookeeper-server bystander`"),
+        ("docker run -e KAFKA_ZOOKEEPER_CONNECT=zk1 kafka || true".into(), "`docker run -e"),
     ] {
         site.on_all(&format!(
             "systemctl stop zookeeper-server && pkill -fx 'sleep 600'\n\
