@@ -96,11 +96,13 @@ fn refusal(body: &[u8], error: jute::Error) -> String {
     }
 }
 
+/// What `ClientError::TimedOut` says of a server that takes no clients.
+pub const NO_SESSION: &str =
+    "the server closed the connection instead of opening a session (it is not serving)";
+
 fn explain(error: std::io::Error) -> String {
     match error.kind() {
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
-            "the server closed the connection instead of opening a session (it is not serving)".into()
-        }
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => NO_SESSION.into(),
         ErrorKind::ConnectionRefused => "no server listens there".into(),
         _ => zkctl_security::explain_io(error).to_string(),
     }

@@ -30,6 +30,7 @@ mod tests;
 mod watches;
 mod word;
 
+pub use connection::NO_SESSION;
 pub use driver::{Event, Link};
 pub use error::ClientError;
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};

@@ -11,26 +11,42 @@ use crate::top::Top;
 use crate::wait::until;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::path::Path;
 use zkctl_proto::wire::opcode::OpCode;
 
 /// Three voters. With `lists_ports` the member list has their client ports.
 pub fn three(name: &str, engine: Engine, lists_ports: bool) -> Ensemble {
-    Ensemble::start(name, |dir| {
-        let ports = [(); 3].map(|()| free_port());
-        let line = |(sid, port): (usize, u16)| {
-            let client = if lists_ports { format!(";{port}") } else { String::new() };
-            format!("server.{sid}=127.0.0.1:{}:{}{client}\n", free_port(), free_port())
-        };
-        let members: String = (1..).zip(ports).map(line).collect();
-        let lines = format!("tickTime=2000\ninitLimit=30\nsyncLimit=30\npreAllocSize=1024\n{members}");
-        let make = |(sid, port): (usize, u16)| {
-            let mut server = Server::new(dir.join(sid.to_string()), port, &lines);
-            server.engine = engine;
-            server.identify(sid);
-            server
-        };
-        (1..).zip(ports).map(make).collect()
-    })
+    Ensemble::start(name, |dir| servers(dir, engine, lists_ports, ""))
+}
+
+/// A leader that takes no clients is no fault.
+pub fn an_exclusive_leader_is_healthy(engine: Engine) {
+    let project = Project::empty("direct-exclusive");
+    let mut servers = servers(&project.path, engine, true, "leaderServes=no\n");
+    servers.iter_mut().for_each(|server| server.start());
+    let all = Vec::from_iter(servers.iter().map(|server| server.address().to_string()));
+    let found = status(&project, &all.join(","), 0, "as with leaderServes=no");
+    assert_eq!(
+        column(&found, "writes").as_array().unwrap().iter().filter(|writes| writes.is_null()).count(),
+        1
+    );
+}
+
+fn servers(dir: &Path, engine: Engine, lists_ports: bool, config: &str) -> Vec<Server> {
+    let ports = [(); 3].map(|()| free_port());
+    let line = |(sid, port): (usize, u16)| {
+        let client = if lists_ports { format!(";{port}") } else { String::new() };
+        format!("server.{sid}=127.0.0.1:{}:{}{client}\n", free_port(), free_port())
+    };
+    let members: String = (1..).zip(ports).map(line).collect();
+    let lines = format!("tickTime=2000\ninitLimit=30\nsyncLimit=30\npreAllocSize=1024\n{config}{members}");
+    let make = |(sid, port): (usize, u16)| {
+        let mut server = Server::new(dir.join(sid.to_string()), port, &lines);
+        server.engine = engine;
+        server.identify(sid);
+        server
+    };
+    (1..).zip(ports).map(make).collect()
 }
 
 /// Repeats `status --server` until it exits with `code` and its summary has `text`.

@@ -10,6 +10,7 @@ use zkctl_ops::backup::history::Moment;
 use zkctl_ops::backup::restorable::{self, Restorable};
 use zkctl_ops::backup::restore_named;
 use zkctl_ops::backup::store::Stage;
+use zkctl_ops::event::Event;
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::Database;
 
@@ -81,6 +82,9 @@ impl Run for Restore {
             let source = (self.file.as_path(), self.log_dir.as_deref());
             let Restorable { manifest, database, name } =
                 restorable::open(source, moment, &stage.0, (rebuild, load)).await?;
+            if let Some(text) = moment.and_then(|moment| moment.missed_by(manifest.contents.last_zxid)) {
+                context.reporter.report(&Event::Warning(text));
+            }
             let dir = stage.0.clone();
             let write = move |epoch| database.write_beginning(epoch, &dir).map_err(|e| e.to_string());
             restore_named(context, (&manifest, name.as_deref()), self.dry.dry_run, Box::new(write)).await

@@ -7,10 +7,9 @@ use super::sasl::SaslUser;
 use crate::cli::output::err;
 use zkctl_client::ServerList;
 use zkctl_ops::commands::Context;
-use zkctl_ops::data::Credentials;
+use zkctl_ops::data::{Credentials, credentials_line};
 use zkctl_ops::direct::{Direct, Login};
 use zkctl_ops::failure::{Failure, exit};
-use zkctl_proto::text::Text;
 
 #[derive(Args)]
 pub(crate) struct DirectFlags {
@@ -32,13 +31,7 @@ fn usage(what: impl Into<String>) -> Failure {
 
 /// The `SCHEME:CREDENTIALS` of an `--auth`.
 fn identity(text: &str) -> Result<String, String> {
-    let line = match text.strip_prefix('@') {
-        None => text.to_owned(),
-        Some(file) => {
-            let read = std::fs::read(file).and_then(|bytes| Ok(Text::decode(&bytes)?.one_line()?.to_owned()));
-            read.map_err(|why| format!("{file}: {why}"))?
-        }
-    };
+    let line = credentials_line(text)?;
     Credentials::parse(&line).map(|_| line)
 }
 

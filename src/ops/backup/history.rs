@@ -39,6 +39,17 @@ pub enum Moment {
     Time(i64),
 }
 
+impl Moment {
+    /// A warning if this is a zxid, and the database that was rebuilt for it ends with another one.
+    pub fn missed_by(self, last: Zxid) -> Option<String> {
+        let Moment::Zxid(zxid) = self else { return None };
+        let text = format!(
+            "the logs have no txn {zxid}, and the last one before it is {last}. If it has existed, a log is missing"
+        );
+        (zxid != last && zxid.counter() > 0).then_some(text)
+    }
+}
+
 /// A database at one moment.
 pub struct Rebuilt {
     /// The bytes of a snapshot file.
@@ -56,6 +67,8 @@ pub struct History<'a> {
     /// Where the files are, unless on this machine.
     host: Option<(&'a Job<'a>, &'a Node)>,
     stage: Stage,
+    /// The logs are from another directory than the snapshots.
+    pub(super) has_logs_from_elsewhere: bool,
 }
 
 /// The snapshots and logs in a directory.
@@ -107,7 +120,7 @@ impl<'a> History<'a> {
         let stage = stage()?;
         unpack(archive, Some(&stage.0)).map_err(|error| error.to_string())?;
         let files = list(&stage.0.join("version-2")).map_err(|error| error.to_string())?;
-        Ok(History { files, host: None, stage })
+        Ok(History { files, host: None, stage, has_logs_from_elsewhere: false })
     }
 
     /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then in the directory that zkctl and the
@@ -118,11 +131,13 @@ impl<'a> History<'a> {
             let none = || format!("{none}: it has no version-2, snapshots or txn logs");
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };
-        let mut history = History { files: listed(data)?, host: None, stage: stage()? };
+        let mut history =
+            History { files: listed(data)?, host: None, stage: stage()?, has_logs_from_elsewhere: false };
         let up = if data.ends_with("version-2") { "../.." } else { ".." };
         let beside = ["txlog", "datalog"].map(|name| data.join(up).join(name));
         let beside = beside.iter().find(|dir| !history.has_logs() && dir.join("version-2").is_dir());
         if let Some(dir) = log_dir.or(beside.map(PathBuf::as_path)) {
+            history.has_logs_from_elsewhere = true;
             history.files.retain(|file| first_zxid(file).is_none());
             history.files.extend(listed(dir)?.into_iter().filter(|file| first_zxid(file).is_some()));
         }
@@ -131,7 +146,7 @@ impl<'a> History<'a> {
 
     async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
         let files = fetch::list(&job.fleet, &job.ensemble, node).await?;
-        Ok(History { files, host: Some((job, node)), stage: stage()? })
+        Ok(History { files, host: Some((job, node)), stage: stage()?, has_logs_from_elsewhere: false })
     }
 
     pub(crate) fn has_logs(&self) -> bool {
@@ -440,7 +455,7 @@ pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<H
         }
         let first = files.last().and_then(first_zxid).unwrap_or(Zxid::ZERO);
         context.note(format!("reading the txn logs of {}, from zxid {first} on", node.name));
-        Ok(History { files, host: None, stage: history.stage })
+        Ok(History { files, host: None, stage: history.stage, has_logs_from_elsewhere: false })
     };
     let copied = copied.await;
     job.fleet.close().await;

@@ -11,7 +11,7 @@ use super::store::{in_background, is_as_backed_up};
 use crate::failure::{Failure, exit};
 use crate::files::kind::{FileKind, expand, name_of, sniff};
 use crate::files::snapshot_file;
-use zkctl_proto::format::contents::Contents;
+use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::format::snapshot::OPEN_ACL_ID;
 use zkctl_proto::zxid::Zxid;
@@ -77,6 +77,12 @@ pub async fn open<D: Send + 'static>(
         (History::of_directory(stage, None).map_err(failed)?, Some(manifest))
     };
     let rebuilt = history.rebuild(moment, rebuild).await.map_err(failed)?;
+    if rebuilt.contents.digest == Digest::Differs && history.has_logs_from_elsewhere {
+        let what = "its txn logs do not give the tree that their digests describe, so they may be another ensemble's";
+        let next = "name its own dataLogDir with --log-dir. If that is the one, the server had diverged: prefer another server's \
+                    files, or copy the logs beside the snapshots to restore them as they are";
+        return Err(failed(what.into()).next(next));
+    }
     let (dir, contents) = (stage.to_owned(), rebuilt.contents.clone());
     let zxid = Some(contents.last_zxid);
     in_background(move || Ok(stage_snapshot(rebuilt.snapshot, zxid, &dir))).await?.map_err(failed)?;

@@ -125,8 +125,12 @@ async fn ask(
         let mut seen = HostReport::default();
         read(&mut seen, &first);
         // On a busy host a connection can time out once. `preflight` asks again by itself.
-        if thorough && seen.dials.iter().any(|dial| dial.reach == Reach::Silent) {
-            return text(ways(ensemble, here)).await;
+        for dial in seen.dials.iter().filter(|dial| thorough && dial.reach == Reach::Silent) {
+            if let Some(node) = ensemble.node(&dial.node)
+                && fleet.reach(ensemble, node).await.is_ok()
+            {
+                return text(ways(ensemble, here)).await;
+            }
         }
         Ok(first)
     };

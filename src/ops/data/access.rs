@@ -32,14 +32,7 @@ pub struct Credentials {
 impl Credentials {
     /// Reads `SCHEME:CREDENTIALS`, or `@FILE` for a file with such a line. The error does not quote them.
     pub fn parse(text: &str) -> Result<Credentials, String> {
-        let line = match text.strip_prefix('@') {
-            None => text.to_owned(),
-            Some(file) => {
-                let read = fs::read(file).and_then(|bytes| Ok(Text::decode(&bytes)?.one_line()?.to_owned()));
-                read.map_err(|why| format!("{file}: {why}"))?
-            }
-        };
-        match line.split_once(':') {
+        match credentials_line(text)?.split_once(':') {
             // `USER:PASSWORD` alone would send the user as the scheme, which servers log.
             Some((scheme, auth)) if auth.contains(':') || ["ip", "x509", "ensemble"].contains(&scheme) => {
                 Ok(Credentials { scheme: scheme.into(), auth: auth.into() })
@@ -47,6 +40,13 @@ impl Credentials {
             _ => Err("write digest:USER:PASSWORD, or @FILE for a file with that line".into()),
         }
     }
+}
+
+/// The `SCHEME:CREDENTIALS` of an `--auth`, which may be `@FILE`.
+pub fn credentials_line(text: &str) -> Result<String, String> {
+    let Some(file) = text.strip_prefix('@') else { return Ok(text.to_owned()) };
+    let read = fs::read(file).and_then(|bytes| Ok(Text::decode(&bytes)?.one_line()?.to_owned()));
+    read.map_err(|why| format!("{file}: {why}"))
 }
 
 /// How to reach and authenticate to one ensemble.
@@ -59,13 +59,17 @@ pub struct Access {
 }
 
 /// Puts the first server that answers in front, so that a paused server or a silent host delays no command.
-pub async fn responsive_first(context: &Context, mut access: Access) -> Access {
-    if access.servers.len() < 2 {
-        return access;
+pub async fn put_responsive_first(
+    servers: &mut [(String, u16)],
+    tls: Option<&Tls>,
+    note: impl FnOnce(String),
+) {
+    if servers.len() < 2 {
+        return;
     }
     let mut probes = JoinSet::new();
-    for (at, (host, port)) in access.servers.iter().cloned().enumerate() {
-        let tls = access.tls.clone();
+    for (at, (host, port)) in servers.iter().cloned().enumerate() {
+        let tls = tls.cloned();
         probes.spawn(async move {
             sleep(HEAD_START * at as u32).await;
             let answer = four_letter_word(&host, port, tls.as_ref(), "srvr", SILENCE).await;
@@ -78,12 +82,16 @@ pub async fn responsive_first(context: &Context, mut access: Access) -> Access {
         }
         if at > 0 {
             let name = |part: &[_]| ServerList { servers: part.to_vec(), chroot: String::new() };
-            let (passed, used) = (name(&access.servers[..at]), name(&access.servers[at..=at]));
-            context.note(format!("note: no prompt service from {passed}; using {used}"));
+            let (passed, used) = (name(&servers[..at]), name(&servers[at..=at]));
+            note(format!("note: no prompt service from {passed}; using {used}"));
         }
-        access.servers.rotate_left(at);
+        servers.rotate_left(at);
         break;
     }
+}
+
+pub async fn responsive_first(context: &Context, mut access: Access) -> Access {
+    put_responsive_first(&mut access.servers, access.tls.as_ref(), |text| context.note(text)).await;
     access
 }
 

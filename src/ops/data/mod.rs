@@ -29,7 +29,7 @@ mod spool;
 mod undo;
 mod values;
 
-pub use access::{Access, Credentials, Servers, responsive_first};
+pub use access::{Access, Credentials, Servers, credentials_line, put_responsive_first, responsive_first};
 pub use apply::apply;
 pub use audited::apply_audited;
 pub use export::{export, export_to};

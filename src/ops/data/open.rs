@@ -55,7 +55,7 @@ impl Reading<'_> {
     /// A subtree as it was, from the files on the inventory's hosts.
     pub async fn past(&self, top: &str, moment: Moment) -> Result<Source, Failure> {
         let (node, rebuilt) = of_ensemble(self.context, moment, self.rebuild).await?;
-        self.rebuilt(rebuilt, &node, top).await
+        self.rebuilt((rebuilt, Some(moment)), &node, top).await
     }
 
     async fn before(
@@ -70,7 +70,7 @@ impl Reading<'_> {
             "deletion of {top}: {removal}\n`zkctl logs --session {session}` shows the address of that session"
         ));
         removal.doubts().for_each(|doubt| self.context.warning(doubt));
-        self.rebuilt(rebuilt, name, top).await
+        self.rebuilt((rebuilt, None), name, top).await
     }
 
     /// A subtree of a backup, data directory, snapshot or export.
@@ -120,10 +120,18 @@ impl Reading<'_> {
             return self.before(&removal, rebuilt, &name, top).await;
         }
         let rebuilt = history.rebuild(selection.moment, self.rebuild).await.map_err(failed)?;
-        self.rebuilt(rebuilt, &name, top).await
+        self.rebuilt((rebuilt, selection.moment), &name, top).await
     }
 
-    async fn rebuilt(&self, rebuilt: Rebuilt, name: &str, top: &str) -> Result<Source, Failure> {
+    async fn rebuilt(
+        &self,
+        (rebuilt, moment): (Rebuilt, Option<Moment>),
+        name: &str,
+        top: &str,
+    ) -> Result<Source, Failure> {
+        if let Some(text) = moment.and_then(|moment| moment.missed_by(rebuilt.contents.last_zxid)) {
+            self.context.warning(text);
+        }
         let time = rebuilt.contents.last_time.map(|time| format!(" of {time}")).unwrap_or_default();
         let name = format!("{name} as of zxid {}{time}", rebuilt.contents.last_zxid);
         self.context.note(format!("reading {top} from {name}"));

@@ -8,7 +8,7 @@ use super::Login;
 use crate::agent::protocol::{Answer, NO_ANSWER};
 use crate::agent::{Mode, answer_to_srvr};
 use crate::facts::ANSWER;
-use zkctl_client::{Client, ClientError, ErrorCode, Options, four_letter_word, mismatch};
+use zkctl_client::{Client, ClientError, ErrorCode, NO_SESSION, Options, four_letter_word, mismatch};
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::wire::words::{Word, refusal};
 
@@ -26,6 +26,8 @@ pub(super) struct Probe {
     pub(super) write: Option<Result<u64, String>>,
     /// Whether it wants an identity that the session lacks.
     pub(super) denies_access: bool,
+    /// Whether it closes the connection instead of answering a handshake.
+    pub(super) refuses_sessions: bool,
     pub(super) refuses_mntr: bool,
     pub(super) uptime_ms: Option<u64>,
 }
@@ -70,6 +72,7 @@ async fn session(
     let client = match Client::connect_as(vec![server], options, sasl).await {
         Ok(client) => client,
         Err(ClientError::TimedOut { ms, last }) => {
+            probe.refuses_sessions = last.contains(NO_SESSION);
             return Err(format!("no session opened within {ms} ms: {last}"));
         }
         Err(why) => return Err(format!("no session opened: {why}")),

@@ -44,8 +44,8 @@ pub(super) fn survey(
     let addresses =
         lines.iter().map(|(_, asked)| asked.map(|asked| (asked.address.host.clone(), asked.address.port)));
     let addresses = addresses.collect();
+    let is_exclusive = list.is_some() && recognize_exclusive_leader(&mut lines);
     let mut nodes: Vec<Row> = lines.into_iter().map(|(row, _)| row).collect();
-    let is_exclusive = list.is_some() && recognize_exclusive_leader(&mut nodes);
     let mut leaders: Vec<&mut Row> = nodes.iter_mut().filter(|row| leads(row)).collect();
     if leaders.len() > 1 {
         leaders.iter_mut().for_each(|row| add_remark(row, "another server also says that it leads"));
@@ -64,14 +64,15 @@ pub(super) fn survey(
 }
 
 /// Finds a leader that works and takes no clients. Apache's says that it does not serve, so it is known only if all others follow.
-fn recognize_exclusive_leader(nodes: &mut [Row]) -> bool {
-    let follows = |row: &Row| row.writes == Some(true) && !leads(row);
-    let others = nodes.iter().filter(|row| follows(row)).count();
-    let is_last = others + 1 == nodes.len();
-    let is_it = |row: &&mut Row| {
-        (leads(row) && row.writes == Some(false)) || (is_last && row.state == NodeState::NoQuorum)
+fn recognize_exclusive_leader(lines: &mut [Line<'_>]) -> bool {
+    let others = lines.iter().filter(|(row, _)| row.writes == Some(true) && !leads(row)).count();
+    let is_last = others + 1 == lines.len();
+    let is_it = |(row, asked): &&mut Line<'_>| match asked.map(|asked| &asked.probe) {
+        Some(probe) if leads(row) => probe.refuses_sessions,
+        Some(probe) => is_last && probe.answer == Answer::NotServing,
+        None => false,
     };
-    let Some(row) = nodes.iter_mut().find(is_it).filter(|_| others > 0) else { return false };
+    let Some((row, _)) = lines.iter_mut().find(is_it).filter(|_| others > 0) else { return false };
     (row.state, row.mode) = (NodeState::Serving, Some(Mode::Leader.text().into()));
     (row.writes, row.remark) = (None, None);
     true
@@ -204,7 +205,7 @@ mod tests {
     use crate::agent::Srvr;
 
     /// Each letter is a voter: it acknowledges a `w`rite, has `n`o leader, is `s`ilent at its listed port or at one that is only
-    /// `t`ried, or `a`nother ensemble's server is at the tried port. A `l`eader may also be e`x`clusive, and open no session.
+    /// `t`ried, or `a`nother ensemble's server is at the tried port. A `l`eader may also be e`x`clusive, and open no session, or `f`ail a write.
     #[test]
     fn health_is_what_the_client_ports_prove() {
         let parse = |text: &str| MemberList::from_dynamic_text("list", text).unwrap();
@@ -222,7 +223,8 @@ mod tests {
                 'l' => {
                     Probe { answer: Answer::Serving(Srvr::example(Mode::Leader)), ..serving(list.clone()) }
                 }
-                'x' => Probe {
+                'x' | 'f' => Probe {
+                    refuses_sessions: letter == 'x',
                     answer: Answer::Serving(Srvr::example(Mode::Leader)),
                     write: Some(Err("closed".into())),
                     ..Probe::default()
@@ -244,6 +246,7 @@ mod tests {
             ("wln", 10, "degraded: 2 of 3 voters serve, h2:1 leads; writes are acknowledged"),
             ("wwn", 0, "healthy: 3 of 3 voters serve, h3:1 leads"),
             ("wwx", 0, "healthy: 3 of 3 voters serve, h3:1 leads"),
+            ("wwf", 10, "degraded: 3 of 3 voters serve, h3:1 leads"),
             ("wsx", 10, "degraded: 2 of 3 voters serve, h3:1 leads"),
             (
                 "wwt",

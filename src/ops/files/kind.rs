@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use std::path::Path;
 
-use zkctl_proto::format::compressed::Expander;
+use flate2::read::GzDecoder;
+use zkctl_proto::format::compressed::{Compression, Expander};
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::format::{snapshot, txn_log};
 
@@ -22,13 +23,20 @@ fn snapshot_name(file: &Path) -> Option<SnapshotName> {
 
 impl FileKind {
     /// How many bytes at the start of a file `of` looks at.
-    pub(crate) const HEAD: u64 = 4;
+    pub(crate) const HEAD: u64 = 1024;
 
-    /// A compressed snapshot is known by its name, as it is to servers.
+    /// A compressed snapshot is known by its name, as it is to servers, or by what gzip has made of its beginning.
     pub(crate) fn of(file: &Path, head: &[u8]) -> FileKind {
+        let is_snapshot = |head: &[u8]| head.starts_with(&snapshot::MAGIC.to_be_bytes());
+        let mut inner = [0; 4];
         match head {
-            _ if snapshot_name(file).is_some() || head == snapshot::MAGIC.to_be_bytes() => FileKind::Snapshot,
-            _ if head == txn_log::MAGIC.to_be_bytes() => FileKind::Log,
+            _ if snapshot_name(file).is_some() || is_snapshot(head) => FileKind::Snapshot,
+            _ if head.starts_with(&txn_log::MAGIC.to_be_bytes()) => FileKind::Log,
+            [0x1f, 0x8b, ..]
+                if GzDecoder::new(head).read_exact(&mut inner).is_ok() && is_snapshot(&inner) =>
+            {
+                FileKind::Snapshot
+            }
             [0x1f, 0x8b, ..] => FileKind::Backup,
             _ => FileKind::Other,
         }
@@ -73,9 +81,12 @@ pub fn is_backup(file: &Path) -> bool {
     FileKind::of_regular(file) == Some(FileKind::Backup)
 }
 
-/// Decompresses the bytes of a file, if it is named like a compressed snapshot.
+/// Decompresses the bytes of a file, if it is gzip's or named like a compressed snapshot.
 pub fn expand(file: &Path, bytes: Vec<u8>) -> Result<Vec<u8>, String> {
-    let Some(compression) = snapshot_name(file).and_then(|name| name.compression) else { return Ok(bytes) };
+    let gzip = bytes.starts_with(&[0x1f, 0x8b]).then_some(Compression::Gzip);
+    let Some(compression) = snapshot_name(file).and_then(|name| name.compression).or(gzip) else {
+        return Ok(bytes);
+    };
     let mut expander = Expander::new(compression);
     let mut out = expander.push(&bytes)?;
     out.extend(expander.end()?);

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::tree::{explain, writer};
+use super::tree::{explain, writer_of};
 use super::{Refusal, Reply, Shared};
 use zkctl_client::subtree::acl_item;
 use zkctl_client::{AclItem, ClientError, ErrorCode};
@@ -24,16 +24,27 @@ pub(super) struct AclEdit {
     acl: String,
     /// The ACL's version when the edit began.
     aversion: i32,
+    czxid: Option<String>,
     /// Whether the user has seen the warning.
     #[serde(default)]
     force: bool,
 }
 
+/// Splits a line as zkCli's lists are written. A comma that does not follow permissions is part of an id, as in a certificate's.
+fn entries(line: &str) -> impl Iterator<Item = &str> {
+    let ends = line.match_indices(',').map(|(at, _)| at).filter(|at| acl_item(line[..*at].trim()).is_ok());
+    let mut from = 0;
+    let entries = ends.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut from, end + 1)..end]);
+    entries.map(str::trim).filter(|entry| !entry.is_empty())
+}
+
 /// The errors do not quote an id: it may be a password.
 fn parse(text: &str) -> Result<Vec<AclItem>, String> {
     let mut items = Vec::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)).filter(|(_, line)| !line.is_empty()) {
-        let item = acl_item(line).map_err(|_| {
+    for (number, entry) in
+        (1..).zip(text.lines()).flat_map(|(number, line)| entries(line).map(move |entry| (number, entry)))
+    {
+        let item = acl_item(entry).map_err(|_| {
             format!("Line {number} is not `scheme:id:perms`, with the permissions c, d, r, w and a.")
         })?;
         let is_hash = |hash: &str| BASE64.decode(hash).is_ok_and(|bytes| bytes.len() >= HASH_MIN);
@@ -67,7 +78,7 @@ fn keeps_admin(old: &[AclItem], new: &[AclItem], identities: &[(String, String)]
 }
 
 pub(super) async fn set_acl(State(site): Shared, Json(edit): Json<AclEdit>) -> Reply {
-    let (client, path) = (writer(&site).await?, &edit.path);
+    let (client, path) = (writer_of(&site, &edit.path, edit.czxid.as_deref()).await?, &edit.path);
     let new = parse(&edit.acl).map_err(|why| Refusal(StatusCode::BAD_REQUEST, why))?;
     let (old, _) = client.acl(path).await.map_err(|error| explain(&error, path))?;
     if !edit.force && !keeps_admin(&old, &new, &client.who_am_i().await.unwrap_or_default()) {
@@ -99,6 +110,15 @@ mod tests {
             assert!(why.starts_with("Line 3: a digest id") && !why.contains("bob"), "{why}");
         }
         assert!(parse(" \n").is_err());
+    }
+
+    #[test]
+    fn commas_separate_entries_and_stay_in_ids() {
+        let items = parse("sasl:anna:r,sasl:bob:cdrwa , x509:CN=a,O=b:rw,\nip:::1:r").unwrap();
+        assert_eq!(
+            Vec::from_iter(items.iter().map(|item| item.id.as_str())),
+            ["anna", "bob", "CN=a,O=b", "::1"]
+        );
     }
 
     #[test]

@@ -327,6 +327,20 @@ pub(super) async fn writer(site: &Arc<Site>) -> Result<Client, Refusal> {
     Ok(site.tree.client().await)
 }
 
+/// The client for a change of a znode that was shown with this `czxid`. One that was created again may have the same version.
+pub(super) async fn writer_of(site: &Arc<Site>, path: &str, czxid: Option<&str>) -> Result<Client, Refusal> {
+    let client = writer(site).await?;
+    let Some(czxid) = czxid else { return Ok(client) };
+    client.sync(path).await.map_err(|e| explain(&e, path))?;
+    match client.exists(path).await.map_err(|e| explain(&e, path))? {
+        Some(now) if znode::stat(&now)["czxid"] != czxid => {
+            let why = format!("Another client has deleted {path} and created it again. Nothing was done.");
+            Err(Refusal(StatusCode::CONFLICT, why))
+        }
+        _ => Ok(client),
+    }
+}
+
 #[derive(Deserialize)]
 pub(super) struct Creation {
     path: String,
@@ -360,10 +374,11 @@ pub(super) struct Edit {
     data: String,
     /// The version that was shown when the edit began.
     version: i32,
+    czxid: Option<String>,
 }
 
 pub(super) async fn set(State(site): Shared, Json(edit): Json<Edit>) -> Reply {
-    let client = writer(&site).await?;
+    let client = writer_of(&site, &edit.path, edit.czxid.as_deref()).await?;
     let done = client.set(&edit.path, edit.data.as_bytes(), edit.version).await;
     done.map(|new| Json(znode::stat(&new))).map_err(|e| explain(&e, &edit.path))
 }
@@ -373,10 +388,11 @@ pub(super) struct Deletion {
     path: String,
     /// The version that was shown.
     version: i32,
+    czxid: Option<String>,
 }
 
 pub(super) async fn delete(State(site): Shared, Json(wanted): Json<Deletion>) -> Reply {
-    let client = writer(&site).await?;
+    let client = writer_of(&site, &wanted.path, wanted.czxid.as_deref()).await?;
     let done = client.delete(&wanted.path, wanted.version).await;
     done.map(|()| Json(json!({}))).map_err(|e| explain(&e, &wanted.path))
 }

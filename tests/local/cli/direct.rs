@@ -17,6 +17,11 @@ fn one_client_port_leads_to_the_whole_ensemble() {
 }
 
 #[test]
+fn a_leader_that_takes_no_clients_is_no_fault() {
+    direct::an_exclusive_leader_is_healthy(Engine::Zkctl);
+}
+
+#[test]
 fn members_without_a_listed_port_are_unknown_and_other_ensembles_are_no_members() {
     let ensemble = direct::three("direct-unlisted", Engine::Zkctl, false);
     direct::unlisted_ports_are_asked_for(&ensemble);

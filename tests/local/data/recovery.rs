@@ -1,6 +1,7 @@
 //! `zkctl data` with zkctl's servers, and the manual's recovery of a deleted subtree.
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 use super::scenarios::{Setup, run_all};
@@ -12,6 +13,7 @@ use harness::examples::{blocks, commands, fits};
 use harness::paths;
 use harness::project::Project;
 use harness::run_dir::freeze;
+use harness::wait::until;
 use zkctl::wire::opcode::OpCode;
 
 const TOPIC: &str = "/kafka/brokers/topics/orders";
@@ -157,6 +159,27 @@ fn apache_s_snapshots_and_data_directories_are_restored() {
     }
     assert!(project.expect("restore wal/version-2/log.100000001", 1).contains("name its data directory"));
     project.expect("restore renamed --to-zxid 0x100000010", 2);
+    assert!(Command::new("gzip").arg(project.path.join("renamed")).status().unwrap().success());
+    assert!(project.expect("restore renamed.gz --dry-run", 0).contains("may hold half a transaction"));
+    for line in ["restore data --log-dir wal --dry-run", "data du data --log-dir wal"] {
+        assert!(project.expect(&format!("{line} --to-zxid 0x100000fff"), 0).contains("a log is missing"));
+    }
+}
+
+#[test]
+fn another_ensemble_s_logs_are_not_restored() {
+    let project = Project::new("data-other-logs");
+    let [own, other] = [3, 9].map(|writes| {
+        let mut ensemble = Ensemble::standalone(&format!("data-logs-{writes}"), "snapCount=2\n");
+        let mut client = Client::of(ensemble.servers[0].address());
+        (0..writes).for_each(|n| client.create(&format!("/{writes}-{n}"), b""));
+        until("a snapshot", || ensemble.servers[0].files("snapshot.").len() > 1);
+        ensemble.servers[0].stop();
+        ensemble
+    });
+    let [data, logs] = [&own, &other].map(|ensemble| ensemble.servers[0].data().display().to_string());
+    let said = project.expect(&format!("restore {data} --log-dir {logs} --dry-run"), 1);
+    assert!(said.contains("may be another ensemble's"), "{said}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use harness::project::Project;
 use harness::server::Server;
 
 #[test]
-#[ignore = "starts twelve JVMs: make soak-views"]
+#[ignore = "starts fifteen JVMs: make soak-views"]
 fn apache_s_members_are_found_and_shown() {
     for engine in [Engine::Apache38, Engine::Apache39] {
         let mut ensemble = direct::three("direct-apache", engine, true);
@@ -16,6 +16,7 @@ fn apache_s_members_are_found_and_shown() {
         direct::members_are_found(&mut ensemble);
         direct::unlisted_ports_are_asked_for(&direct::three("direct-apache-unlisted", engine, false));
     }
+    direct::an_exclusive_leader_is_healthy(Engine::Apache39);
 }
 
 /// The usual zoo.cfg: a host for each member, the same `clientPort` on all, and none in the member list.

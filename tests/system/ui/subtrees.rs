@@ -147,6 +147,14 @@ fn a_recursive_delete_removes_only_what_was_counted_and_says_how_far_it_got() {
         page.post("acl", &json!({ "path": "/apple", "acl": "world:anyone:ra", "aversion": 7 })).1,
         "Another client",
     );
+    // The znode that was shown is gone, and the new one has its version.
+    let czxid = page.get("znode?path=/apple")["stat"]["czxid"].clone();
+    runtime.block_on(client.delete("/apple", -1)).unwrap();
+    create("/apple");
+    let change = json!({ "path": "/apple", "czxid": czxid, "data": "", "version": 0, "acl": "world:anyone:ra", "aversion": 0 });
+    ["set", "acl", "delete"]
+        .into_iter()
+        .for_each(|route| says(page.post(route, &change).1, "created it again"));
     let reader = WebUi::opened(&project, &format!("ui --server {}", ensemble.connect_string()));
     let change = json!({ "path": "/apple", "acl": "world:anyone:ra", "aversion": 0, "fingerprint": count("/apple")["fingerprint"] });
     ["acl", "count", "delete-all"]

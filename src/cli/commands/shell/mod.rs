@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::prelude::*;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
 use zkctl_client::{Options, Sasl, ServerList};
+use zkctl_ops::data::put_responsive_first;
 
 /// Read and change znodes, as with zkCli.sh
 #[derive(Parser)]
@@ -85,7 +86,7 @@ impl Run for Shell {
                 (ServerList { servers: ports.insert(reached).servers(), chroot: String::new() }, tls)
             }),
         };
-        let (list, tls) = match list {
+        let (mut list, tls) = match list {
             Ok(found) => found,
             Err(failure) => return cli.screen.fail(&failure),
         };
@@ -95,6 +96,12 @@ impl Run for Shell {
             None => sasl,
         };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
+        let note = |text: String| {
+            if !cli.globals.quiet {
+                err(&format!("{text}\n"))
+            }
+        };
+        let _ = block_on(put_responsive_first(&mut list.servers, tls.as_ref(), note));
         let options = Options { tls, ..options(self.timeout, self.read_only) };
         serve(list, (options, sasl), style, &command)
     }

@@ -141,7 +141,8 @@ export function znode(pane, about, signal, changed) {
         const why = /^\s*[[{]/.test(text) && !json_error(text) && json_error(data);
         if (why && !insists) return `The data was valid JSON, and this is not: ${why}`;
         // Forms send lines with the ends of another system.
-        const stat = await order("set", { path: found.path, data: data.replaceAll("\r\n", "\n"), version: found.stat.version });
+        const { version, czxid } = found.stat;
+        const stat = await order("set", { path: found.path, data: data.replaceAll("\r\n", "\n"), version, czxid });
         notice(`${found.path} has version ${stat.version} now`);
         go(found.path);
       },
@@ -156,7 +157,7 @@ export function znode(pane, about, signal, changed) {
       fields: [field("ACL", el("textarea", { name: "acl", rows: 6, spellcheck: "false" }, lines.join("\n")))],
       button: "Replace the ACL",
       act: async ({ acl }, force) => {
-        const { warning } = await order("acl", { path, acl, aversion: stat.aversion, force });
+        const { warning } = await order("acl", { path, acl, aversion: stat.aversion, czxid: stat.czxid, force });
         if (warning) return warning;
         notice(`The ACL of ${path} is replaced`);
         go(path);
@@ -201,7 +202,7 @@ export function znode(pane, about, signal, changed) {
       button: "Delete it",
       danger: true,
       act: async () => {
-        await order("delete", { path, version: stat.version });
+        await order("delete", { path, version: stat.version, czxid: stat.czxid });
         await deleted();
       },
     });
