@@ -129,7 +129,31 @@ pub(super) fn setting_of(name: &str) -> Option<String> {
     key.map(|key| key.replace('_', "."))
 }
 
-fn is_yes(value: &str) -> bool {
+/// The switch without which a variable has no effect. That of a switch is itself.
+pub(super) fn switch_of(name: &str) -> Option<&'static str> {
+    let is_account = |sasl: &&Sasl| {
+        [sasl.server.1, sasl.client.1].iter().any(|start| name.starts_with(&format!("{start}_")))
+    };
+    let feature =
+        FEATURES.iter().find(|(switch, table)| *switch == name || table.iter().any(|row| row.0 == name));
+    feature.map(|(switch, _)| *switch).or(SASL.iter().find(is_account).map(|sasl| sasl.switch))
+}
+
+/// What the image's entry point exports.
+pub(super) fn environment() -> Vec<(&'static str, &'static str)> {
+    let others = [
+        ("ZOO_BASE_DIR", "/opt/bitnami/zookeeper"),
+        ("ZOO_BIN_DIR", "/opt/bitnami/zookeeper/bin"),
+        ("ZOO_CONF_DIR", "/opt/bitnami/zookeeper/conf"),
+        ("ZOO_CONF_FILE", "/opt/bitnami/zookeeper/conf/zoo.cfg"),
+        ("ZOO_DATA_DIR", "/bitnami/zookeeper/data"),
+        ("ZOO_LOG_DIR", "/opt/bitnami/zookeeper/logs"),
+        ("ZOO_VOLUME_DIR", "/bitnami/zookeeper"),
+    ];
+    SETTINGS.iter().map(|(name, _, default)| (*name, *default)).chain(others).collect()
+}
+
+pub(super) fn is_yes(value: &str) -> bool {
     ["yes", "true", "1"].iter().any(|word| word.eq_ignore_ascii_case(value.trim()))
 }
 

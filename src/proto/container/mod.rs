@@ -1,20 +1,31 @@
 //! The container dialects: how the variables and directories of the official, the Confluent and the Bitnami image of ZooKeeper become
-//! a configuration. Start with [`choose`].
+//! a configuration. Start with [`decide`].
 //!
 //! Deliberately absent: reading and writing the files (`runtime::container`).
 
 mod bitnami;
+mod choice;
+#[cfg(test)]
+mod choice_tests;
+mod claims;
 mod confluent;
 mod mounts;
 mod official;
+mod reading;
 #[cfg(test)]
 mod tests;
 mod variables;
 
+pub use choice::{Choice, choose, decide};
 pub use mounts::{Mounts, Storage};
-pub use variables::Variables;
+pub use reading::{Config, Database, Files, SCRIPTS};
+pub use variables::{Variables, command_environment};
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+/// The key that names the JAAS file.
+pub const JAAS: &str = "java.security.auth.login.config";
 
 /// The directory of the control socket, if this process runs in the zkctl image. It also holds `zoo.cfg`, or a link to it.
 pub fn run_dir() -> Option<PathBuf> {
@@ -117,12 +128,10 @@ impl Dialect {
     }
 
     /// The variables that the image reads, but for Bitnami's `ZOO_CFG_*`.
-    fn names(self) -> Vec<String> {
-        match self {
-            Dialect::Official => official::names(),
-            Dialect::Confluent => confluent::names(),
-            Dialect::Bitnami => bitnami::names(),
-        }
+    fn names(self) -> &'static [String] {
+        static NAMES: LazyLock<[Vec<String>; 3]> =
+            LazyLock::new(|| [official::names(), confluent::names(), bitnami::names()]);
+        &NAMES[self as usize]
     }
 
     /// Whether this image reads a variable, or the file that it names.
@@ -195,14 +204,18 @@ impl Dialect {
         }
     }
 
-    /// The JVM flags in the variables, in the order in which a JVM reads them.
-    pub fn jvm_flags(self, variables: &Variables) -> String {
+    /// The variables with JVM flags, in the order in which a JVM reads them.
+    fn flag_variables(self) -> impl Iterator<Item = &'static str> {
         let own: &[&str] = match self {
             Dialect::Confluent => &["KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS", "EXTRA_ARGS"],
             _ => &["SERVER_JVMFLAGS", "JVMFLAGS"],
         };
-        let names = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"].iter().chain(own).chain(&["_JAVA_OPTIONS"]);
-        names.filter_map(|name| variables.get(name)).collect::<Vec<_>>().join(" ")
+        ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"].iter().chain(own).chain(&["_JAVA_OPTIONS"]).copied()
+    }
+
+    /// The JVM flags in the variables.
+    pub fn jvm_flags(self, variables: &Variables) -> String {
+        self.flag_variables().filter_map(|name| variables.get(name)).collect::<Vec<_>>().join(" ")
     }
 
     /// The value of `ZKCTL_LOG` for the image's log level, if a known one is set.
@@ -226,49 +239,4 @@ impl Dialect {
     pub fn root_users(self, variables: &Variables) -> Vec<&str> {
         if self == Dialect::Bitnami { bitnami::root_users(variables) } else { Vec::new() }
     }
-}
-
-/// Chooses the dialect, and says by what. `databases` are the dialects whose data directory holds a database, with that directory. Each
-/// rule decides among those that the rules before it have left.
-///
-/// # Errors
-/// `ZKCTL_DIALECT` names none, or two directories hold a database.
-pub fn choose(
-    variables: &Variables,
-    databases: &[(Dialect, PathBuf)],
-    mounts: &Mounts,
-) -> Result<(Dialect, &'static str), String> {
-    if let Some(name) = variables.get("ZKCTL_DIALECT") {
-        let named = Dialect::ALL.into_iter().find(|dialect| dialect.name().eq_ignore_ascii_case(name.trim()));
-        let unknown =
-            || format!("ZKCTL_DIALECT: `{name}` is no dialect; write official, confluent or bitnami");
-        return Ok((named.ok_or_else(unknown)?, "ZKCTL_DIALECT"));
-    }
-    if let [(first, one), rest @ ..] = databases
-        && let Some((second, other)) = rest.iter().find(|(_, dir)| dir != one)
-    {
-        return Err(format!(
-            "both {} and {} hold a database; set ZKCTL_DIALECT={} to serve the first or ZKCTL_DIALECT={} to serve the second",
-            one.display(),
-            other.display(),
-            first.name(),
-            second.name()
-        ));
-    }
-    let rules: [(&str, &dyn Fn(Dialect) -> usize); 3] = [
-        ("its database", &|dialect| databases.iter().filter(|(own, _)| *own == dialect).count()),
-        ("the mounts", &|dialect| {
-            usize::from(dialect.mount_points().iter().any(|dir| mounts.has_own_in(dir)))
-        }),
-        ("the variables", &|dialect| dialect.evidence(variables)),
-    ];
-    let mut left = Dialect::ALL.to_vec();
-    for (reason, score) in rules {
-        let best = left.iter().map(|dialect| score(*dialect)).max();
-        left.retain(|dialect| Some(score(*dialect)) == best);
-        if let [only] = left[..] {
-            return Ok((only, reason));
-        }
-    }
-    Ok((left[0], "default"))
 }

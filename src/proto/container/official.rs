@@ -33,6 +33,12 @@ pub(super) fn names() -> Vec<String> {
     SETTINGS.iter().map(|(name, ..)| name).chain(OTHERS).map(|name| (*name).to_owned()).collect()
 }
 
+/// The `ENV` of the image.
+pub(super) fn environment() -> Vec<(&'static str, &'static str)> {
+    let others = [("ZOO_CONF_DIR", "/conf"), ("ZOO_DATA_DIR", "/data"), ("ZOO_LOG_DIR", "/logs")];
+    SETTINGS.iter().map(|(name, _, default)| (*name, *default)).chain(others).collect()
+}
+
 pub(super) fn translate(variables: &Variables, lines: &mut Lines) -> Result<(), String> {
     lines.set_all(variables, SETTINGS);
     let port = variables.get("ZOO_PORT").unwrap_or("2181").trim();

@@ -5,14 +5,14 @@ use super::*;
 use crate::config::{Draft, Jaas, MyId, Properties};
 
 /// `NAME=VALUE`, separated by `|`.
-fn variables(list: &str) -> Variables {
+pub(super) fn variables(list: &str) -> Variables {
     Variables::new(list.split('|').filter_map(|pair| pair.split_once('=')).map(|(a, b)| (a.into(), b.into())))
 }
 
 const ANONYMOUS: &str = "77db2a03418238c8bbd97841c3924b5dfe2ffcad689ecb609fcba13ac524aad5";
 
 /// The mounts of a container with named volumes at these paths.
-fn mounts(named: &[&str]) -> Mounts {
+pub(super) fn mounts(named: &[&str]) -> Mounts {
     let declared = ["/data", "/datalog", "/logs", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log"];
     let line = |name: &str, point: &str| {
         format!("9 1 8:0 /var/lib/docker/volumes/{name}/_data {point} rw - ext4 /dev/a rw\n")
@@ -164,7 +164,7 @@ fn what_an_image_refuses_is_refused_with_the_variable() {
 }
 
 #[test]
-fn the_dialect_follows_the_setting_the_database_the_mounts_and_the_variables() {
+fn the_dialect_follows_the_setting_the_database_the_variables_and_the_mounts() {
     let chosen = |list: &str, databases: &[(Dialect, &str)], named: &[&str]| {
         let databases: Vec<_> =
             databases.iter().map(|(dialect, dir)| (*dialect, PathBuf::from(dir))).collect();
@@ -177,17 +177,22 @@ fn the_dialect_follows_the_setting_the_database_the_mounts_and_the_variables() {
         (chosen("", &[], &[]), "official by default"),
         (chosen("ZOO_TICK_TIME=1|ZOOKEEPER_TICK_TIME=1", &[], &["/logs"]), "official by default"),
         (chosen("ZOOKEEPER_CLIENT_PORT=tcp://10.0.0.1:2181", &[], &[]), "official by default"),
-        (chosen("ZKCTL_DIALECT=Confluent", &two, &["/data"]), "confluent by ZKCTL_DIALECT"),
+        (chosen("ZKCTL_DIALECT=Official", &two, &["/bitnami"]), "official by ZKCTL_DIALECT"),
         (chosen("ZKCTL_DIALECT=cp", &[], &[]), "ZKCTL_DIALECT: `cp` is no dialect"),
         (chosen("", &two, &[]), "both /data and /bitnami/zookeeper/data hold a database"),
-        (chosen("ZOO_MY_ID=1", &two[1..], &["/data"]), "bitnami by its database"),
-        (chosen("ZOO_MY_ID=1", &shared, &["/data", "/bitnami"]), "bitnami by the mounts"),
-        (chosen("ZOO_MY_ID=1", &[], &["/var/lib/zookeeper/log"]), "confluent by the mounts"),
-        (chosen("ALLOW_ANONYMOUS_LOGIN=yes", &[], &["/conf/zoo.cfg"]), "official by the mounts"),
-        (chosen("ZOO_SERVER_ID=1", &[], &["/datalog", "/bitnami/zookeeper"]), "bitnami by the variables"),
+        (chosen("ZOO_MY_ID=1|ALLOW_ANONYMOUS_LOGIN=1", &two[1..], &["/data"]), "bitnami by its database"),
+        (
+            chosen("ZOOKEEPER_CLIENT_PORT=1|ALLOW_ANONYMOUS_LOGIN=1", &shared, &["/bitnami"]),
+            "bitnami by the mounts",
+        ),
+        (chosen("ZOO_MY_ID=1", &[], &["/var/lib/zookeeper/log"]), "official by the variables"),
+        (chosen("ALLOW_ANONYMOUS_LOGIN=yes", &[], &["/data"]), "bitnami by the variables"),
+        (chosen("", &[], &["/datalog"]), "official by the mounts"),
         (chosen("ZOOKEEPER_CLIENT_PORT=2181", &[], &[]), "confluent by the variables"),
-        (chosen("ZOO_SERVERS=a:1:2", &[], &[]), "bitnami by the variables"),
-        (chosen("ZOO_ENABLE_AUTH_FILE=/f", &[], &[]), "bitnami by the variables"),
+        (
+            chosen("ZOO_SERVERS=a:1:2|ALLOW_ANONYMOUS_LOGIN=1|ZOO_MY_ID=1", &[], &[]),
+            "bitnami by the variables",
+        ),
         (
             chosen("ZOO_SERVERS=server.1=a:1:2|ZOO_MY_ID=1|ALLOW_ANONYMOUS_LOGIN=1", &[], &[]),
             "official by the variables",

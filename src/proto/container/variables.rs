@@ -2,16 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use super::Dialect;
+use super::{Dialect, bitnami, official};
 use crate::config::nearest;
 
 /// The variables that every dialect has.
-const OWN: [&str; 6] =
-    ["ZKCTL_DIALECT", "ZKCTL_INVENTORY", "ZKCTL_LOG", "ZKCTL_LOG_FORMAT", "ZKCTL_PASSWORD", "ZKCTL_RUN_DIR"];
+const OWN: [&str; 7] = [
+    DEFAULTS,
+    "ZKCTL_DIALECT",
+    "ZKCTL_INVENTORY",
+    "ZKCTL_LOG",
+    "ZKCTL_LOG_FORMAT",
+    "ZKCTL_PASSWORD",
+    "ZKCTL_RUN_DIR",
+];
+/// Lists, as `NAME=VALUE` with `|` between them, the variables that the image has set for custom commands. They are not the user's,
+/// and say nothing about the dialect.
+const DEFAULTS: &str = "ZKCTL_DEFAULTS";
+/// Those of them that are in the Containerfile.
+const OF_THE_IMAGE: &str = "ZOOCFGDIR=/conf|ZOO_CONF_DIR=/conf|ZOO_DATA_DIR=/data|ZOO_LOG_DIR=/logs";
 /// A variable that begins with one of these is meant for this server.
 const PREFIXES: [&str; 4] = ["ZOO_", "ZOOKEEPER_", "ZKCTL_", "ALLOW_ANON"];
 
 /// The variables that have a value. It has no `Debug`: some are passwords.
+#[derive(Clone)]
 pub struct Variables(BTreeMap<String, String>);
 
 /// Whether Kubernetes has made this variable for a service. One named `zookeeper-client` gives `ZOOKEEPER_CLIENT_PORT=tcp://…`.
@@ -25,16 +38,37 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || words.windows(3).any(is_port)
 }
 
+/// The variables that the dialect's image adds to the user's for a custom command.
+pub fn command_environment(dialect: Dialect, variables: &Variables) -> Vec<(&'static str, String)> {
+    let mut all = match dialect {
+        Dialect::Official => official::environment(),
+        Dialect::Confluent => vec![("COMPONENT", "zookeeper")],
+        Dialect::Bitnami => bitnami::environment(),
+    };
+    all.retain(|(name, value)| !value.is_empty() && variables.get(name).is_none());
+    let pairs = all.iter().map(|(name, value)| format!("{name}={value}"));
+    let list: Vec<String> = pairs.chain(variables.get(DEFAULTS).map(Into::into)).collect();
+    all.into_iter().map(|(name, value)| (name, value.into())).chain([(DEFAULTS, list.join("|"))]).collect()
+}
+
 impl Variables {
-    /// Leaves out empty variables and service links.
+    /// Leaves out empty variables, service links and the image's defaults.
     pub fn new(all: impl IntoIterator<Item = (String, String)>) -> Variables {
-        let counts =
-            |(name, value): &(String, String)| !value.trim().is_empty() && !is_service_link(name, value);
-        Variables(all.into_iter().filter(counts).collect())
+        let mut all: BTreeMap<String, String> = all.into_iter().collect();
+        let defaults = format!("{OF_THE_IMAGE}|{}", all.get(DEFAULTS).map_or("", String::as_str));
+        let defaults: Vec<_> = defaults.split('|').filter_map(|pair| pair.split_once('=')).collect();
+        all.retain(|name, value| {
+            !value.trim().is_empty() && !is_service_link(name, value) && !defaults.contains(&(name, value))
+        });
+        Variables(all)
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
@@ -58,8 +92,8 @@ impl Variables {
                 )
             })?;
             match text.trim_end_matches(['\r', '\n']) {
-                "" => self.0.remove(&name),
-                value => self.0.insert(name, value.into()),
+                "" => self.0.remove(name),
+                value => self.0.insert(name.clone(), value.into()),
             };
         }
         Ok(())

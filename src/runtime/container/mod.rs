@@ -3,7 +3,8 @@
 mod files;
 mod prepare;
 
-pub use prepare::{ROOT_ACL_PENDING, Start, prepare};
+pub use files::unreadable_files;
+pub use prepare::{ROOT_ACL_PENDING, Start, configure, prepare};
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

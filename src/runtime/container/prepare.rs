@@ -1,13 +1,15 @@
 //! The first half of a container's start, which may run as root: chooses the dialect, and writes zoo.cfg and `myid`.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use zkctl_proto::config::{Properties, escaped, my_id_from_text, text_of};
-use zkctl_proto::container::{Dialect, Generated, Mounts, Storage, Variables, choose};
-use zkctl_proto::text::Kind;
+use zkctl_proto::container::{
+    Choice, Config, Dialect, Files as _, Generated, JAAS, Mounts, Storage, Variables, command_environment,
+    decide,
+};
 
-use super::files::{Owner, create_dir, has_database, holds};
+use super::files::{OnDisk, Owner, create_dir, has_database, holds, is_provisional, mark_provisional};
 use crate::logging::{Severity, log_line};
 
 /// A file in `dataDir`, and a link to it in the run directory, with the users to whom the root of a new database has yet to be
@@ -28,40 +30,87 @@ fn warn(text: &str) {
     log_line(Severity::Warn, text);
 }
 
+fn choice(given: Option<&Path>) -> Result<(Choice, Mounts), String> {
+    let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+    let variables = Variables::new(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))));
+    let mounts = Mounts::parse(&text_of(fs::read("/proc/self/mountinfo").unwrap_or_default()));
+    Ok((decide(&variables, &mounts, &OnDisk, given)?, mounts))
+}
+
+/// Writes the zoo.cfg and `myid` that the dialect's image gives a custom command, and returns the variables that it adds. Both files
+/// are provisional: unless the command edits them, [`prepare`] goes by the variables that it finds then. Confluent's dialect
+/// overwrites the user's configuration only if `replaces` is set.
+///
+/// # Errors
+/// No dialect can start with the present variables.
+pub fn configure(replaces: bool) -> Result<Vec<(&'static str, String)>, String> {
+    let (Choice { dialect, variables, config, .. }, _) = choice(None)?;
+    let zoo_cfg = dialect.config_file(&variables);
+    let start = Start { dialect, variables, zoo_cfg, user: user_for(dialect).unwrap_or_default() };
+    if let Config::Generated(generated) = config {
+        let is_users =
+            OnDisk.text(&start.zoo_cfg).is_some_and(|text| !text.is_ok_and(|text| Generated::wrote(&text)));
+        let write = || write_generated(&generated, &start.zoo_cfg, Owner(start.user), true);
+        if !is_users {
+            // The command may not need the file, and the start has another place for it.
+            let _ = write();
+        } else if replaces {
+            write()
+                .map_err(|e| format!("cannot replace {}: {e}; do not mount it", start.zoo_cfg.display()))?;
+        }
+    }
+    if let Some((data, _)) =
+        directories(&start.zoo_cfg).filter(|(data, _)| lacks_id(data) && !has_database(data))
+        && start.prepare_data(&data).is_ok()
+        && mark_provisional(&data.join("myid")).is_err()
+    {
+        let _ = fs::remove_file(data.join("myid"));
+    }
+    Ok(command_environment(dialect, &start.variables))
+}
+
+fn lacks_id(data: &Path) -> bool {
+    let file = data.join("myid");
+    !file.exists() || is_provisional(&file)
+}
+
 /// Prepares the files of a server. `given` is a zoo.cfg that the container's command names.
 ///
 /// # Errors
 /// Why the server cannot start, and what to change.
 pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
-    let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-    let mut variables = Variables::new(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))));
-    let mounts = Mounts::parse(&text_of(fs::read("/proc/self/mountinfo").unwrap_or_default()));
-    let (dialect, reason) = choose(&variables, &databases(&variables), &mounts)?;
+    let (Choice { dialect, reason, variables, config }, mounts) = choice(given)?;
     log_line(Severity::Info, &format!("dialect: {}, by {reason}", dialect.name()));
-    variables.read_files(dialect, |file| {
-        let text = File::open(file).and_then(|file| Kind::Secret.read(file));
-        text.map(|text| text.into_string()).map_err(|e| e.to_string())
-    })?;
     variables.without_effect(dialect).iter().for_each(|warning| warn(warning));
-    dialect.check(&variables)?;
     super::claim(run_dir)?;
-    let owner = Owner(user_for(dialect));
-    let usual = dialect.config_file(&variables);
-    let zoo_cfg = match given {
-        Some(file) if file != usual || file.exists() => file.to_owned(),
-        _ if dialect.keeps_config(&variables) && usual.exists() => {
-            log_line(
-                Severity::Info,
-                &format!("{} exists, so its settings count and not the variables", usual.display()),
-            );
-            usual
+    let owner = Owner(user_for(dialect).inspect_err(|why| warn(why)).unwrap_or_default());
+    let zoo_cfg = match config {
+        Config::File(file) => {
+            if given.is_none() {
+                let text = format!("{} exists, so its settings count and not the variables", file.display());
+                log_line(Severity::Info, &text);
+            }
+            file
         }
-        _ => write_config(&dialect.generate(&variables)?, &usual, run_dir, owner)?,
+        Config::Generated(generated) => {
+            write_config(&generated, &dialect.config_file(&variables), run_dir, owner)?
+        }
     };
+    let others = Dialect::ALL.into_iter().filter(|other| *other != dialect && given.is_none());
+    for file in others
+        .map(|other| other.config_file(&variables))
+        .filter(|file| mounts.storage_of(file) != Storage::Container)
+    {
+        if file.exists() {
+            warn(&format!("{} is not read: the {} image has no such file", file.display(), dialect.name()));
+        }
+    }
     let start = Start { dialect, variables, zoo_cfg, user: owner.0 };
     // Without `dataDir` the server says what is wrong with the file.
     if let Some((data, log)) = directories(&start.zoo_cfg) {
-        start.prepare_data(&data, run_dir)?;
+        start.prepare_data(&data)?;
+        super::link(&data.join(ROOT_ACL_PENDING), &run_dir.join(ROOT_ACL_PENDING))
+            .map_err(|e| format!("cannot write {}: {e}", run_dir.display()))?;
         let _ = create_dir(&log);
         check_storage(&data, &log, &mounts);
         [&data, &log].iter().for_each(|dir| owner.take_directory(dir));
@@ -72,8 +121,8 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
 
 /// The `dataDir` and `dataLogDir` of a zoo.cfg, without links.
 fn directories(zoo_cfg: &Path) -> Option<(PathBuf, PathBuf)> {
-    let bytes = File::open(zoo_cfg).and_then(|file| Kind::ZooCfg.read_bytes(file)).ok()?;
-    let properties = Properties::parse("", text_of(bytes).trim_start_matches('\u{feff}')).ok()?;
+    let text = OnDisk.text(zoo_cfg)?.ok()?;
+    let properties = Properties::parse("", text.trim_start_matches('\u{feff}')).ok()?;
     let dir = |key| {
         let written = Some(properties.get(key)?.value.trim()).filter(|dir| !dir.is_empty())?;
         fs::canonicalize(written).or_else(|_| std::path::absolute(written)).ok()
@@ -82,38 +131,42 @@ fn directories(zoo_cfg: &Path) -> Option<(PathBuf, PathBuf)> {
     Some((data.clone(), dir("dataLogDir").unwrap_or(data)))
 }
 
-/// The dialects whose data directory holds a database, with that directory.
-fn databases(variables: &Variables) -> Vec<(Dialect, PathBuf)> {
-    let database = |dialect: Dialect| {
-        let configured =
-            directories(&dialect.config_file(variables)).filter(|_| dialect.keeps_config(variables));
-        let dir = configured
-            .map(|(data, _)| data)
-            .or_else(|| fs::canonicalize(dialect.data_dir(variables)).ok())?;
-        has_database(&dir).then_some((dialect, dir))
-    };
-    Dialect::ALL.into_iter().filter_map(database).collect()
-}
-
-/// The user to drop to, if this process is root and has the capabilities for that.
-fn user_for(dialect: Dialect) -> Option<(u32, u32)> {
+/// The user to drop to, if this process is root and has the capabilities for that. The error is a warning.
+fn user_for(dialect: Dialect) -> Result<Option<(u32, u32)>, String> {
     /// CAP_CHOWN, CAP_SETGID and CAP_SETUID.
     const NEEDED: u64 = 1 | 1 << 6 | 1 << 7;
     if !rustix::process::geteuid().is_root() {
-        return None;
+        return Ok(None);
     }
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask =
         status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
     let (uid, gid) = dialect.user();
     if mask.is_some_and(|mask| mask & NEEDED != NEEDED) {
-        warn(&format!(
+        return Err(format!(
             "the server stays root, and cannot write files of uid {uid}: the container lacks the capabilities to change its \
              user. Start it with `user: \"{uid}:{gid}\"`"
         ));
-        return None;
     }
-    Some((uid, gid))
+    Ok(Some((uid, gid)))
+}
+
+fn write_generated(
+    generated: &Generated,
+    file: &Path,
+    owner: Owner,
+    is_provisional: bool,
+) -> std::io::Result<()> {
+    let mut more = String::new();
+    if let Some(jaas) = &generated.jaas {
+        let jaas_file = file.with_file_name("zoo_jaas.conf");
+        owner.write(&jaas_file, jaas)?;
+        more = format!("{JAAS}={}\n", escaped(&jaas_file.to_string_lossy()));
+    }
+    owner.write(file, &generated.text(&more, is_provisional))?;
+    // A reconfig writes files beside it.
+    file.parent().inspect(|dir| owner.take(dir));
+    Ok(())
 }
 
 /// Writes the configuration where the image has it, so that it keeps the members of a reconfig when the container restarts. If that
@@ -124,18 +177,7 @@ fn write_config(
     run_dir: &Path,
     owner: Owner,
 ) -> Result<PathBuf, String> {
-    let write = |file: &Path| {
-        let mut text = format!("# Generated from the container's variables.\n{}", generated.zoo_cfg);
-        if let Some(jaas) = &generated.jaas {
-            let jaas_file = file.with_file_name("zoo_jaas.conf");
-            owner.write(&jaas_file, jaas)?;
-            text += &format!("java.security.auth.login.config={}\n", escaped(&jaas_file.to_string_lossy()));
-        }
-        owner.write(file, &text)?;
-        // A reconfig writes files beside it.
-        file.parent().inspect(|dir| owner.take(dir));
-        std::io::Result::Ok(file.to_owned())
-    };
+    let write = |file: &Path| write_generated(generated, file, owner, false).map(|()| file.to_owned());
     let fallback = run_dir.join("conf/zoo.cfg");
     write(usual).or_else(|_| {
         if usual.exists() {
@@ -150,7 +192,7 @@ fn write_config(
 
 impl Start {
     /// Writes `myid`, and for a new database the users of its root.
-    fn prepare_data(&self, data: &Path, run_dir: &Path) -> Result<(), String> {
+    fn prepare_data(&self, data: &Path) -> Result<(), String> {
         let write = |file: &Path, text: &str| {
             Owner(self.user).write(file, text).map_err(|e| {
                 let uid = rustix::process::geteuid().as_raw();
@@ -167,10 +209,13 @@ impl Start {
             my_id_from_text(id).map_err(|id| format!("{name}: `{id}` is no id; write a number from 1 to 255"))
         };
         let wanted = self.variables.get(name).map(parse).transpose()?;
-        if !file.exists() {
+        if lacks_id(data) {
             let users = self.dialect.root_users(&self.variables);
-            if !users.is_empty() && !has_database(data) {
-                write(&pending, &users.join("\n"))?;
+            match (has_database(data), users.is_empty()) {
+                (true, _) => {}
+                // A custom command may have run with other variables.
+                (false, true) => drop(fs::remove_file(&pending)),
+                (false, false) => write(&pending, &users.join("\n"))?,
             }
             write(&file, &wanted.map_or("1\n".into(), |id| format!("{id}\n")))?;
         } else if let Some(wanted) = wanted
@@ -185,8 +230,7 @@ impl Start {
                 warn(&format!("{differ}; the file counts. Check that this is the right volume"));
             }
         }
-        super::link(&pending, &run_dir.join(ROOT_ACL_PENDING))
-            .map_err(|e| format!("cannot write {}: {e}", run_dir.display()))
+        Ok(())
     }
 }
 

@@ -4,9 +4,9 @@ use crate::disk::fs_disk::Directories;
 use crate::failure::{ServeFailure, exit_code};
 use crate::{file_system, logging};
 use rustix::fs::{FlockOperation, flock};
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use zkctl_proto::config::ServerConfig;
 
@@ -19,6 +19,12 @@ fn refuse<T>(message: String) -> Result<T> {
 /// `dir` and those of its parents that are not directories yet, the innermost first.
 fn missing(dir: &Path) -> Vec<&Path> {
     dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.is_dir()).collect()
+}
+
+/// Whether both are the same directory, also under two names: by a link, or as one volume that is mounted twice.
+fn is_one(dirs: &Directories) -> bool {
+    let identity = |dir: &Path| fs::metadata(dir).map(|dir| (dir.dev(), dir.ino())).ok();
+    dirs.data == dirs.log || identity(&dirs.data).is_some_and(|data| Some(data) == identity(&dirs.log))
 }
 
 /// The directories of this configuration. Changes nothing.
@@ -44,7 +50,7 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
             ));
         }
     }
-    if dirs.data != dirs.log {
+    if !is_one(&dirs) {
         for (dir, prefix, other) in [(&dirs.data, "log.", "dataLogDir"), (&dirs.log, "snapshot.", "dataDir")]
         {
             if let Some(name) = first_with_prefix(dir, prefix) {
@@ -88,10 +94,9 @@ pub(crate) fn create(config: &ServerConfig) -> Result<Directories> {
 
 /// Locks both directories, so that no second server uses one of them. The locks end when the returned files are closed.
 pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
-    // Both may be the same directory under two names.
     let real = |dir: &Path| fs::canonicalize(dir).unwrap_or_else(|_| dir.to_owned());
     let (mut locks, mut warning) = (Vec::new(), None);
-    for dir in BTreeSet::from([real(&dirs.data), real(&dirs.log)]) {
+    for dir in [real(&dirs.data), real(&dirs.log)].into_iter().take(if is_one(dirs) { 1 } else { 2 }) {
         let path = dir.join("zkctl.lock");
         let file = open_lock(&dir, &path).or_else(|e| {
             refuse(format!(

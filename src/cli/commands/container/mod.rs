@@ -2,6 +2,8 @@
 
 mod root_acl;
 
+use std::ffi::OsString;
+use std::io::ErrorKind;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -13,9 +15,11 @@ use crate::cli::invocation::time;
 use zkctl_client::{Client, Options, ServerList};
 use zkctl_ops::agent::{self, JvmFlags};
 use zkctl_proto::config::Properties;
-use zkctl_proto::container::{Dialect, run_dir};
-use zkctl_runtime::container::{Start, prepare};
+use zkctl_proto::container::{Dialect, SCRIPTS, run_dir};
+use zkctl_runtime::container::{Start, configure, prepare, unreadable_files};
 use zkctl_runtime::{ServeOptions, Severity, exit_code, log_line};
+
+const NO_IMAGE: &str = "ZKCTL_RUN_DIR is not set; outside the zkctl image, use `zkctl serve`";
 
 /// Run in the zkctl image
 #[derive(Parser)]
@@ -25,6 +29,12 @@ pub(super) enum Container {
     Start {
         /// A zoo.cfg to use instead of the dialect's
         config: Option<PathBuf>,
+    },
+    /// Write the files of this container's dialect, and run a custom command with its variables
+    Configure {
+        /// The command and its arguments
+        #[arg(last = true)]
+        command: Vec<OsString>,
     },
     /// The part of `start` that runs as the server's user
     Serve {
@@ -52,6 +62,7 @@ impl Run for Container {
     fn run(self, _: Invocation) -> u8 {
         let served = match self {
             Container::Start { config } => start(config.as_deref()),
+            Container::Configure { command } => run_configured(&command),
             Container::Serve { config } => serve(config),
             Container::Cub(Cub::ZkReady { servers, timeout }) => {
                 return wait_for_session(servers, timeout)
@@ -73,9 +84,23 @@ pub(super) fn own_server(cli: &Invocation, uses_tls: bool) -> Option<String> {
     if uses_tls { agent::secure_client_address_of(&config) } else { agent::client_address_of(&config) }
 }
 
+/// Replaces this process by a custom command, if there is one. That may need no server, or set the missing variables itself.
+fn run_configured(command: &[OsString]) -> Result<u8, String> {
+    run_dir().ok_or(NO_IMAGE)?;
+    let Some((program, arguments)) = command.split_first() else { return configure(true).map(|_| 0) };
+    let variables = configure(false).unwrap_or_else(|why| {
+        log_line(Severity::Warn, &format!("the command runs without a generated configuration: {why}"));
+        Vec::new()
+    });
+    let error = Command::new(program).args(arguments).envs(variables).exec();
+    log_line(Severity::Error, &format!("cannot run {}: {error}", program.display()));
+    // As a shell does.
+    Ok(if error.kind() == ErrorKind::NotFound { 127 } else { 126 })
+}
+
 /// Replaces this process by `container serve`. Returns only if that fails.
 fn start(config: Option<&Path>) -> Result<u8, String> {
-    let run_dir = run_dir().ok_or("ZKCTL_RUN_DIR is not set; outside the zkctl image, use `zkctl serve`")?;
+    let run_dir = run_dir().ok_or(NO_IMAGE)?;
     let program = std::env::current_exe().map_err(|e| format!("the path of zkctl is unknown: {e}"))?;
     let start = prepare(&run_dir, config)?;
     let flags = format!("{} {}", start.dialect.default_flags(&start.variables), jvm_flags(&start, &program)?);
@@ -97,8 +122,7 @@ fn start(config: Option<&Path>) -> Result<u8, String> {
 /// The JVM flags of the variables, as a mounted `zookeeper-env.sh` or `java.env` leaves them.
 fn jvm_flags(start: &Start, program: &Path) -> Result<String, String> {
     let usual = start.dialect.config_file(&start.variables);
-    let has_script =
-        |dir: &&Path| ["zookeeper-env.sh", "java.env"].iter().any(|name| dir.join(name).is_file());
+    let has_script = |dir: &&Path| SCRIPTS.iter().any(|name| dir.join(name).is_file());
     let dir = [&start.zoo_cfg, &usual].into_iter().filter_map(|file| file.parent()).find(has_script);
     let Some(dir) = dir.filter(|_| start.dialect != Dialect::Confluent) else {
         return Ok(start.dialect.jvm_flags(&start.variables));
@@ -114,8 +138,16 @@ fn jvm_flags(start: &Start, program: &Path) -> Result<String, String> {
     }
     match bash.env("ZOOCFGDIR", dir).stderr(Stdio::inherit()).output() {
         Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        Err(e) if e.kind() == ErrorKind::NotFound => Err(format!(
+            "zookeeper-env.sh or java.env in {} needs a shell, and this image has none; remove it, and put its flags into JVMFLAGS",
+            dir.display()
+        )),
         _ => {
-            Err(format!("zookeeper-env.sh or java.env in {} has failed; correct or remove it", dir.display()))
+            let user = start.user.map_or(String::new(), |(uid, _)| format!(" as uid {uid}"));
+            Err(format!(
+                "zookeeper-env.sh or java.env in {} has failed{user}; correct it, make it readable or remove it",
+                dir.display()
+            ))
         }
     }
 }
@@ -124,7 +156,9 @@ fn serve(config: PathBuf) -> Result<u8, String> {
     let flags = JvmFlags::of_script()?.unwrap_or_default();
     // The server reports a file that cannot be read.
     let text = agent::read_config(&config).unwrap_or_default();
-    let defines = flags.server_settings(&Properties::parse("", &text).unwrap_or_default());
+    let properties = Properties::parse("", &text).unwrap_or_default();
+    let defines = flags.server_settings(&properties);
+    unreadable_files(&config, &properties, &defines).iter().for_each(|why| log_line(Severity::Warn, why));
     root_acl::restrict_in_background(&config, flags);
     Ok(serve_unrecorded(&ServeOptions { config: Some(config), defines, ..ServeOptions::default() }))
 }
