@@ -7,6 +7,8 @@ use super::tests::{mounts, variables};
 use super::*;
 
 const DATA: [&str; 3] = ["/data", "/var/lib/zookeeper/data", "/bitnami/zookeeper/data"];
+const OFFICIAL_3: &str =
+    "ZOO_SERVERS=server.1=a:1:2;2181 server.2=b:1:2:participant;2181 server.3=c:1:2;2181";
 const CONFLUENT_3: &str =
     "ZOOKEEPER_CLIENT_PORT=2181|ZOOKEEPER_SERVER_ID=2|ZOOKEEPER_SERVERS=a:1:2;b:1:2;c:1:2";
 
@@ -296,81 +298,72 @@ fn outcome(container: &Container, given: Option<&str>) -> String {
         .map_or_else(|why| why, |choice| format!("{} by {}", choice.dialect.name(), choice.reason))
 }
 
+/// Two lists of items, and a part of the outcome.
+const EDGES: &[(&str, &str, &str)] = &[
+    (CONFLUENT_3, "/data", "confluent by the variables"),
+    (CONFLUENT_3, "/conf/zoo.cfg<dataDir=/data", "confluent by what the others cannot do"),
+    (CONFLUENT_3, "/conf/zoo.cfg<denied", "/conf/zoo.cfg (unreadable) would have no effect"),
+    (
+        CONFLUENT_3,
+        "/data!standalone",
+        "ZOOKEEPER_SERVERS (members) would have no effect. Set ZKCTL_DIALECT=official",
+    ),
+    (CONFLUENT_3, "/datalog!standalone", "/datalog holds a database"),
+    (
+        CONFLUENT_3,
+        "/data!standalone|ZKCTL_DIALECT=confluent",
+        "although /data holds one; set ZKCTL_DIALECT=official",
+    ),
+    (CONFLUENT_3, "/var/lib/zookeeper/data!standalone|/var/lib/zookeeper/data/myid<1", "its myid is 1, and"),
+    (
+        CONFLUENT_3,
+        "/var/lib/zookeeper/data!standalone|/var/lib/zookeeper/data/myid<2",
+        "confluent by its database",
+    ),
+    (CONFLUENT_3, "/etc/kafka/zookeeper.properties<skipACL=yes", "zookeeper.properties (ACLs)"),
+    (CONFLUENT_3, "ZOOKEEPER_AUTH_PROVIDER_1=x", "ZOOKEEPER_AUTH_PROVIDER_1 (authentication)"),
+    (
+        CONFLUENT_3,
+        "ZOOKEEPER_AUTH_PROVIDER_1=x|KAFKA_OPTS=-Djava.security.auth.login.config=/j",
+        "confluent by",
+    ),
+    (CONFLUENT_3, "JVMFLAGS=@/flags|/flags<-Dzookeeper.skipACL=yes", "JVMFLAGS (ACLs)"),
+    (OFFICIAL_3, "ZOO_MY_ID=2|ZOOKEEPER_SERVER_ID=2|ZOOKEEPER_SERVERS=a:1:2;b:1:2;c:1:2", "official by"),
+    (
+        OFFICIAL_3,
+        "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_ID=2",
+        "In the official dialect: ZOO_SERVER_ID (members)",
+    ),
+    (OFFICIAL_3, "ZOO_MYID=2", "ZOO_MYID (members)"),
+    (
+        "",
+        "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_ID=1|ZOO_SERVERS=server.1=zk:2888:3888;2181",
+        "official by what",
+    ),
+    ("", "ZOO_MY_ID=1|/etc/kafka/jaas.conf<", "official by the variables"),
+    ("", "ZOO_SERVERS=server1=a:1:2 server2=b:1:2", "ZOO_SERVERS (members)"),
+    ("", "ZOOKEEPER_SERVER_1=a:1:2|ZOOKEEPER_SERVER_2=b:1:2", "ZOOKEEPER_SERVER_1 (members)"),
+    ("", "ZOOKEEPER_HOSTS=[::1]:2181,[::2]:2181|ZOO_USER=zookeeper|ZOO_ENABLE_AUTH=no|/data", "official by"),
+    (
+        "",
+        "ZOO_DATA_DIR=/new|/data!standalone",
+        "/data holds a database, but the server would begin an empty one in /new",
+    ),
+    ("", "ZOO_DATA_DIR=/new|/data!standalone|ZKCTL_DIALECT=official", "official by"),
+    ("", "ZOO_SERVER_ID=1", "no authentication is configured"),
+    ("", "/bitnami", "no authentication is configured"),
+    ("", "ALLOW_ANONYMOUS_LOGIN=no|ZOO_MY_ID=1|/data", "ALLOW_ANONYMOUS_LOGIN (authentication)"),
+    ("", "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_USERS=ann", "ZOO_SERVER_USERS (authentication)"),
+    ("", "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_TLS_CLIENT_ENABLE=ture", "ZOO_TLS_CLIENT_ENABLE (TLS)"),
+    ("", "ZOO_ENABLE_AUTH_FILE=/none|/data", "ZOO_ENABLE_AUTH_FILE: cannot read /none"),
+    ("", "ZOO_ENABLE_AUTH=yes|/data!standalone", "ZOO_ENABLE_AUTH (authentication)"),
+    ("", "ZOO_ENABLE_AUTH=yes|ZKCTL_DIALECT=official", "official by ZKCTL_DIALECT"),
+];
+
 #[test]
 fn the_edges_of_the_rule() {
-    let none = Container::default();
-    let confluent = none.with(CONFLUENT_3);
-    let official =
-        none.with("ZOO_SERVERS=server.1=a:1:2;2181 server.2=b:1:2:participant;2181 server.3=c:1:2;2181");
-    for (base, items, says) in [
-        (&confluent, "/data", "confluent by the variables"),
-        (&confluent, "/conf/zoo.cfg<dataDir=/data", "confluent by what the others cannot do"),
-        (&confluent, "/conf/zoo.cfg<denied", "/conf/zoo.cfg (unreadable) would have no effect"),
-        (
-            &confluent,
-            "/data!standalone",
-            "ZOOKEEPER_SERVERS (members) would have no effect. Set ZKCTL_DIALECT=official",
-        ),
-        (&confluent, "/datalog!standalone", "/datalog holds a database"),
-        (
-            &confluent,
-            "/data!standalone|ZKCTL_DIALECT=confluent",
-            "although /data holds one; set ZKCTL_DIALECT=official",
-        ),
-        (
-            &confluent,
-            "/var/lib/zookeeper/data!standalone|/var/lib/zookeeper/data/myid<1",
-            "its myid is 1, and",
-        ),
-        (
-            &confluent,
-            "/var/lib/zookeeper/data!standalone|/var/lib/zookeeper/data/myid<2",
-            "confluent by its database",
-        ),
-        (&confluent, "/etc/kafka/zookeeper.properties<skipACL=yes", "zookeeper.properties (ACLs)"),
-        (&confluent, "ZOOKEEPER_AUTH_PROVIDER_1=x", "ZOOKEEPER_AUTH_PROVIDER_1 (authentication)"),
-        (
-            &confluent,
-            "ZOOKEEPER_AUTH_PROVIDER_1=x|KAFKA_OPTS=-Djava.security.auth.login.config=/j",
-            "confluent by",
-        ),
-        (&confluent, "JVMFLAGS=@/flags|/flags<-Dzookeeper.skipACL=yes", "JVMFLAGS (ACLs)"),
-        (&official, "ZOO_MY_ID=2|ZOOKEEPER_SERVER_ID=2|ZOOKEEPER_SERVERS=a:1:2;b:1:2;c:1:2", "official by"),
-        (
-            &official,
-            "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_ID=2",
-            "In the official dialect: ZOO_SERVER_ID (members)",
-        ),
-        (&official, "ZOO_MYID=2", "ZOO_MYID (members)"),
-        (
-            &none,
-            "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_ID=1|ZOO_SERVERS=server.1=zk:2888:3888;2181",
-            "official by what",
-        ),
-        (&none, "ZOO_MY_ID=1|/etc/kafka/jaas.conf<", "official by the variables"),
-        (&none, "ZOO_SERVERS=server1=a:1:2 server2=b:1:2", "ZOO_SERVERS (members)"),
-        (&none, "ZOOKEEPER_SERVER_1=a:1:2|ZOOKEEPER_SERVER_2=b:1:2", "ZOOKEEPER_SERVER_1 (members)"),
-        (
-            &none,
-            "ZOOKEEPER_HOSTS=[::1]:2181,[::2]:2181|ZOO_USER=zookeeper|ZOO_ENABLE_AUTH=no|/data",
-            "official by",
-        ),
-        (
-            &none,
-            "ZOO_DATA_DIR=/new|/data!standalone",
-            "/data holds a database, but the server would begin an empty one in /new",
-        ),
-        (&none, "ZOO_DATA_DIR=/new|/data!standalone|ZKCTL_DIALECT=official", "official by"),
-        (&none, "ZOO_SERVER_ID=1", "no authentication is configured"),
-        (&none, "/bitnami", "no authentication is configured"),
-        (&none, "ALLOW_ANONYMOUS_LOGIN=no|ZOO_MY_ID=1|/data", "ALLOW_ANONYMOUS_LOGIN (authentication)"),
-        (&none, "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_USERS=ann", "ZOO_SERVER_USERS (authentication)"),
-        (&none, "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_TLS_CLIENT_ENABLE=ture", "ZOO_TLS_CLIENT_ENABLE (TLS)"),
-        (&none, "ZOO_ENABLE_AUTH_FILE=/none|/data", "ZOO_ENABLE_AUTH_FILE: cannot read /none"),
-        (&none, "ZOO_ENABLE_AUTH=yes|/data!standalone", "ZOO_ENABLE_AUTH (authentication)"),
-        (&none, "ZOO_ENABLE_AUTH=yes|ZKCTL_DIALECT=official", "official by ZKCTL_DIALECT"),
-    ] {
-        let outcome = outcome(&base.with(items), None);
+    for (base, items, says) in EDGES {
+        let outcome = outcome(&Container::default().with(base).with(items), None);
         assert!(outcome.contains(says), "{items}: {outcome}");
     }
 }

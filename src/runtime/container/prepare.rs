@@ -59,6 +59,14 @@ pub fn configure(replaces: bool) -> Result<Vec<(&'static str, String)>, String> 
                 .map_err(|e| format!("cannot replace {}: {e}; do not mount it", start.zoo_cfg.display()))?;
         }
     }
+    // The command may be written for the official image, and the other variables left over. By editing this file it says so.
+    let official = Dialect::Official.config_file(&start.variables);
+    if !official.exists()
+        && let Ok(generated) = Dialect::Official.generate(&start.variables)
+    {
+        let _ =
+            write_generated(&generated, &official, Owner(start.user.map(|_| Dialect::Official.user())), true);
+    }
     if let Some((data, _)) =
         directories(&start.zoo_cfg).filter(|(data, _)| lacks_id(data) && !has_database(data))
         && start.prepare_data(&data).is_ok()
