@@ -98,10 +98,10 @@ soak-packages:
 	cargo test --locked --test system -- --ignored --test-threads 1 packaging hosts::architectures
 	./packaging/check-macos
 
-# Each dialect of the container image on volumes that Apache ZooKeeper wrote, and Kafka on one of them.
+# Each dialect of the container image on volumes that Apache ZooKeeper wrote, and Kafka on one of them; mixed dialects; both builds.
 soak-containers:
 	./tests/install-deps soak
-	cargo test --locked --test system containers::dialects -- --ignored --test-threads 1
+	cargo test --locked --test system -- --ignored --test-threads 1 containers::building containers::dialects containers::mixes
 
 # Curator through twenty killed leaders and in a minority, half an hour under Porcupine, and ten minutes of load without an election.
 soak-failover: deps

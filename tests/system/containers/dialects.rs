@@ -143,7 +143,7 @@ fn up(podman: &Podman, image: &Image, count: usize, change: impl Fn(&mut Value))
 
 /// Removes all containers with their anonymous volumes, and the named ones too unless they are to be kept.
 fn down(podman: &Podman, keeps_named: bool) {
-    podman.run(&["rm", "--all", "--force", "--volumes"]).expect(0);
+    podman.remove_all();
     if !keeps_named {
         podman.run(&["volume", "rm", "--all"]).expect(0);
     }

@@ -1,7 +1,9 @@
-//! The image under real podman, built from the binary under test. `dialects` holds the long tests of `make soak`.
+//! The image under real podman, built from the binary under test. `building`, `dialects` and `mixes` hold the long tests of `make soak`.
 
+mod building;
 mod dialects;
 mod group_volumes;
+mod mixes;
 mod pid_1;
 
 use crate::rigs::podman::{self, Podman};

@@ -26,6 +26,11 @@ pub(crate) struct Podman {
 impl Podman {
     /// Builds the image. The calling thread, and all that it starts, is in the containers' network from then on.
     pub(crate) fn start(name: &str) -> Podman {
+        Podman::start_with(name, &[])
+    }
+
+    /// The same, with options for `packaging/image`.
+    pub(crate) fn start_with(name: &str, options: &[&str]) -> Podman {
         require_root_and(&["podman", "podman-compose", "crun"]);
         let script = |name: &str| root().join(name).display().to_string();
         // It needs the network, unless tests/install-deps has run it.
@@ -36,7 +41,9 @@ impl Podman {
         let pid = BufReader::new(sandbox.stdout.take().unwrap()).lines().next().expect("a sandbox").unwrap();
         enter(Path::new(&format!("/proc/{pid}/ns/net")));
         let podman = Podman { dir, sandbox, pid };
-        podman.inside(&script("packaging/image"), &[&zkctl().display().to_string()]).expect(0);
+        podman
+            .inside(&script("packaging/image"), &[options, &[zkctl().to_str().unwrap()]].concat())
+            .expect(0);
         podman
     }
 
@@ -56,6 +63,20 @@ impl Podman {
 
     pub(crate) fn run(&self, arguments: &[&str]) -> Finished {
         self.inside("podman", arguments)
+    }
+
+    /// Starts the container of a service. `options` end with the image.
+    pub(crate) fn detach(&self, service: &str, options: &str, command: &[&str]) {
+        let line = format!(
+            "run -d --name {} --network zk_default --network-alias {service} {options}",
+            container(service)
+        );
+        self.run(&line.split_whitespace().chain(command.iter().copied()).collect::<Vec<_>>()).expect(0);
+    }
+
+    /// Removes all containers with their anonymous volumes.
+    pub(crate) fn remove_all(&self) {
+        self.run(&["rm", "--all", "--force", "--volumes"]).expect(0);
     }
 
     pub(crate) fn compose(&self, file: &Path, command: &str) {
