@@ -120,11 +120,13 @@ soak-kerberos:
 	cargo test --locked --test system kerberos:: -- --ignored --test-threads 1
 	cargo test --locked -p zkctl-ops kerberos -- --ignored
 
-# The Helm chart on a one-node Kubernetes: scaling, interruptions, lost pods and volumes, DNS failures, backups, TLS.
+# The Helm chart on a one-node Kubernetes: scaling, interruptions, lost pods and volumes, DNS failures, backups, TLS, takeovers,
+# GitOps, and an upgrade from the first release that had it.
 soak-kubernetes:
 	@set -e; if ! tests/system/rigs/kubernetes-node --check; then echo "SKIPPED: the Helm chart was not tested on Kubernetes"; exit 0; fi; \
 		./tests/install-deps kubernetes; \
-		cargo test --locked --test system kubernetes::scenarios -- --ignored --nocapture --test-threads 1
+		ZKCTL_BEFORE=$${ZKCTL_BEFORE:-$$(tests/releases/build 5e5bc183)} \
+		cargo test --locked --test system kubernetes:: -- --ignored --nocapture --test-threads 1
 
 # The host variants with other versions of OpenSSH. Needs micromamba.
 soak-openssh:

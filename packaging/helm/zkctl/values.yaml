@@ -6,8 +6,15 @@ replicas: 3
 generation: 1
 # The file name of a backup in the backup claim. It is used only when an ensemble is founded.
 restoreFrom: ""
+# POD:ZXID of the volume whose data a takeover keeps. It is needed only if the Job cannot tell which is the newest, and lists them.
+takeOverFrom: ""
 
-# `make image` builds the image. Push it to a registry that your nodes reach.
+# false: for `helm template` and GitOps. The chart then has no hooks and no `helm test`. A Deployment changes the members, and sets
+# the StatefulSet's replicas.
+hooks: true
+
+# `make image` builds the image. Push it to a registry that your nodes reach. The minimal image works too.
+# global.imageRegistry replaces the registry in `repository`, and global.imagePullSecrets are added.
 image:
   repository: localhost/zkctl
   tag: latest
@@ -21,7 +28,7 @@ clusterDomain: cluster.local
 
 # The server id of pod 0; `minServerId` in Bitnami's chart.
 firstId: 1
-# The user and group of all containers, and the group of the volumes. null leaves them to the platform, as on OpenShift.
+# The user and group of all containers, and the group of the volumes. "" leaves them to the platform, as on OpenShift.
 uid: 1000
 
 persistence:
@@ -31,8 +38,9 @@ persistence:
   dataPath: data
   # If set, the transaction log has claims of its own; `data-log` in Bitnami's chart with `dataLogDir`.
   logClaimName: ""
+  # It applies to new claims. To enlarge a volume, edit its claim.
   size: 8Gi
-  # Empty: the cluster's default.
+  # Empty: global.defaultStorageClass, or the cluster's default. "-": no class. global.storageClass overrides it.
   storageClass: ""
 
 # Lines of zoo.cfg. Members, directories, ports, skipACL and reconfigEnabled belong to the chart.
@@ -40,7 +48,8 @@ config:
   tickTime: 2000
   initLimit: 10
   syncLimit: 5
-  maxClientCnxns: 60
+  # Behind a service mesh, all clients have one address.
+  maxClientCnxns: 0
   autopurge.purgeInterval: 1
   autopurge.snapRetainCount: 3
   # srvr and conf are always added: an empty pod finds the ensemble with them.
@@ -99,13 +108,20 @@ metrics:
     labels:
       grafana_dashboard: "1"
 
+networkPolicy:
+  # A NetworkPolicy that lets only the servers reach the ports 2888 and 3888.
+  enabled: false
+  # Who may reach the client ports, and the metrics port, as the `from` of a NetworkPolicy. Empty: everyone.
+  clientsFrom: []
+  metricsFrom: []
+
 podDisruptionBudget:
   enabled: true
 
 # How long a restarted pod must be ready before a rolling upgrade takes the next one.
 minReadySeconds: 0
 
-# The hooks, the founding, backups and `helm test`.
+# The hooks or the Deployment in their place, the founding, backups and `helm test`.
 jobs:
   # How long a hook waits for pods. Keep it below helm's --timeout.
   timeoutSeconds: 240

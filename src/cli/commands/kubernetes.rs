@@ -36,6 +36,8 @@ pub(super) enum Kubernetes {
     Shrink(HookFlags),
     /// Make every pod a voter
     Grow(HookFlags),
+    /// Keep the pods and the voters at replicas, in the place of the hooks
+    Control(Values),
     /// Keep a backup of a pod that serves
     Backup {
         /// The directory that gets the backup
@@ -106,6 +108,9 @@ impl Kubernetes {
             Kubernetes::Found { values, restore_from } => found(release, &values, restore_from.as_deref()),
             Kubernetes::Shrink(flags) => scale(Hook::Shrink, flags),
             Kubernetes::Grow(flags) => scale(Hook::Grow, flags),
+            Kubernetes::Control(values) => {
+                kubernetes::control(release, (values.replicas.into(), values.generation), info)
+            }
             Kubernetes::Backup { to, keep } => kubernetes::back_up(release, &to, keep as usize, info),
             Kubernetes::Test(values) => kubernetes::test_service(release, values.replicas.into())
                 .map(|text| info(&text))

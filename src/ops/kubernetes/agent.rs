@@ -8,11 +8,14 @@ use std::io::{self, BufRead, Read as _};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::history;
+use super::names::check_own_name;
 use super::release::Release;
 use super::volume::{Content, Snapshot, Ticket, Volume, stage};
 use crate::agent::{Mode, State, give_in};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::wire::order::{LINE_MAX, Order};
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -25,6 +28,12 @@ pub(super) enum PodRequest {
     Begin(String),
     /// Has the leader propose this member list.
     Reconfigure(String),
+    /// Fails unless DNS has the pod's address under its name as a member.
+    CheckName,
+    /// The answer is a `Result` of a `HistoryEnd`.
+    HistoryEnd,
+    /// The answer is a `Result` of the last `TxnMark` that is not after this zxid, if there is one.
+    TxnUpTo(u64),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -82,6 +91,11 @@ pub fn answer(release: &Release, input: &mut dyn BufRead) -> Result<String, Stri
             .map(|()| "prepared".into()),
         PodRequest::Begin(id) => {
             Volume::lock(release).and_then(|volume| volume.decide(&id)).map(|()| "begun".into())
+        }
+        PodRequest::CheckName => return check_own_name(release).map(|()| "resolved".into()),
+        PodRequest::HistoryEnd => Ok(json!(history::end(release).map_err(|e| e.to_string())).to_string()),
+        PodRequest::TxnUpTo(zxid) => {
+            Ok(json!(history::txn_up_to(release, Zxid(zxid)).map_err(|e| e.to_string())).to_string())
         }
         PodRequest::Reconfigure(list) => {
             return block_on(give_in(&release.run_dir, &Order::Members(list).to_string()));

@@ -17,6 +17,9 @@ use super::volume::Ticket;
 use crate::agent::time_for;
 use zkctl_proto::wire::order::Order;
 
+/// How long a pod may read a txn log, which can have gigabytes.
+const LOG_READING: Duration = Duration::from_secs(600);
+
 /// The ConfigMap `NAME-ensemble`. Helm does not know it, so it outlives an uninstall, as the claims do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -48,10 +51,23 @@ pub(super) type Pods = Vec<Result<PodStatus, String>>;
 pub(super) trait Cluster: Sync {
     fn release(&self) -> &Release;
 
-    /// The StatefulSet's `spec.replicas`; `None` if it does not exist.
-    fn replicas(&self) -> Result<Option<usize>, String>;
+    /// An object of the namespace, such as one of the kind `pods`; `None` if it does not exist.
+    fn object(&self, kind: &str, name: &str) -> Result<Option<Value>, String>;
 
-    fn has_claim(&self, ordinal: usize) -> Result<bool, String>;
+    /// The StatefulSet's `spec.replicas`; `None` if it does not exist.
+    fn replicas(&self) -> Result<Option<usize>, String> {
+        let set = self.object("statefulsets", &self.release().name)?;
+        Ok(set.map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1) as usize))
+    }
+
+    fn set_replicas(&self, replicas: usize) -> Result<(), String>;
+
+    fn has_claim(&self, ordinal: usize) -> Result<bool, String> {
+        Ok(self.object("persistentvolumeclaims", &self.release().claim_of(ordinal))?.is_some())
+    }
+
+    /// Deletes this pod, and no later one of its name.
+    fn delete_pod(&self, ordinal: usize, uid: &Value) -> Result<(), String>;
 
     /// Reads the record, which is created empty if it is missing.
     fn record(&self) -> Result<Record, String>;
@@ -125,14 +141,29 @@ impl Cluster for Kubernetes {
         &self.release
     }
 
-    fn replicas(&self) -> Result<Option<usize>, String> {
-        let set = self.api.call("GET", &self.path("apis/apps", "statefulsets", &self.release.name), None)?;
-        Ok(set.map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1) as usize))
+    fn object(&self, kind: &str, name: &str) -> Result<Option<Value>, String> {
+        self.api.call(
+            "GET",
+            &self.path(if kind == "statefulsets" { "apis/apps" } else { "api" }, kind, name),
+            None,
+        )
     }
 
-    fn has_claim(&self, ordinal: usize) -> Result<bool, String> {
-        let path = self.path("api", "persistentvolumeclaims", &self.release.claim_of(ordinal));
-        Ok(self.api.call("GET", &path, None)?.is_some())
+    fn set_replicas(&self, replicas: usize) -> Result<(), String> {
+        let name = &self.release.name;
+        let scale = json!({
+            "apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": { "name": name }, "spec": { "replicas": replicas },
+        });
+        self.api
+            .call("PUT", &(self.path("apis/apps", "statefulsets", name) + "/scale"), Some(&scale))
+            .map(drop)
+    }
+
+    fn delete_pod(&self, ordinal: usize, uid: &Value) -> Result<(), String> {
+        let options = json!({ "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": { "uid": uid } });
+        self.api
+            .call("DELETE", &self.path("api", "pods", &self.release.pod(ordinal)), Some(&options))
+            .map(drop)
     }
 
     fn record(&self) -> Result<Record, String> {
@@ -168,6 +199,7 @@ impl Cluster for Kubernetes {
         };
         let silence = match request {
             PodRequest::Status => SILENCE,
+            PodRequest::HistoryEnd | PodRequest::TxnUpTo(_) => LOG_READING,
             _ => SILENCE + time_for(&Order::Members(String::new())),
         };
         let mut answer = Vec::new();

@@ -10,7 +10,8 @@ use super::agent::PodRequest;
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
 use super::steps::{Halt, Log, Step, repeat};
-use super::volume::{Content, Origin, Snapshot, Ticket};
+use super::takeover::{self, chosen_volume};
+use super::volume::{Content, Origin, Snapshot, Takeover, Ticket};
 use crate::backup::replace::{epoch_after, sha256};
 use crate::check::Finding;
 use crate::facts::new_id;
@@ -33,6 +34,8 @@ pub(super) struct Founding<'a> {
     pub(super) replicas: usize,
     pub(super) generation: u32,
     pub(super) restore: Option<Restore<'a>>,
+    /// The value `takeOverFrom`.
+    pub(super) choice: Option<String>,
 }
 
 /// Runs until an ensemble of this generation has existed.
@@ -43,7 +46,7 @@ pub fn found(
     log: Log,
 ) -> Result<(), Failure> {
     let cluster = Kubernetes::of_this_pod(release).map_err(|why| Failure::new(exit::FAILED, why))?;
-    let founding = Founding { replicas, generation, restore };
+    let founding = Founding { replicas, generation, restore, choice: chosen_volume() };
     repeat(Duration::MAX, log, || founding.step(&cluster))
         .map_err(|failure| failure.state("no ensemble was founded"))
 }
@@ -57,8 +60,41 @@ pub(super) fn unknown(release: &Release, pods: &Pods) -> Option<String> {
     (!all.is_empty()).then(|| all.join("; "))
 }
 
-/// Whether these first voters hold another chart's database, or are all empty. An error says why they cannot begin.
-pub(super) fn takes_over(cluster: &dyn Cluster, pods: &Pods) -> Result<bool, Halt> {
+/// Deletes the waiting pods that have earlier values. The StatefulSet would replace only the last one, and then wait until
+/// that is ready.
+fn replace_outdated(cluster: &dyn Cluster, pods: &Pods) -> Result<(), Halt> {
+    let release = cluster.release();
+    let set = cluster.object("statefulsets", &release.name)?;
+    let set = set.ok_or_else(|| "the StatefulSet does not exist".to_owned())?;
+    if set["status"]["observedGeneration"] != set["metadata"]["generation"] {
+        return Err("Kubernetes has not acted on the StatefulSet yet".to_owned().into());
+    }
+    let mut outdated = Vec::new();
+    for (ordinal, status) in pods.iter().enumerate() {
+        let Some(pod) = cluster.object("pods", &release.pod(ordinal))? else { continue };
+        let mut containers = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
+        let may_serve = containers
+            .any(|container| container["name"] == "zookeeper" && container["ready"] == true)
+            || status.as_ref().is_ok_and(|status| status.content == Content::Member);
+        if !may_serve
+            && pod["metadata"]["labels"]["controller-revision-hash"] != set["status"]["updateRevision"]
+        {
+            cluster.delete_pod(ordinal, &pod["metadata"]["uid"])?;
+            outdated.push(release.pod(ordinal));
+        }
+    }
+    match outdated.is_empty() {
+        true => Ok(()),
+        false => Err(format!("pods with earlier values are being replaced: {}", outdated.join(", ")).into()),
+    }
+}
+
+/// What these pods begin with, unless that is a backup. An error says why they cannot begin.
+pub(super) fn beginning(
+    cluster: &dyn Cluster,
+    pods: &Pods,
+    choice: Option<&str>,
+) -> Result<(Origin, Option<Takeover>), Halt> {
     let release = cluster.release();
     if let Some(why) = unknown(release, pods) {
         return Err(why.into());
@@ -70,13 +106,17 @@ pub(super) fn takes_over(cluster: &dyn Cluster, pods: &Pods) -> Result<bool, Hal
         return Err(Halt::Wait(Box::new(Finding { nodes: vec![release.pod(ordinal)], ..error(what, fix) })));
     }
     // Their servers could return with a later `replicas`, and be a majority of the earlier ensemble.
-    let mut others = Vec::new();
+    let (mut others, mut needed) = (Vec::new(), 0);
     for ordinal in pods.len()..REPLICAS_MAX {
-        others.extend(cluster.has_claim(ordinal)?.then(|| release.claim_of(ordinal)));
+        if cluster.has_claim(ordinal)? {
+            others.push(release.claim_of(ordinal));
+            needed = ordinal + 1;
+        }
     }
     if !others.is_empty() {
         let fix = format!(
-            "set replicas to the size that the ensemble had, or give those data up: kubectl -n {} delete pvc {}",
+            "set replicas to {}, so that all volumes are compared, or give those data up: kubectl -n {} delete pvc {}",
+            needed,
             release.namespace,
             others.join(" ")
         );
@@ -85,17 +125,23 @@ pub(super) fn takes_over(cluster: &dyn Cluster, pods: &Pods) -> Result<bool, Hal
             fix,
         ));
     }
-    match contents.iter().filter(|content| **content != Content::Empty).count() {
-        0 => Ok(false),
-        used if used * 2 <= pods.len() => Err(Halt::wait(
-            format!("only {used} of {} volumes hold a database", pods.len()),
-            "set replicas to the size that the ensemble had, and raise it once that serves",
+    // The members' names can never be changed.
+    for ordinal in 0..pods.len() {
+        let resolved = cluster.ask(ordinal, &PodRequest::CheckName, None);
+        resolved.map_err(|why| format!("{}: {why}", release.pod(ordinal)))?;
+    }
+    match (contents.iter().all(|content| *content == Content::Empty), choice) {
+        (true, None) => Ok((Origin::Empty, None)),
+        (true, Some(_)) => Err(Halt::wait(
+            "takeOverFrom is set, but all volumes are empty",
+            "check fullnameOverride and persistence.claimName, or unset it",
         )),
         _ if !contents.contains(&Content::Foreign { has_log: true }) => Err(Halt::wait(
             "the volumes hold snapshots but no transaction log",
             "if the logs have claims of their own, set persistence.logClaimName; if nothing was ever written, delete the claims",
         )),
-        _ => Ok(true),
+        _ if contents.len() == 1 => Ok((Origin::Volumes, None)),
+        _ => Ok((Origin::Volumes, Some(takeover::decide(cluster, &contents, choice)?))),
     }
 }
 
@@ -115,22 +161,29 @@ impl Founding<'_> {
             cluster.replace_record(&Record { generation: self.generation, ticket: None, ..record })?;
             return Ok(Step::Changed("the ensemble exists, and keeps its data".into()));
         }
-        let origin = match (takes_over(cluster, &pods)?, &self.restore) {
-            (true, None) => Origin::Volumes,
-            (true, Some(_)) => {
-                let fix = "delete their claims, also those of the log, or unset it";
-                return Err(Halt::wait("restoreFrom is set, but the volumes are not empty", fix));
-            }
-            (false, Some(restore)) => Origin::Backup(restore.file.display().to_string()),
-            (false, None) => Origin::Empty,
-        };
+        replace_outdated(cluster, &pods)?;
+        let is_foreign = pods.iter().flatten().any(|pod| matches!(pod.content, Content::Foreign { .. }));
+        if is_foreign && self.restore.is_some() {
+            let fix = "delete their claims, also those of the log, or unset it";
+            return Err(Halt::wait("restoreFrom is set, but the volumes are not empty", fix));
+        }
+        let (origin, takeover) = beginning(cluster, &pods, self.choice.as_deref()).map_err(Halt::patient)?;
+        let origin = self
+            .restore
+            .as_ref()
+            .map_or(origin, |restore| Origin::Backup(restore.file.display().to_string()));
         let id = record.ticket.as_ref().map(|ticket| ticket.id.clone()).unwrap_or_default();
-        let ticket = Ticket { id, generation: self.generation, voters: self.replicas, origin };
+        let ticket = Ticket { id, generation: self.generation, voters: self.replicas, origin, takeover };
         if record.ticket.as_ref() != Some(&ticket) {
             let text = match &ticket.origin {
                 Origin::Empty => "founding an empty ensemble".to_owned(),
                 Origin::Backup(file) => format!("founding an ensemble with the backup {file}"),
-                Origin::Volumes => "taking over the database on the volumes".to_owned(),
+                Origin::Volumes | Origin::OtherVolumes => {
+                    let voters = ticket.takeover.as_ref().map_or(&[0][..], |takeover| &takeover.voters);
+                    let names: Vec<String> =
+                        voters.iter().map(|ordinal| cluster.release().pod(*ordinal)).collect();
+                    format!("taking over the database of {}", names.join(", "))
+                }
             };
             cluster.replace_record(&Record { ticket: Some(Ticket { id: new_id(), ..ticket }), ..record })?;
             return Ok(Step::Changed(text));
@@ -142,7 +195,7 @@ impl Founding<'_> {
             return Err("another Job has changed the record".to_owned().into());
         }
         cluster.replace_record(&Record { generation: self.generation, epoch: epoch.0, ..record })?;
-        Ok(Step::Changed(format!("all {} first voters are prepared", self.replicas)))
+        Ok(Step::Changed(format!("all {} pods are prepared", self.replicas)))
     }
 
     /// Puts the ticket onto the volumes. Returns the epoch for the record.
@@ -155,10 +208,14 @@ impl Founding<'_> {
     ) -> Result<Epoch, Halt> {
         let written = self.restore.as_ref().map(|restore| restored(restore, epoch)).transpose()?;
         let (file, snapshot) = written.unzip();
-        let request = PodRequest::Prepare { ticket: ticket.clone(), snapshot: snapshot.clone() };
         for (ordinal, pod) in pods.iter().flatten().enumerate() {
             // In a takeover, an empty pod may have lost acknowledged writes. It joins without a vote.
             if ticket.origin != Origin::Volumes || pod.content != Content::Empty {
+                let mut ticket = ticket.clone();
+                if ticket.takeover.as_ref().is_some_and(|takeover| !takeover.voters.contains(&ordinal)) {
+                    ticket.origin = Origin::OtherVolumes;
+                }
+                let request = PodRequest::Prepare { ticket, snapshot: snapshot.clone() };
                 let prepared = cluster.ask(ordinal, &request, file.as_deref());
                 prepared
                     .map_err(|why| format!("{} was not prepared: {why}", cluster.release().pod(ordinal)))?;

@@ -2,8 +2,8 @@
 //!
 //! | runs in | modules |
 //! |---|---|
-//! | a server's pod, without an API token | `startup`: from which members the server starts; `agent`: answers the Jobs; `volume`, `settings`: their files |
-//! | Jobs and hooks | `founding`, `scaling`, `backups`, each a series of `steps` on a `cluster` |
+//! | a server's pod, without an API token | `startup`: from which members the server starts; `names`: DNS; `agent`: answers the Jobs; `volume`, `history`, `settings`: their files |
+//! | Jobs and hooks | `founding` with `takeover`, `scaling` with `fixed`, `controller`, `backups`: each a series of `steps` on a `cluster` |
 //! | the way from a Job to a pod | `api`, `exec` |
 //!
 //! docs/internals/kubernetes.md says why every prefix of a Job is safe.
@@ -12,19 +12,25 @@ mod agent;
 mod api;
 mod backups;
 mod cluster;
+mod controller;
 mod exec;
+mod fixed;
 mod founding;
+mod history;
+mod names;
 mod release;
 mod scaling;
 mod settings;
 mod startup;
 mod steps;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod volume;
 
 pub use agent::answer;
 pub use backups::back_up;
+pub use controller::control;
 pub use founding::{Restore, found};
 pub use release::Release;
 pub use scaling::{Hook, scale};

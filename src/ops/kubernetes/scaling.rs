@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use super::agent::PodRequest;
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
-use super::founding::{takes_over, unknown};
+use super::fixed::{self, FixedField};
+use super::founding::{beginning, unknown};
 use super::release::{REPLICAS_MAX, Release, own_pod};
 use super::steps::{Halt, Log, Step, repeat};
+use super::takeover::chosen_volume;
 use super::volume::Content;
 use crate::failure::{Failure, exit};
 use crate::plan::arithmetic;
@@ -36,6 +38,9 @@ pub(super) struct Scaling {
     pub(super) name: String,
     /// Whether that name has been put into the record.
     pub(super) is_recorded: bool,
+    /// The value `takeOverFrom`.
+    pub(super) choice: Option<String>,
+    pub(super) fixed: Vec<FixedField>,
 }
 
 /// Runs a hook.
@@ -47,7 +52,7 @@ pub fn scale(
     log: Log,
 ) -> Result<(), Failure> {
     let cluster = Kubernetes::of_this_pod(release).map_err(|why| Failure::new(exit::FAILED, why))?;
-    let mut scaling = Scaling { hook, replicas, generation, name: own_pod(), is_recorded: false };
+    let mut scaling = Scaling::of_this_pod(hook, replicas, generation);
     repeat(timeout, log, || scaling.step(&cluster)).map_err(|mut failure| {
         failure.next.get_or_insert_with(|| "mend the cause and run the same helm command again".into());
         if hook == Hook::Shrink { failure.state("no pod was removed") } else { failure }
@@ -104,10 +109,18 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
 }
 
 impl Scaling {
+    pub(super) fn of_this_pod(hook: Hook, replicas: usize, generation: u32) -> Scaling {
+        let (choice, fixed) = (chosen_volume(), fixed::of_this_pod());
+        Scaling { hook, replicas, generation, name: own_pod(), is_recorded: false, choice, fixed }
+    }
+
     pub(super) fn step(&mut self, cluster: &dyn Cluster) -> Result<Step, Halt> {
         let release = cluster.release();
         let record = self.record(cluster)?;
-        let running = cluster.replicas()?.unwrap_or(0);
+        // Pods outlive a StatefulSet that is deleted with --cascade=orphan, as for larger volumes.
+        let running = cluster.replicas()?.unwrap_or_else(|| {
+            cluster.pods(REPLICAS_MAX).iter().rposition(Result::is_ok).map_or(0, |last| last + 1)
+        });
         let pods = cluster.pods(running.min(REPLICAS_MAX));
         let Some((leader, now)) = leader(&pods) else { return self.without_leader(cluster, &record, &pods) };
         if let Some(member) = release.foreign_member(&now) {
@@ -117,8 +130,14 @@ impl Scaling {
         }
         let mut goal = release.voters(self.replicas);
         if self.hook == Hook::Shrink {
-            goal.members =
-                now.members.iter().filter(|member| goal.get(member.sid).is_some()).cloned().collect();
+            if now.members.iter().any(|member| goal.get(member.sid).is_none()) {
+                fixed::check(cluster, &self.fixed)?;
+            }
+            // After a takeover, only the last pods may vote. Those that stay then get their votes first.
+            if now.voters().any(|voter| goal.get(voter.sid).is_some()) {
+                goal.members =
+                    now.members.iter().filter(|member| goal.get(member.sid).is_some()).cloned().collect();
+            }
         } else if running < self.replicas {
             let what = format!("the StatefulSet has {running} pods, and replicas is {}", self.replicas);
             return Err(Halt::fail(exit::FAILED, what, release.scale_to(self.replicas)));
@@ -188,7 +207,11 @@ impl Scaling {
             return Err(Halt::fail(exit::QUORUM, what, next));
         }
         if record.generation < self.generation && self.hook == Hook::Grow {
-            takes_over(cluster, pods)?;
+            let begins = beginning(cluster, pods, self.choice.as_deref());
+            // A founding that was decided meanwhile has changed the volumes while they were compared.
+            if cluster.record()?.generation < self.generation {
+                begins?;
+            }
             let logs = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
             return Err(Halt::wait("the ensemble is not founded yet", format!("see `{logs}`")));
         }

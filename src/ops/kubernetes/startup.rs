@@ -2,12 +2,13 @@
 //! a leader, whose members it joins.
 
 use std::io;
-use std::net::ToSocketAddrs as _;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::agent::{block_on, status};
+use super::names::{await_own_name, check_own_name, look_up};
 use super::release::{Release, own_pod};
 use super::settings;
 use super::steps::Log;
@@ -21,9 +22,6 @@ const ANSWER: Duration = Duration::from_secs(2);
 /// How long a pod is without a leader before its log says what to do, and how often that is repeated.
 const ADVICE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
 
-/// How long a server's start is put off for a DNS cache. Most keep an answer for 30 s.
-const NAME_WAIT: Duration = Duration::from_secs(45);
-
 /// What `serve` needs.
 pub struct ServerFiles {
     pub zoo_cfg: PathBuf,
@@ -31,7 +29,7 @@ pub struct ServerFiles {
 }
 
 /// Waits until this pod's server may start, and writes its files. A thread goes on to renew the key store, and to advise
-/// while there is no leader.
+/// while the server has no leader or no vote.
 pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String> {
     let pod = own_pod();
     let ordinal = pod.strip_prefix(&format!("{}-", release.name)).and_then(|ordinal| ordinal.parse().ok());
@@ -39,8 +37,14 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
     let settings = settings::prepare(release)?;
     open_volume(release, ordinal)?;
     let watched = release.clone();
-    thread::spawn(move || watch(&watched, log));
+    thread::spawn(move || watch(&watched, ordinal, log));
     let on_volume = |e: io::Error| format!("{}: {e}", release.data_dir.display());
+    if let Content::Foreign { .. } =
+        Volume::lock(release).and_then(|volume| volume.content()).map_err(on_volume)?
+    {
+        // `zkctl backup` finds the database by it while the pod waits.
+        settings::write_zoo_cfg(release, &settings, &release.voters(1))?;
+    }
     let mut search: Option<thread::JoinHandle<Option<MemberList>>> = None;
     let members = loop {
         let volume = Volume::lock(release).map_err(on_volume)?;
@@ -73,32 +77,10 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
             member.address().host
         ));
     }
-    await_own_name(release, &format!("{pod}.{}", release.domain), log);
+    await_own_name(release, log);
     let role = members.get(release.sid(ordinal)).map(|own| own.role).unwrap_or_default();
     let zoo_cfg = settings::write_zoo_cfg(release, &format!("{settings}peerType={role}\n"), &members)?;
     Ok(ServerFiles { zoo_cfg, state_file: release.state_file() })
-}
-
-/// Waits until DNS has this pod's new address. If the pod were ready before, a rolling upgrade could make it the leader while
-/// the others still dial the old one.
-fn await_own_name(release: &Release, host: &str, log: Log) {
-    let look_up = |name: &str| (name, 0).to_socket_addrs().map(Vec::from_iter).unwrap_or_default();
-    // The kubelet writes the name into /etc/hosts. With a final dot it matches no line there.
-    let (own, in_dns) = (look_up(host), format!("{host}."));
-    let is_alone = || look_up(&format!("{}.", release.domain)).len() == 1;
-    let (begun, mut is_logged) = (Instant::now(), false);
-    while begun.elapsed() < NAME_WAIT
-        && !look_up(&in_dns).iter().any(|address| own.contains(address))
-        && !is_alone()
-    {
-        if begun.elapsed() > ADVICE.0 && !std::mem::replace(&mut is_logged, true) {
-            log(&format!(
-                "DNS does not have this pod's address as {host} yet; waiting for it up to {} s",
-                NAME_WAIT.as_secs()
-            ));
-        }
-        thread::sleep(ANSWER / 8);
-    }
 }
 
 fn pause<T>(time: Duration) -> Option<T> {
@@ -172,11 +154,11 @@ fn find_leader(release: &Release, settings: &str) -> Option<MemberList> {
         // A cached address may belong to another release by now.
         members_at(&port).await.ok().filter(|list| release.foreign_member(list).is_none())
     };
-    let mut pods = (release.domain.as_str(), 0).to_socket_addrs().ok()?;
-    pods.find_map(|pod| block_on(async { Ok(ask(pod.ip().to_string()).await) }).ok()?)
+    let mut pods = look_up(&release.domain).into_iter();
+    pods.find_map(|pod| block_on(async { Ok(ask(pod.to_string()).await) }).ok()?)
 }
 
-fn watch(release: &Release, log: Log) {
+fn watch(release: &Release, ordinal: usize, log: Log) {
     let (mut advise_at, mut problem) = (Instant::now() + ADVICE.0, None);
     loop {
         thread::sleep(Duration::from_secs(2));
@@ -186,17 +168,42 @@ fn watch(release: &Release, log: Log) {
             problem = now;
         }
         let Ok(status) = status(release) else { continue };
-        if status.serves() {
+        let members = status.members();
+        let votes =
+            members.iter().flat_map(MemberList::voters).any(|voter| voter.sid == release.sid(ordinal));
+        if status.serves() && votes {
             advise_at = Instant::now() + ADVICE.0;
         } else if Instant::now() >= advise_at {
             advise_at = Instant::now() + ADVICE.1;
-            advice(release, status.content, status.members()).iter().for_each(|text| log(text));
+            let text = match status.serves() {
+                true => members.map(|members| without_vote(release, &members)),
+                false => advice(release, status.content, members),
+            };
+            text.iter().for_each(|text| log(text));
         }
     }
 }
 
+/// How pods and voters become the same again.
+const MEND_VOTERS: &str = "run `helm upgrade` or `helm rollback` with their hooks; where those cannot run, as with `helm \
+                           template`, set the value hooks=false";
+
+fn without_vote(release: &Release, members: &MemberList) -> String {
+    format!(
+        "this pod serves without a vote, so it does not help {} survive a failure; voters: {}. Unless a change of replicas is \
+         under way, {MEND_VOTERS}",
+        release.name,
+        members.voters().count()
+    )
+}
+
 /// What the log says while this pod does not serve.
 fn advice(release: &Release, content: Content, members: Option<MemberList>) -> Option<String> {
+    if content != Content::Member
+        && let Err(why) = check_own_name(release)
+    {
+        return Some(why);
+    }
     let job = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
     Some(match content {
         Content::Empty => format!(
@@ -221,17 +228,34 @@ fn advice(release: &Release, content: Content, members: Option<MemberList>) -> O
     })
 }
 
-/// `helm test`: writes through the client service, and counts the voters. Returns what it found.
+/// `helm test`: writes through the client service, and counts the voters and the pods that serve. Returns what it found.
 pub fn test_service(release: &Release, replicas: usize) -> Result<String, String> {
-    let port = client_port(release, &settings::prepare(release)?, release.name.clone())?;
+    let settings = settings::prepare(release)?;
+    let port = client_port(release, &settings, release.name.clone())?;
     let tested = block_on(async {
         port.open_session(ANSWER * 15).await?;
         members_at(&port).await
     });
-    match tested.map_err(|why| format!("service {}: {why}", release.name))?.voters().count() {
-        voters if voters == replicas => Ok(format!("a write was acknowledged; voters: {voters}")),
-        voters => Err(format!(
-            "the ensemble has {voters} voters, and replicas is {replicas}; run helm upgrade again"
-        )),
+    let voters = tested.map_err(|why| format!("service {}: {why}", release.name))?.voters().count();
+    if voters != replicas {
+        return Err(format!("the ensemble has {voters} voters, and replicas is {replicas}; {MEND_VOTERS}"));
+    }
+    let serves = |pod: &IpAddr| {
+        let members =
+            block_on(async { members_at(&client_port(release, &settings, pod.to_string())?).await });
+        members.is_ok_and(|list| release.foreign_member(&list).is_none())
+    };
+    // The pods that an upgrade has just removed may still be stopping.
+    let begun = Instant::now();
+    loop {
+        match look_up(&release.domain).into_iter().filter(serves).count() {
+            pods if pods <= voters => return Ok(format!("a write was acknowledged; voters: {voters}")),
+            pods if begun.elapsed() > ADVICE.0 => {
+                return Err(format!(
+                    "{pods} pods serve, but the ensemble has {voters} voters; {MEND_VOTERS}"
+                ));
+            }
+            _ => thread::sleep(ANSWER / 2),
+        }
     }
 }

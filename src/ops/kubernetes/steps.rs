@@ -35,6 +35,12 @@ impl Halt {
     pub(super) fn fail(exit: u8, what: impl Into<String>, fix: impl Into<String>) -> Halt {
         Halt::Fail(exit, finding::error(what, fix).into())
     }
+
+    /// For a process that helm does not wait for: it outlasts the cause, where a hook would fail.
+    pub(super) fn patient(self) -> Halt {
+        let (Halt::Wait(finding) | Halt::Fail(_, finding)) = self;
+        Halt::Wait(finding)
+    }
 }
 
 impl From<String> for Halt {

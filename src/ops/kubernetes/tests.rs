@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::agent::{PodRequest, PodStatus, answer};
 use super::cluster::{Cluster, Record};
+use super::controller;
 use super::founding::{Founding, Restore};
 use super::release::Release;
 use super::scaling::{Hook, Scaling};
@@ -19,6 +20,8 @@ use super::volume::{Content, Volume};
 use crate::{finding, scratch};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::{Epoch, Zxid};
+
+mod takeover;
 
 const PODS: usize = 5;
 
@@ -35,6 +38,12 @@ struct State {
     calls_left: Option<usize>,
     /// The voters after each reconfig.
     reconfigs: Vec<usize>,
+    /// Pods that were made with earlier values, whose names do not resolve.
+    outdated: BTreeSet<usize>,
+    /// The revision of the StatefulSet's values is the one with names that do not resolve.
+    has_wrong_domain: bool,
+    /// The StatefulSet is deleted, and its pods run on.
+    is_orphaned: bool,
 }
 
 struct Simulated {
@@ -120,7 +129,8 @@ impl Simulated {
     }
 
     fn found(&self, generation: u32, restore: Option<Restore<'_>>) -> Result<(), String> {
-        let founding = Founding { replicas: self.with(|state| state.replicas), generation, restore };
+        let founding =
+            Founding { replicas: self.with(|state| state.replicas), generation, restore, choice: None };
         self.run(|cluster| founding.step(cluster))
     }
 
@@ -142,7 +152,7 @@ impl Simulated {
 }
 
 fn scaling(hook: Hook, replicas: usize) -> Scaling {
-    Scaling { hook, replicas, generation: 1, name: crate::facts::new_id(), is_recorded: false }
+    Scaling { name: crate::facts::new_id(), ..Scaling::of_this_pod(hook, replicas, 1) }
 }
 
 impl State {
@@ -165,12 +175,31 @@ impl Cluster for Simulated {
         &self.pods[0]
     }
 
-    fn replicas(&self) -> Result<Option<usize>, String> {
-        self.call(|state| Ok(Some(state.replicas)))
+    fn object(&self, kind: &str, name: &str) -> Result<Option<Value>, String> {
+        let ordinal = || name.rsplit('-').next().unwrap().parse::<usize>().unwrap();
+        match kind {
+            "persistentvolumeclaims" => Ok(self.with(|state| ordinal() < state.claims).then(|| json!({}))),
+            "pods" => {
+                let revision = self.with(|state| usize::from(!state.outdated.contains(&ordinal())));
+                Ok(Some(json!({ "metadata": { "labels": { "controller-revision-hash": revision } } })))
+            }
+            _ => self.call(|state| {
+                let spec = json!({ "replicas": state.replicas, "claim": { "storage": "1536Mi" } });
+                Ok((!state.is_orphaned).then(|| json!({ "spec": spec, "status": { "updateRevision": 1 } })))
+            }),
+        }
     }
 
-    fn has_claim(&self, ordinal: usize) -> Result<bool, String> {
-        Ok(self.with(|state| ordinal < state.claims))
+    fn set_replicas(&self, replicas: usize) -> Result<(), String> {
+        self.call(|state| {
+            state.replicas = replicas;
+            Ok(())
+        })
+    }
+
+    fn delete_pod(&self, ordinal: usize, _: &Value) -> Result<(), String> {
+        assert!(self.with(|state| state.outdated.remove(&ordinal)));
+        Ok(())
     }
 
     fn record(&self) -> Result<Record, String> {
@@ -188,6 +217,10 @@ impl Cluster for Simulated {
     fn ask(&self, ordinal: usize, request: &PodRequest, file: Option<&Path>) -> Result<String, String> {
         self.call(|state| match (request, &state.members) {
             _ if !state.is_up(ordinal) => Err("it does not run".into()),
+            (PodRequest::CheckName, _) if state.has_wrong_domain || state.outdated.contains(&ordinal) => {
+                Err("set the value clusterDomain".into())
+            }
+            (PodRequest::CheckName, _) => Ok(String::new()),
             (PodRequest::Status, Some(list)) => {
                 let mode =
                     state.leader().map(|leader| if leader == ordinal { "leader" } else { "follower" }.into());
@@ -283,28 +316,17 @@ fn a_generation_is_used_up_by_an_ensemble_that_serves() {
 }
 
 #[test]
-fn the_volumes_of_another_chart_are_taken_over_only_if_they_have_every_write() {
-    const WHOLE: &[&str] = &["snapshot.0", "log.1"];
-    // Replicas, claims, the number of volumes with these files, and the pods that start or the reason.
-    type Row = (usize, usize, usize, &'static [&'static str], Result<&'static [usize], &'static str>);
-    let rows: [Row; 7] = [
-        (1, 1, 1, WHOLE, Ok(&[0])),
-        (3, 3, 3, WHOLE, Ok(&[0, 1, 2])),
-        (3, 3, 2, WHOLE, Ok(&[0, 1])),
-        (3, 3, 1, WHOLE, Err("only 1 of 3")),
-        (1, 3, 3, WHOLE, Err("delete pvc data-zk-1 data-zk-2")),
-        (1, 2, 0, WHOLE, Err("delete pvc data-zk-1")),
-        (3, 3, 3, &["snapshot.0"], Err("logClaimName")),
-    ];
-    for (replicas, claims, used, files, expected) in rows {
-        let cluster = Simulated::new("found-foreign", replicas);
-        cluster.with(|state| state.claims = claims);
-        (0..used).for_each(|ordinal| cluster.write(ordinal, files));
-        let found = cluster.found(1, None);
-        assert_eq!(cluster.started(), expected.unwrap_or_default(), "{found:?}");
-        assert!(expected.err().is_none_or(|reason| found.unwrap_err().contains(reason)));
-        assert!(cluster.pods.iter().all(|pod| !pod.data_dir.join("initialize").exists()));
+fn no_ensemble_is_founded_on_names_that_do_not_resolve() {
+    let cluster = Simulated::new("found-domain", 3);
+    cluster.with(|state| state.has_wrong_domain = true);
+    for refused in [cluster.found(1, None), cluster.hook(Hook::Grow, 3)] {
+        assert_eq!(refused.unwrap_err(), "zk-0: set the value clusterDomain");
     }
+    cluster.with(|state| (state.has_wrong_domain, state.outdated) = (false, [0, 1].into()));
+    assert!(cluster.found(1, None).unwrap_err().ends_with("being replaced: zk-0, zk-1"));
+    assert_eq!((cluster.started(), cluster.with(|state| state.record.ticket.take())), (vec![], None));
+    cluster.found(1, None).unwrap();
+    assert_eq!(cluster.started(), [0, 1, 2]);
 }
 
 #[test]
@@ -360,6 +382,56 @@ fn no_voter_loses_its_pod_wherever_an_upgrade_is_killed() {
             }
             is_complete
         });
+    }
+}
+
+#[test]
+fn nor_wherever_the_controller_is_killed() {
+    for (from, to) in [(1, 3), (5, 3), (3, 1)] {
+        with_every_kill(|calls| {
+            let mut is_complete = false;
+            for then in [to, from] {
+                let cluster = Simulated::serving("control-killed", from);
+                let control = |replicas| {
+                    let mut scaling = scaling(Hook::Shrink, replicas);
+                    cluster.run(|cluster| controller::step(&mut scaling, cluster))
+                };
+                cluster.with(|state| state.calls_left = Some(calls));
+                is_complete = control(to).is_ok();
+                assert!(cluster.voters() <= cluster.with(|state| state.replicas), "{from} to {to}: {calls}");
+                cluster.with(|state| state.calls_left = None);
+                control(then).unwrap();
+                assert_eq!((cluster.voters(), cluster.with(|state| state.replicas)), (then, then));
+            }
+            is_complete
+        });
+    }
+}
+
+#[test]
+fn a_shrink_keeps_a_voter_and_finds_the_pods_of_a_deleted_stateful_set() {
+    let cluster = Simulated::serving("scale-last-voter", 3);
+    cluster.with(|state| state.members.as_mut().unwrap().members.retain(|member| member.sid.0 == 3));
+    cluster.with(|state| state.is_orphaned = true);
+    cluster.hook(Hook::Shrink, 1).unwrap();
+    assert_eq!(
+        cluster.with(|state| state.members.take()).unwrap().members,
+        cluster.pods[0].voters(1).members
+    );
+}
+
+#[test]
+fn a_change_that_kubernetes_will_refuse_removes_no_member() {
+    for (size, voters) in [(json!("2Gi"), 3), (json!("1536M"), 3), (Value::Null, 3), (json!("1.5Gi"), 1)] {
+        let cluster = Simulated::serving("scale-fixed", 3);
+        let field = json!([{
+            "value": "persistence.size", "kind": "statefulsets", "name": "zk", "field": "/spec/claim/storage", "wanted": size,
+        }]);
+        let mut shrink =
+            Scaling { fixed: serde_json::from_value(field).unwrap(), ..scaling(Hook::Shrink, 1) };
+        let refused = cluster.run(|cluster| shrink.step(cluster)).err();
+        assert_eq!((cluster.voters(), refused.is_some()), (voters, voters == 3), "{size}");
+        assert!(refused.is_none_or(|why| why.starts_with("persistence.size would change from \"1536Mi\"")));
     }
 }
 

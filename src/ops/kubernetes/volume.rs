@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `zkctl.prepared/` | a ticket, perhaps with a restored database. It has no effect until the founding is decided |
 //! | `zkctl.founded/` | the same after that decision; the pod's main process installs it |
+//! | `zkctl.superseded/` | the same, if the takeover has chosen another volume's history. The database is set aside when a pod leads |
 //! | `zkctl.first-members` | the members with which the server first started. They go into every zoo.cfg, and the server replaces them with those of the last reconfig |
 //!
 //! A ticket is used up before the server starts, so a volume that is lost later has none.
@@ -26,9 +27,11 @@ use zkctl_proto::format::files::{SnapshotName, parse};
 
 const PREPARED: &str = "zkctl.prepared";
 const FOUNDED: &str = "zkctl.founded";
+const SUPERSEDED: &str = "zkctl.superseded";
 const TICKET: &str = "ticket.json";
 const FIRST_MEMBERS: &str = "zkctl.first-members";
-const DATABASE: &str = "version-2";
+pub(super) const DATABASE: &str = "version-2";
+pub(super) const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
 /// Lets a server begin with an empty database, once.
 const INITIALIZE: &str = "initialize";
 
@@ -39,6 +42,18 @@ pub(super) struct Ticket {
     pub(super) generation: u32,
     pub(super) voters: usize,
     pub(super) origin: Origin,
+    /// Without it, all of `voters` vote from the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) takeover: Option<Takeover>,
+}
+
+/// How an ensemble begins on several volumes of another chart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Takeover {
+    /// The pods whose volumes have the chosen history. The others join them as empty pods do.
+    pub(super) voters: Vec<usize>,
+    /// The highest epoch on any volume. The ensemble begins above it, since clients may have seen its zxids.
+    pub(super) epoch: u32,
 }
 
 /// Where the first database of an ensemble comes from.
@@ -50,6 +65,8 @@ pub(super) enum Origin {
     Backup(String),
     /// What another chart has left on the volumes.
     Volumes,
+    /// The same, in the ticket of a volume whose history was not chosen.
+    OtherVolumes,
 }
 
 /// The snapshot with which a restored ensemble begins.
@@ -78,7 +95,7 @@ pub(super) struct Volume<'a> {
     _lock: File,
 }
 
-fn names_in(dir: &Path) -> io::Result<Vec<String>> {
+pub(super) fn names_in(dir: &Path) -> io::Result<Vec<String>> {
     match fs::read_dir(dir) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         entries => entries?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect(),
@@ -86,7 +103,7 @@ fn names_in(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Whether a file holds a tree: a snapshot, or one from a leader that the next start installs.
-fn is_tree(name: &str) -> bool {
+pub(super) fn is_tree(name: &str) -> bool {
     SnapshotName::parse(name).is_some()
         || name.starts_with("zkctl.installing")
         || name.starts_with("zkctl.replacing")
@@ -123,7 +140,7 @@ pub(super) fn stage(
         if sha256(&path)? != snapshot.sha256 {
             return Err(io::Error::other("the copy of the backup is incomplete or corrupt"));
         }
-        for file in ["acceptedEpoch", "currentEpoch"] {
+        for file in EPOCH_FILES {
             write_durably(&dir.join(file), name.zxid.epoch().to_string().as_bytes())?;
         }
     }
@@ -180,9 +197,14 @@ impl<'a> Volume<'a> {
         if may_begin || self.ticket_in(FOUNDED)?.is_some() || self.database()? != Content::Empty {
             return Ok(());
         }
+        self.set_aside("incomplete")
+    }
+
+    /// Makes the volume empty. Its files stay under another name.
+    fn set_aside(&self, reason: &str) -> io::Result<()> {
         remove(&self.path(FIRST_MEMBERS))?;
         remove(&self.path(INITIALIZE))?;
-        let aside = format!("{DATABASE}.incomplete-{}", utc_now().replace([':', '-'], ""));
+        let aside = format!("{DATABASE}.{reason}-{}", utc_now().replace([':', '-'], ""));
         for dir in [&self.release.data_dir, &self.release.log_dir] {
             match names_in(&dir.join(DATABASE))?.is_empty() {
                 true => remove(&dir.join(DATABASE))?,
@@ -225,9 +247,10 @@ impl<'a> Volume<'a> {
     pub(super) fn prepare(&self, ticket: &Ticket, stage: &Stage) -> io::Result<()> {
         match (self.content()?, &ticket.origin) {
             (Content::Empty, Origin::Empty | Origin::Backup(_))
-            | (Content::Foreign { .. }, Origin::Volumes) => {}
+            | (Content::Foreign { .. }, Origin::Volumes | Origin::OtherVolumes) => {}
             _ => return Err(io::Error::other("its volume has changed since it was asked")),
         }
+        remove(&self.path(SUPERSEDED))?;
         // Without its ticket, the rest of the directory means nothing.
         remove(&self.path(PREPARED).join(TICKET))?;
         remove(&self.path(PREPARED))?;
@@ -236,15 +259,21 @@ impl<'a> Volume<'a> {
 
     /// Records that the founding with this id is decided.
     pub(super) fn decide(&self, id: &str) -> io::Result<()> {
-        if self.content()? == Content::Member || self.ticket()?.is_none_or(|ticket| ticket.id != id) {
-            return Err(io::Error::other("its volume is not prepared for this founding"));
-        }
-        remove(&self.path(FOUNDED))?;
-        rename(self.path(PREPARED), self.path(FOUNDED))
+        let is_member = self.content()? == Content::Member;
+        let ticket = self.ticket()?.filter(|ticket| ticket.id == id && !is_member);
+        let ticket =
+            ticket.ok_or_else(|| io::Error::other("its volume is not prepared for this founding"))?;
+        let decided = self.path(if ticket.origin == Origin::OtherVolumes { SUPERSEDED } else { FOUNDED });
+        remove(&decided)?;
+        rename(self.path(PREPARED), decided)
     }
 
-    /// Makes an empty volume that of a server which gets its database from the leader of these members.
+    /// Makes an empty or superseded volume that of a server which gets its database from the leader of these members.
     pub(super) fn join(&self, members: &MemberList) -> io::Result<()> {
+        if self.ticket_in(SUPERSEDED)?.is_some() && self.content()? != Content::Member {
+            self.set_aside("superseded")?;
+            remove(&self.path(SUPERSEDED))?;
+        }
         if self.content()? != Content::Empty {
             return Ok(());
         }
@@ -256,7 +285,15 @@ impl<'a> Volume<'a> {
     /// The members with which the server starts, after a decided founding is installed. `None` if it must wait.
     pub(super) fn members(&self) -> io::Result<Option<MemberList>> {
         if let Some(ticket) = self.ticket_in(FOUNDED)? {
-            let (founded, members) = (self.path(FOUNDED), self.release.voters(ticket.voters));
+            let (founded, mut members) = (self.path(FOUNDED), self.release.voters(ticket.voters));
+            if let Some(Takeover { voters, epoch }) = &ticket.takeover {
+                members
+                    .members
+                    .retain(|member| voters.iter().any(|ordinal| self.release.sid(*ordinal) == member.sid));
+                for file in EPOCH_FILES {
+                    write_durably(&self.path(DATABASE).join(file), epoch.to_string().as_bytes())?;
+                }
+            }
             if founded.join(DATABASE).try_exists()? {
                 rename(founded.join(DATABASE), self.path(DATABASE))?;
             }

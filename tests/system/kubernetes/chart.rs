@@ -1,5 +1,6 @@
 //! What helm makes of the chart, without a cluster.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -37,7 +38,7 @@ fn object<'a>(objects: &'a str, part: &str) -> &'a str {
 
 #[test]
 fn helm_lint_passes() {
-    for values in ["replicas=3", EVERYTHING] {
+    for values in ["replicas=3", EVERYTHING, "hooks=false,networkPolicy.enabled=true"] {
         helm(&["lint", "--strict"], &chart(), values).expect(0);
     }
 }
@@ -49,6 +50,7 @@ fn the_pod_template_does_not_depend_on_the_size_or_the_founding() {
     };
     let one = template("replicas=1");
     assert_eq!(one, template("replicas=5,generation=2,restoreFrom=zk.tar.gz,backup.enabled=true"));
+    assert_eq!(one, template("hooks=false,takeOverFrom=zk-0:0x5"));
     assert_ne!(one, template("replicas=1,config.tickTime=1000"));
     assert!(one.contains("automountServiceAccountToken: false"));
 }
@@ -81,6 +83,9 @@ fn values_that_are_wrong_or_unsafe_are_refused() {
     for (values, reason) in [
         ("replicas=0", "replicas"),
         ("replicas=16", "replicas"),
+        ("uid=0", "uid"),
+        ("uid=root", "uid"),
+        ("takeOverFrom=zk-0", "takeOverFrom"),
         ("replicaCount=3", "replicaCount"),
         ("persistence.dataPath=../data", "dataPath"),
         ("config.tickTime=2000\nskipACL=yes", "tickTime"),
@@ -110,9 +115,79 @@ fn the_alerts_and_the_dashboard_are_those_of_zkctl_render() {
     assert!(dashboard.to_string().contains(r#"job=\"zookeeper-default-zk-zkctl\""#));
     let rules = object(&objects, "kind: PrometheusRule").split_once("\nspec:\n").unwrap().1;
     assert!(!rules.contains('@') && !rules.contains("zkctl status"), "{rules}");
-    let file = fresh_dir("alerts").join("rules.yaml");
-    fs::write(&file, rules).unwrap();
-    must("promtool", &["check", "rules", file.to_str().unwrap()]);
+    let dir = fresh_dir("alerts");
+    fs::write(dir.join("rules.yaml"), rules).unwrap();
+    let series = |name, values| {
+        format!("{{series: '{name}{{job=\"zookeeper-default-zk-zkctl\"}}', values: {values}}}")
+    };
+    let firing = |minute, samples| {
+        let alerts = r#"count(ALERTS{alertname="ZooKeeperPodsWithoutVote", alertstate="firing"})"#;
+        format!("{{expr: '{alerts}', eval_time: {minute}m, exp_samples: [{samples}]}}")
+    };
+    let test = format!(
+        "{{rule_files: [rules.yaml], tests: [{{interval: 1m, input_series: [{}, {}], promql_expr_test: [{}, {}, {}]}}]}}",
+        series("synced_observers", "0x9 2x9 0x9"),
+        series("synced_non_voting_followers", "0x19 2x9"),
+        firing(9, ""),
+        firing(19, "{value: 1}"),
+        firing(29, "{value: 1}"),
+    );
+    fs::write(dir.join("test.yaml"), test).unwrap();
+    must("promtool", &["test", "rules", dir.join("test.yaml").to_str().unwrap()]);
+}
+
+/// The different values that this key has in the objects.
+fn values_of(objects: &str, key: &str) -> Vec<String> {
+    let found = objects.lines().filter_map(|line| line.trim().strip_prefix(key)?.strip_prefix(": "));
+    Vec::from_iter(BTreeSet::from_iter(found.map(|value| value.replace('"', "'"))))
+}
+
+#[test]
+fn storage_classes_and_registries_mean_what_they_do_in_bitnami_s_chart() {
+    let rows: [(&str, &[&str], &str); 4] = [
+        ("image.repository=team/zkctl", &[], "'team/zkctl:latest'"),
+        ("persistence.storageClass=-,global.imageRegistry=mirror", &["''"], "'mirror/zkctl:latest'"),
+        (
+            "persistence.storageClass=own,global.storageClass=all,global.imageRegistry=m:5000/a,image.repository=r.example/team/zkctl",
+            &["'all'"],
+            "'m:5000/a/team/zkctl:latest'",
+        ),
+        (
+            "persistence.storageClass=own,global.defaultStorageClass=else,global.imageRegistry=m,image.repository=team/zkctl",
+            &["'else'", "'own'"],
+            "'m/team/zkctl:latest'",
+        ),
+    ];
+    for (values, classes, image) in rows {
+        let objects = render(&format!(
+            "{values},backup.enabled=true,imagePullSecrets[0].name=a,global.imagePullSecrets={{b}}"
+        ));
+        assert_eq!(values_of(&objects, "storageClassName"), classes);
+        assert_eq!(values_of(&objects, "image"), [image]);
+        assert_eq!(values_of(&objects, "imagePullSecrets"), ["[{'name':'a'},{'name':'b'}]"]);
+        assert!(objects.contains("maxClientCnxns=0\n") && !objects.contains("kind: NetworkPolicy"));
+    }
+}
+
+#[test]
+fn the_network_policy_admits_only_servers_to_the_servers_ports() {
+    let from = "networkPolicy.enabled=true,networkPolicy.clientsFrom[0].podSelector.matchLabels.app=solr";
+    let objects = render(&format!("{from},metrics.enabled=true"));
+    let policy =
+        object(&objects, "kind: NetworkPolicy").replace("app.kubernetes.io/", "").replace(['"', ' '], "");
+    let own = "instance:zk,name:zkctl";
+    assert_eq!(
+        policy.split_once("ingress:").unwrap().1.trim().lines().collect::<Vec<_>>(),
+        [
+            "-ports:[{port:2888},{port:3888}]",
+            &format!("from:[{{podSelector:{{matchLabels:{{component:server,{own}}}}}}}]"),
+            "-ports:[{port:2181},{port:2281}]",
+            &format!(
+                "from:[{{podSelector:{{matchLabels:{{app:solr}}}}}},{{podSelector:{{matchLabels:{{{own}}}}}}}]"
+            ),
+            "-ports:[{port:7000}]",
+        ]
+    );
 }
 
 #[test]
@@ -136,7 +211,9 @@ fn another_chart_can_depend_on_it_under_an_alias() {
         "servers: {{ include \"zkctl.connectString\" .Subcharts.zookeeper }}",
     )
     .unwrap();
+    fs::write(parent.join("values.yaml"), "zookeeper: {uid: ''}").unwrap();
     let values = "zookeeper.enabled=true,zookeeper.replicas=5,global.region=eu";
     let rendered = helm(&["template", "solr"], &parent, values).expect(0);
     rendered.says("servers: solr-zookeeper.default.svc.cluster.local:2181").says("replicas: 5");
+    assert!(!rendered.stdout.contains("runAsUser") && !rendered.stdout.contains("fsGroup:"));
 }

@@ -1,5 +1,7 @@
-//! The Helm chart. `chart` needs only helm. `scenarios` run on real Kubernetes, in `make soak-kubernetes`.
+//! The Helm chart. `chart` needs only helm. The others run on real Kubernetes, in `make soak-kubernetes`.
 
 mod chart;
+mod deployment;
 mod pod_writer;
 mod scenarios;
+mod takeover;

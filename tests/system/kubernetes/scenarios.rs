@@ -10,22 +10,19 @@ use std::time::{Duration, Instant};
 use harness::certificates;
 use harness::client::{Client, get_body};
 use harness::command::must;
-use harness::engine::Engine;
-use harness::ensemble::{Ensemble, three_servers};
 use harness::run_dir::fresh_dir;
-use harness::server::Server;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 
 use super::pod_writer::PodWriter;
 use crate::rigs::kubernetes::{Cluster, SERVICE, eventually};
 
-fn service() -> SocketAddr {
+pub(super) fn service() -> SocketAddr {
     SocketAddr::new(SERVICE.parse().unwrap(), 2181)
 }
 
 /// Installs the chart, and starts a writer at its client service.
-fn install(cluster: &Cluster, values: &str) -> PodWriter {
+pub(super) fn install(cluster: &Cluster, values: &str) -> PodWriter {
     let begun = Instant::now();
     cluster.run(&Cluster::helm("install --wait", values));
     let writer = PodWriter::at(service());
@@ -34,13 +31,13 @@ fn install(cluster: &Cluster, values: &str) -> PodWriter {
     writer
 }
 
-fn upgrade(cluster: &Cluster, values: &str) {
+pub(super) fn upgrade(cluster: &Cluster, values: &str) {
     cluster.run(&(Cluster::helm("upgrade", values) + " --wait"));
 }
 
 /// The ensemble has so many voters and takes writes, each server has all acknowledged ones, and no epoch had two leaders.
 #[track_caller]
-fn is_whole(cluster: &Cluster, voters: usize, writer: &PodWriter) {
+pub(super) fn is_whole(cluster: &Cluster, voters: usize, writer: &PodWriter) {
     let ready = cluster.await_voters(voters);
     writer.goes_on();
     ready.values().for_each(|pod| writer.check(*pod, writer.count()));
@@ -75,7 +72,7 @@ fn with_session_at_each_pod(cluster: &Cluster, what: &str, staying: usize, chang
     );
 }
 
-fn pod_uid(cluster: &Cluster) -> String {
+pub(super) fn pod_uid(cluster: &Cluster) -> String {
     cluster
         .run("kubectl get pod zk-0 -o jsonpath={.metadata.uid}/{.status.containerStatuses[0].restartCount}")
         .stdout
@@ -313,42 +310,4 @@ fn tls_and_sasl_come_from_secrets_and_certificates_are_renewed() {
     cluster.lose_volumes(2..3);
     eventually("it has joined with the new certificate", || cluster.ready().len() == 3);
     shell(password, "--user bob stat /bob").expect(0);
-}
-
-#[test]
-#[ignore = "needs Kubernetes: make soak-kubernetes"]
-fn volumes_in_the_layout_of_bitnami_s_chart_are_taken_over() {
-    let dir = fresh_dir("bitnami");
-    let mut servers = three_servers(&dir, "");
-    servers.iter_mut().for_each(|server| server.engine = Engine::Apache39);
-    servers.iter_mut().for_each(Server::start);
-    let mut apache = Ensemble::of(dir, servers);
-    apache.wait_serving();
-    let earlier = PodWriter::at(apache.addresses()[0]);
-    earlier.goes_on();
-    earlier.writer.abandon();
-    let count = earlier.count();
-    apache.servers.iter_mut().for_each(Server::kill);
-
-    let cluster = Cluster::start("takeover", None);
-    for (n, server) in apache.servers.iter().enumerate() {
-        let volume = format!("{}/volumes/v{n}", cluster.dir.display());
-        must("cp", &["-r", &server.data().display().to_string(), &format!("{volume}/data")]);
-        must("chown", &["-R", "1001:1001", &volume]);
-        let claim = format!(
-            "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: data-zk-{n}}},
-              spec: {{volumeName: v{n}, accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 8Gi}}}}}}}}"
-        );
-        fs::write(cluster.dir.join("claim.yaml"), format!("---\n{claim}")).unwrap();
-        cluster.run("kubectl create -f claim.yaml");
-    }
-    // One of three servers may lack acknowledged writes.
-    let too_few = Cluster::helm("install", "uid=1001,replicas=1,jobs.timeoutSeconds=30");
-    cluster.try_to(&too_few).expect(1).says("more claims than replicas");
-    upgrade(&cluster, "replicas=3,jobs.timeoutSeconds=240");
-    cluster.await_voters(3).values().for_each(|pod| earlier.check(*pod, count));
-    let writer = PodWriter::at(service());
-    upgrade(&cluster, "replicas=1");
-    is_whole(&cluster, 1, &writer);
-    earlier.check(service(), count);
 }

@@ -51,14 +51,19 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a cluster, and moves this thread into its network.
     pub(crate) fn start(name: &str, dns_cache: Option<u32>) -> Cluster {
+        let seconds = dns_cache.map(|seconds| seconds.to_string()).unwrap_or_default();
+        Cluster::start_with(name, |node| node.env("DNS_CACHE", seconds))
+    }
+
+    /// `adjust` adds variables and arguments of `kubernetes-node`.
+    pub(crate) fn start_with(name: &str, adjust: impl FnOnce(&mut Command) -> &mut Command) -> Cluster {
         static RUNNING: Mutex<()> = Mutex::new(());
         static IMAGES: OnceLock<PathBuf> = OnceLock::new();
         let _one_at_a_time = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = fresh_dir(name);
         let mut node = Command::new(root().join("tests/system/rigs/kubernetes-node"));
         node.arg(&dir).arg(program()).arg(IMAGES.get_or_init(|| fresh_dir("images")));
-        node.env("DNS_CACHE", dns_cache.map(|seconds| seconds.to_string()).unwrap_or_default());
-        let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut node = adjust(&mut node).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut pid = String::new();
         BufReader::new(node.stdout.take().unwrap()).read_line(&mut pid).unwrap();
         let cluster = Cluster { node, dir: dir.clone(), _one_at_a_time };
@@ -96,7 +101,7 @@ impl Cluster {
         String::from_utf8_lossy(&self.command(line).output().unwrap().stdout).into_owned()
     }
 
-    /// `helm install` or `helm upgrade` with these values, as a command line.
+    /// `helm install`, `upgrade` or `template` with these values, as a command line.
     pub(crate) fn helm(verb: &str, values: &str) -> String {
         // Helm 4 refuses to change `replicas` after `kubectl scale` has written it.
         let flags = if verb == "upgrade" { "--reuse-values --force-conflicts" } else { "" };

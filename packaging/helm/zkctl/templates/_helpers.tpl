@@ -36,6 +36,48 @@ labels:
 {{ with .Values.metrics }}{{ if or .enabled .serviceMonitor.enabled .dashboard.enabled }}true{{ end }}{{ end }}
 {{- end }}
 
+{{/* With --reuse-values, a release of an earlier chart has none of the newer values. */}}
+{{- define "zkctl.hasHooks" -}}
+{{ if ne (toString .Values.hooks) "false" }}true{{ end }}
+{{- end }}
+
+{{/* The image. The first part of a repository is a registry if it looks like a host. */}}
+{{- define "zkctl.image" -}}
+{{- $repository := .Values.image.repository -}}
+{{- with (.Values.global).imageRegistry -}}
+  {{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") -}}
+{{- end -}}
+{{ $repository }}:{{ .Values.image.tag }}
+{{- end }}
+
+{{/*
+The spec of a claim. Takes root, `values` with size and storageClass, and `live`: the spec that exists already, if any.
+A class cannot be changed, so a global one does not apply to what was made without it.
+*/}}
+{{- define "zkctl.claim" -}}
+{{- $global := default dict .root.Values.global -}}
+{{- $class := coalesce $global.storageClass .values.storageClass $global.defaultStorageClass -}}
+{{- if and .live (ne (toString .live.storageClassName) (trimPrefix "-" (toString $class))) -}}
+  {{- $class = .values.storageClass -}}
+{{- end -}}
+accessModes: [ReadWriteOnce]
+resources: {requests: {storage: {{ quote .values.size }}}}
+{{- with $class }}
+storageClassName: {{ trimPrefix "-" . | quote }}
+{{- end }}
+{{- end }}
+
+{{- define "zkctl.dataClaim" -}}
+{{- $live := (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zkctl.fullname" .)).spec -}}
+{{- $live = (first (default list ($live).volumeClaimTemplates)).spec -}}
+{{ include "zkctl.claim" (dict "root" . "values" .Values.persistence "live" $live) }}
+{{- end }}
+
+{{- define "zkctl.backupClaimSpec" -}}
+{{- $live := (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (include "zkctl.backupClaim" .)).spec -}}
+{{ include "zkctl.claim" (dict "root" . "values" .Values.backup "live" $live) }}
+{{- end }}
+
 {{- define "zkctl.backupClaim" -}}
 {{ default (printf "%s-backups" (include "zkctl.fullname" .)) .Values.backup.existingClaim }}
 {{- end }}
@@ -61,7 +103,12 @@ securityContext:
   fsGroup: {{ int64 . }}
   {{- end }}
   fsGroupChangePolicy: OnRootMismatch
-{{- with pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- $secrets := default list .Values.imagePullSecrets }}
+{{- range (.Values.global).imagePullSecrets }}
+  {{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) }}
+{{- end }}
+imagePullSecrets: {{ toJson $secrets }}
+{{- with pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
 {{ toYaml . }}
 {{- end }}
 {{- end }}
@@ -70,7 +117,7 @@ securityContext:
 {{- define "zkctl.container" -}}
 {{- $name := include "zkctl.fullname" . -}}
 {{- $data := printf "/var/lib/zkctl/%s" .Values.persistence.dataPath | clean -}}
-image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+image: {{ include "zkctl.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -120,7 +167,7 @@ env:
 --replicas={{ int .Values.replicas }}, --generation={{ int .Values.generation }}
 {{- end }}
 
-{{/* The pod template of a Job. Takes root, component, account and args, and optionally labels and backups. */}}
+{{/* The pod template of a Job. Takes root, component, account and args, and optionally labels, backups, fixed and isController. */}}
 {{- define "zkctl.jobPod" -}}
 metadata:
   labels:
@@ -128,13 +175,22 @@ metadata:
     {{- merge (dict "app.kubernetes.io/component" .component) (default dict .labels) | toYaml | nindent 4 }}
   annotations: {{ toJson .root.Values.jobs.podAnnotations }}
 spec:
-  restartPolicy: Never
+  restartPolicy: {{ if .isController }}Always{{ else }}Never{{ end }}
   serviceAccountName: {{ include "zkctl.fullname" .root }}-{{ .account }}
   {{- include "zkctl.pod" .root | nindent 2 }}
   containers:
     - name: {{ .component }}
       command: [zkctl, kubernetes, {{ .args }}]
       {{- include "zkctl.container" .root | nindent 6 }}
+        {{- with .root.Values.takeOverFrom }}
+        - {name: ZKCTL_HELM_TAKE_OVER_FROM, value: {{ quote . }}}
+        {{- end }}
+        {{- with .fixed }}
+        - {name: ZKCTL_HELM_FIXED, value: {{ toJson . | quote }}}
+        {{- end }}
+      {{- if .isController }}
+      readinessProbe: {tcpSocket: {port: 8081}, periodSeconds: 2, failureThreshold: 1}
+      {{- end }}
       resources: {{ toJson .root.Values.jobs.resources }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}

@@ -24,11 +24,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 spec:
-  accessModes: [ReadWriteOnce]
-  resources: {requests: {storage: {{ quote .size }}}}
-  {{- with .storageClass }}
-  storageClassName: {{ quote . }}
-  {{- end }}
+  {{- include "zkctl.backupClaimSpec" $ | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}

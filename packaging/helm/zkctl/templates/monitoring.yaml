@@ -29,7 +29,8 @@ metadata:
   {{- mustMergeOverwrite (include "zkctl.metadata" $ | fromYaml) (dict "labels" .labels) | toYaml | nindent 2 }}
 spec:
   {{- /* Advice that needs an inventory is replaced. */}}
-  {{- $.Files.Get "files/prometheus-alerts.yaml" | replace "@CLUSTER@" $cluster | replace "@CERTIFICATE_DAYS@" "7"
+  {{- print ($.Files.Get "files/prometheus-alerts.yaml") ($.Files.Get "files/chart-alerts.yaml")
+    | replace "@CLUSTER@" $cluster | replace "@CERTIFICATE_DAYS@" "7"
     | replace ", `zkctl start` starts what is stopped" ""
     | replace "; start it, or replace it with `zkctl replace`" ""
     | replace "`zkctl deploy` renews those that zkctl makes" "Renew the Secret in tls.secretName"

@@ -1,12 +1,12 @@
 {{- /* The hooks have an account of their own, since some run before the release's objects exist. */ -}}
 {{- $name := include "zkctl.fullname" . -}}
 {{- $pods := list -}}
-{{- $claims := list -}}
+{{- $claims := list (include "zkctl.backupClaim" .) -}}
 {{- range until 15 -}}
   {{- $pods = append $pods (printf "%s-%d" $name .) -}}
   {{- $claims = append $claims (printf "%s-%s-%d" $.Values.persistence.claimName $name .) -}}
 {{- end -}}
-{{- range $account := list "jobs" "hooks" }}
+{{- range $account := include "zkctl.hasHooks" . | empty | ternary (list "jobs") (list "jobs" "hooks") }}
 {{- range $kind := list "ServiceAccount" "Role" "RoleBinding" }}
 ---
 apiVersion: {{ ternary "v1" "rbac.authorization.k8s.io/v1" (eq $kind "ServiceAccount") }}
@@ -26,6 +26,14 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: {{ toJson $claims }}}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch, update], resourceNames: [{{ $name }}-ensemble]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ quote $name }}]}
+  {{- if eq $account "hooks" }}
+  - {apiGroups: [""], resources: [services], verbs: [get], resourceNames: [{{ quote $name }}]}
+  {{- else }}
+  - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: {{ toJson $pods }}}
+  {{- end }}
+  {{- if not (include "zkctl.hasHooks" $) }}
+  - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [update], resourceNames: [{{ quote $name }}]}
+  {{- end }}
 {{- else if eq $kind "RoleBinding" }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $account }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}-{{ $account }}, namespace: {{ quote $.Release.Namespace }}}]

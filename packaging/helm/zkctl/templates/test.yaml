@@ -1,3 +1,4 @@
+{{- if include "zkctl.hasHooks" . -}}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -19,3 +20,4 @@ spec:
         {{- include "zkctl.mounts" . | nindent 8 }}
   volumes:
     {{- include "zkctl.volumes" . | nindent 4 }}
+{{- end }}

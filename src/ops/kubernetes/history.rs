@@ -1,0 +1,109 @@
+//! Reads how far the history on a volume reaches, while no server runs on it.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::release::Release;
+use super::volume::{DATABASE, EPOCH_FILES, is_tree, names_in};
+use crate::agent::read_config;
+use crate::files::kind::tail;
+use crate::files::txn_log_file::damage;
+use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, log_name};
+use zkctl_proto::format::txn_log::{Follows, HEADER_LEN, Step, is_zero, read_header, step};
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::txn::TxnHeader;
+use zkctl_proto::zxid::Zxid;
+
+/// Bytes of a log that are read at once.
+const CHUNK: usize = 1 << 20;
+
+/// Identifies a txn. A zxid does not: a server that goes on alone uses the same ones as the ensemble that it has left.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TxnMark {
+    pub(super) zxid: u64,
+    /// Milliseconds since 1970.
+    pub(super) time: i64,
+    /// Of the whole record, which has the session, the time, and since ZooKeeper 3.6 the digest of the tree.
+    sha256: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct HistoryEnd {
+    /// The zxid of the last txn, or of a later snapshot.
+    pub(super) zxid: u64,
+    pub(super) last_txn: Option<TxnMark>,
+    /// The last epoch that the server has accepted.
+    pub(super) epoch: u32,
+}
+
+/// The last txn of a log that is not after `limit`. The log may end with a torn record.
+fn last_in(path: &Path, limit: Zxid) -> io::Result<Option<TxnMark>> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    let mut at_eof = file.by_ref().take(CHUNK as u64).read_to_end(&mut bytes)? < CHUNK;
+    if bytes.len() < HEADER_LEN || (at_eof && is_zero(&bytes)) {
+        return Ok(None);
+    }
+    read_header(&bytes).map_err(|_| io::Error::other("it is no txn log"))?;
+    let (mut at, mut offset, mut last, mut record) = (HEADER_LEN, HEADER_LEN as u64, None, Vec::new());
+    loop {
+        let wanted = match step(&bytes[at..], offset, at_eof) {
+            Step::Record { body, used, .. } => {
+                let header = TxnHeader::read(&mut Reader::new(body)).map_err(io::Error::other)?;
+                if header.zxid > limit {
+                    break;
+                }
+                body.clone_into(&mut record);
+                (last, at, offset) = (Some(header), at + used, offset + used as u64);
+                continue;
+            }
+            Step::More(missing) => missing.max(CHUNK) as u64,
+            // Only the rest of the file shows whether records follow.
+            Step::End(_) if !at_eof => u64::MAX,
+            Step::End(end) => match damage(&end).filter(|_| end.follows != Follows::Nothing) {
+                Some(why) => return Err(io::Error::other(why)),
+                None => break,
+            },
+        };
+        bytes.drain(..std::mem::take(&mut at));
+        at_eof = (file.by_ref().take(wanted).read_to_end(&mut bytes)? as u64) < wanted;
+    }
+    let sha256 = hex::encode(Sha256::digest(&record));
+    Ok(last.map(|header| TxnMark { zxid: header.zxid.0, time: header.time, sha256 }))
+}
+
+/// The last logged txn that is not after `limit`.
+pub(super) fn txn_up_to(release: &Release, limit: Zxid) -> io::Result<Option<TxnMark>> {
+    let dir = release.log_dir.join(DATABASE);
+    for first in all(&names_in(&dir)?, "log").into_iter().rev().filter(|first| *first <= limit) {
+        let name = log_name(first);
+        let last = last_in(&dir.join(&name), limit).map_err(|e| io::Error::other(format!("{name}: {e}")))?;
+        if last.is_some() {
+            return Ok(last);
+        }
+    }
+    Ok(None)
+}
+
+pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {
+    let dir = release.data_dir.join(DATABASE);
+    let names = names_in(&dir)?;
+    let is_unsettled =
+        |name: &&String| *name == UNTRUSTED || is_tree(name) && SnapshotName::parse(name).is_none();
+    if let Some(name) = names.iter().find(is_unsettled) {
+        return Err(io::Error::other(format!("{name} marks the database as incomplete")));
+    }
+    let last_txn = txn_up_to(release, Zxid(u64::MAX))?;
+    let mut zxid = last_txn.as_ref().map_or(Zxid::ZERO, |txn| Zxid(txn.zxid));
+    for name in SnapshotName::all(&names) {
+        // A compressed snapshot of Apache ZooKeeper does not show whether it is complete.
+        if name.compression.is_some() || name.is_complete(&tail(&dir.join(name.to_string()))?.1) {
+            zxid = zxid.max(name.zxid);
+        }
+    }
+    let stored = EPOCH_FILES.iter().filter_map(|name| read_config(dir.join(name)).ok()?.trim().parse().ok());
+    Ok(HistoryEnd { zxid: zxid.0, last_txn, epoch: stored.fold(zxid.epoch().0, u32::max) })
+}
