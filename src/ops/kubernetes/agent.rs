@@ -52,6 +52,10 @@ impl PodStatus {
         self.mode.as_deref() == Some(Mode::Leader.text())
     }
 
+    pub(super) fn is_foreign(&self) -> bool {
+        matches!(self.content, Content::Foreign { .. })
+    }
+
     pub(super) fn serves(&self) -> bool {
         self.mode.as_deref().and_then(Mode::parse).is_some_and(|mode| mode != Mode::ReadOnly)
     }

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::agent::PodRequest;
+use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
 use super::steps::{Halt, Log, Step, repeat};
@@ -162,8 +162,7 @@ impl Founding<'_> {
             return Ok(Step::Changed("the ensemble exists, and keeps its data".into()));
         }
         replace_outdated(cluster, &pods)?;
-        let is_foreign = pods.iter().flatten().any(|pod| matches!(pod.content, Content::Foreign { .. }));
-        if is_foreign && self.restore.is_some() {
+        if pods.iter().flatten().any(PodStatus::is_foreign) && self.restore.is_some() {
             let fix = "delete their claims, also those of the log, or unset it";
             return Err(Halt::wait("restoreFrom is set, but the volumes are not empty", fix));
         }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::release::Release;
-use super::volume::{DATABASE, EPOCH_FILES, is_tree, names_in};
+use super::volume::{DATABASE, EPOCH_FILES, LAST_SEGMENT, is_tree, names_in};
 use crate::agent::read_config;
 use crate::files::kind::tail;
 use crate::files::txn_log_file::damage;
-use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, log_name};
+use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, log_name, parse};
 use zkctl_proto::format::txn_log::{Follows, HEADER_LEN, Step, is_zero, read_header, step};
 use zkctl_proto::jute::Reader;
 use zkctl_proto::wire::txn::TxnHeader;
@@ -86,6 +86,18 @@ pub(super) fn txn_up_to(release: &Release, limit: Zxid) -> io::Result<Option<Txn
         }
     }
     Ok(None)
+}
+
+/// Whether Apache ZooKeeper has logged txns after zkctl last did, as after a return to another chart.
+pub(super) fn is_continued_by_apache(release: &Release) -> io::Result<bool> {
+    let dir = release.log_dir.join(DATABASE);
+    let own = read_config(dir.join(LAST_SEGMENT)).ok().and_then(|name| parse(name.trim(), "log"));
+    let newest = all(&names_in(&dir)?, "log").pop().filter(|newest| own.is_some_and(|own| own < *newest));
+    let Some(newest) = newest else { return Ok(false) };
+    let mut header = Vec::new();
+    File::open(dir.join(log_name(newest)))?.take(HEADER_LEN as u64).read_to_end(&mut header)?;
+    // zkctl writes the preceding zxid there, or -1.
+    Ok(read_header(&header) == Ok(0))
 }
 
 pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {

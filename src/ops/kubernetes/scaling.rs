@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::agent::PodRequest;
+use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::fixed::{self, FixedField};
 use super::founding::{beginning, unknown};
@@ -108,6 +108,29 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
     if all.is_empty() { "the servers have not all learned the new members".into() } else { all.join("; ") }
 }
 
+/// The pods whose volumes hold another chart's database.
+fn foreign(pods: &Pods) -> impl Iterator<Item = usize> {
+    (0..pods.len()).filter(|ordinal| pods[*ordinal].as_ref().is_ok_and(PodStatus::is_foreign))
+}
+
+/// Fails for these pods, whose volumes another chart has used, unless a takeover is under way.
+fn refuse_foreign(release: &Release, record: &Record, pods: impl Iterator<Item = usize>) -> Result<(), Halt> {
+    let names: Vec<String> = pods.map(|ordinal| release.pod(ordinal)).collect();
+    if names.is_empty() || record.ticket.is_some() {
+        return Ok(());
+    }
+    let what = format!(
+        "an ensemble was founded here before, but another chart has written the volumes of {}, which may have the newest data",
+        names.join(", ")
+    );
+    let next = format!(
+        "back up each pod. To keep these data: uninstall, delete the claims of all other pods, and install with generation={} and \
+         replicas for the claims that stay. To give them up, delete these pods and their claims",
+        record.generation + 1
+    );
+    Err(Halt::fail(exit::FAILED, what, next))
+}
+
 impl Scaling {
     pub(super) fn of_this_pod(hook: Hook, replicas: usize, generation: u32) -> Scaling {
         let (choice, fixed) = (chosen_volume(), fixed::of_this_pod());
@@ -141,6 +164,10 @@ impl Scaling {
         } else if running < self.replicas {
             let what = format!("the StatefulSet has {running} pods, and replicas is {}", self.replicas);
             return Err(Halt::fail(exit::FAILED, what, release.scale_to(self.replicas)));
+        }
+        if self.hook == Hook::Grow {
+            let is_voter = |ordinal: &usize| now.voters().any(|voter| voter.sid == release.sid(*ordinal));
+            refuse_foreign(release, &record, foreign(&pods).filter(is_voter))?;
         }
         if now.is_same_but_for_clients(&goal) {
             // A voter that has the reconfig but not its commit needs the old majority for an election.
@@ -214,6 +241,9 @@ impl Scaling {
             }
             let logs = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
             return Err(Halt::wait("the ensemble is not founded yet", format!("see `{logs}`")));
+        }
+        if self.hook == Hook::Grow && !has_member && unknown(release, pods).is_none() {
+            refuse_foreign(release, record, foreign(pods))?;
         }
         if are_all_empty && !pods.is_empty() && record.ticket.is_none() {
             let what = "all volumes are empty, but an ensemble was founded here before";

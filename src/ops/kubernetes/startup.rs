@@ -72,7 +72,8 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
     if let Some(member) = release.foreign_member(&members) {
         return Err(format!(
             "this volume belongs to an ensemble whose server {} is {}. Install with the name, namespace, clusterDomain and \
-             firstId that it had; to move its data elsewhere, use a backup and the value restoreFrom",
+             firstId that it had; to move its data elsewhere, use a backup and the value restoreFrom. If it never served, delete \
+             the claims and the pods, and raise the value generation",
             member.sid,
             member.address().host
         ));
@@ -213,7 +214,8 @@ fn advice(release: &Release, content: Content, members: Option<MemberList>) -> O
         ),
         Content::Foreign { .. } => format!(
             "the volume holds a database that this chart did not make, so this pod waits; `{job}` says for what. If the \
-             ensemble serves without it, delete this pod's claims and the pod, and it gets the leader's data"
+             ensemble serves without it, this may be the newest data: take a backup here. After you delete this pod's claims and \
+             the pod, it gets the leader's"
         ),
         Content::Member => {
             let members = members?;

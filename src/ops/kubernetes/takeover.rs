@@ -73,8 +73,9 @@ pub(super) fn decide(
         };
         let volumes: Vec<String> = found.iter().enumerate().map(describe).collect();
         let fix = format!(
-            "back up each volume with `kubectl -n {} exec POD -- zkctl backup --to - >POD.tar.gz`, then choose the data to \
-             keep: set the value takeOverFrom to its POD:ZXID. The time shows which was used last; the zxid does not",
+            "back up each volume with `kubectl -n {} exec POD -- zkctl backup --to - >POD.tar.gz`, then set the value \
+             takeOverFrom to the POD:ZXID with the data to keep. A stale volume can have the highest zxid; `zkctl data diff` \
+             compares the backups",
             release.namespace
         );
         Halt::fail(exit::FAILED, format!("{why}. The volumes: {}", volumes.join(", ")), fix)

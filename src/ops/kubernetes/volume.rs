@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use super::history::is_continued_by_apache;
 use super::release::Release;
 use crate::agent::read_config;
 use crate::backup::replace::sha256;
@@ -23,7 +24,7 @@ use crate::backup::store::Stage;
 use crate::clock::utc_now;
 use crate::durable::{self, Access, rename, sync_dir};
 use zkctl_proto::config::MemberList;
-use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::format::files::{MEMBERS, SnapshotName, parse};
 
 const PREPARED: &str = "zkctl.prepared";
 const FOUNDED: &str = "zkctl.founded";
@@ -32,6 +33,8 @@ const TICKET: &str = "ticket.json";
 const FIRST_MEMBERS: &str = "zkctl.first-members";
 pub(super) const DATABASE: &str = "version-2";
 pub(super) const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
+/// Beside the logs. It names the last one that zkctl began.
+pub(super) const LAST_SEGMENT: &str = "zkctl.segment";
 /// Lets a server begin with an empty database, once.
 const INITIALIZE: &str = "initialize";
 
@@ -188,11 +191,15 @@ impl<'a> Volume<'a> {
     }
 
     /// Called when the container starts. A volume without a database counts as empty again: with its old member list, a
-    /// single voter would begin anew by itself.
+    /// single voter would begin anew by itself. One that another chart has used since is foreign again: the members that
+    /// were not used could outvote it.
     pub(super) fn open(&self) -> io::Result<()> {
         remove(&self.release.state_file())?;
         fs::create_dir_all(&self.release.data_dir)?;
         sync_dir(&self.release.volume)?;
+        if is_continued_by_apache(self.release)? {
+            remove(&self.path(FIRST_MEMBERS))?;
+        }
         let may_begin = self.path(FIRST_MEMBERS).try_exists()? && self.path(INITIALIZE).try_exists()?;
         if may_begin || self.ticket_in(FOUNDED)?.is_some() || self.database()? != Content::Empty {
             return Ok(());
@@ -286,6 +293,13 @@ impl<'a> Volume<'a> {
     pub(super) fn members(&self) -> io::Result<Option<MemberList>> {
         if let Some(ticket) = self.ticket_in(FOUNDED)? {
             let (founded, mut members) = (self.path(FOUNDED), self.release.voters(ticket.voters));
+            if ticket.origin == Origin::Volumes {
+                // zkctl may have used this database before the other chart did.
+                remove(&self.path(DATABASE).join(MEMBERS))?;
+                if is_continued_by_apache(self.release)? {
+                    remove(&self.release.log_dir.join(DATABASE).join(LAST_SEGMENT))?;
+                }
+            }
             if let Some(Takeover { voters, epoch }) = &ticket.takeover {
                 members
                     .members

@@ -101,7 +101,6 @@ fn has_superseded_files(volume: &Path) -> bool {
 #[ignore = "needs Kubernetes: make soak-kubernetes"]
 fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     let (mut apache, earlier, count) = apache_with_writes();
-    goes_on_alone(&mut apache.servers[0]);
     let data = Vec::from_iter(apache.servers.iter().map(Server::data));
     let copy = |n: usize| {
         let to = fresh_dir("stale").join("data");
@@ -114,6 +113,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     apache.servers[1].wait_serving();
     Client::of(apache.addresses()[1]).create("/stale", b"");
     apache.servers[1..].iter_mut().for_each(Server::kill);
+    goes_on_alone(&mut apache.servers[0]);
 
     let cluster = Cluster::start("stale", None);
     let has_every_write = |first_volume: usize| {
@@ -148,4 +148,31 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     upgrade(&cluster, &format!("takeOverFrom={choice}"));
     has_every_write(3);
     cluster.run("helm test zk --logs").says("voters: 3");
+
+    cluster.run("helm uninstall zk --wait --cascade foreground");
+    returns_to_apache_and_back(&cluster, &mut apache.servers[0], &cluster.dir.join("volumes/v3/data"));
+}
+
+/// Bitnami's chart runs again with one replica, on `volume`. The other claims are those of zkctl's own members.
+fn returns_to_apache_and_back(cluster: &Cluster, alone: &mut Server, volume: &Path) {
+    let replace = |from: &Path, to: &Path| {
+        fs::remove_dir_all(to).unwrap();
+        must("cp", &["-r", from.to_str().unwrap(), to.to_str().unwrap()]);
+    };
+    replace(volume, &alone.data());
+    alone.start();
+    alone.wait_serving();
+    Client::of(alone.address()).create("/returned", b"newest");
+    alone.kill();
+    replace(&alone.data(), volume);
+    must("chown", &["-R", "1001:1001", volume.to_str().unwrap()]);
+    let refused = cluster.try_to(&Cluster::helm("install", "uid=1001,replicas=3")).expect(1);
+    refused.says("another chart has written the volumes of zk-0,").says("generation=2");
+    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.run("kubectl delete pvc data-zk-1 data-zk-2");
+    cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=1,generation=2"));
+    upgrade(cluster, "replicas=3");
+    for pod in cluster.await_voters(3).into_values() {
+        assert_eq!(Client::of(pod).get("/returned").0, b"newest");
+    }
 }

@@ -155,3 +155,32 @@ fn the_chosen_history_stays_and_the_others_are_set_aside_once_it_has_a_leader() 
         is_complete
     });
 }
+
+#[test]
+fn a_member_s_volume_that_another_chart_has_used_since_is_taken_over_anew() {
+    let cluster = with_volumes(&["1-5@1"; 3]);
+    take_over(&cluster, None).unwrap();
+    assert_eq!(voters(&cluster), [0, 1, 2]);
+    let file = |ordinal: usize, name: &str| cluster.pods[ordinal].data_dir.join("version-2").join(name);
+    for ordinal in 0..3 {
+        write(&cluster, ordinal, "6-9@2 zkctl.members");
+        fs::write(file(ordinal, "zkctl.segment"), "log.6").unwrap();
+    }
+    // Without forceSync, a crash can lose the note of zkctl's own last log.
+    let mut own = Vec::new();
+    write_header(&mut own, 9);
+    fs::write(file(1, "log.a"), own).unwrap();
+    write(&cluster, 0, "a-f@3");
+    assert_eq!(cluster.started(), [1, 2]);
+    for ordinal in [1, 2] {
+        write(&cluster, ordinal, "a-c@3");
+    }
+    assert_eq!(cluster.started(), [0; 0]);
+    let refused = cluster.hook(super::Hook::Grow, 3).unwrap_err();
+    assert!(refused.contains("volumes of zk-0, zk-1, zk-2") && refused.contains("generation=2"), "{refused}");
+    cluster.found(2, None).unwrap();
+    for _restart in 0..2 {
+        assert_eq!(voters(&cluster), [0]);
+    }
+    assert!(!file(0, "zkctl.members").exists());
+}
