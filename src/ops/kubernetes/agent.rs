@@ -34,6 +34,10 @@ pub(super) enum PodRequest {
     HistoryEnd,
     /// The answer is a `Result` of the last `TxnMark` that is not after this zxid, if there is one.
     TxnUpTo(u64),
+    /// The volumes are compared, and a held member may start.
+    Admit,
+    /// The volume of a held member counts as another chart's from now on.
+    Disown,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,8 +47,11 @@ pub(super) struct PodStatus {
     pub(super) ticket: Option<String>,
     /// What `srvr` calls the server, if it serves.
     pub(super) mode: Option<String>,
-    /// The last decided list that the running server knows.
+    /// The last decided list that the running server knows, or that a held member has stored.
     pub(super) members: Option<String>,
+    /// It is a member that waits until the volumes are compared.
+    #[serde(default)]
+    pub(super) is_held: bool,
 }
 
 impl PodStatus {
@@ -72,15 +79,20 @@ pub(super) fn block_on<T>(future: impl Future<Output = Result<T, String>>) -> Re
 }
 
 pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
-    let (content, ticket) =
-        Volume::lock(release).and_then(|volume| Ok((volume.content()?, volume.ticket()?)))?;
+    let volume = Volume::lock(release)?;
+    let (content, ticket) = (volume.content()?, volume.ticket()?.map(|ticket| ticket.id));
+    if volume.is_held()? {
+        let members = volume.stored_members().map(|list| list.to_dynamic_text());
+        return Ok(PodStatus { content, ticket, mode: None, members, is_held: true });
+    }
+    drop(volume);
     // Until the server has read its database, its state file has the first members. The control socket opens after that.
     let health = block_on(give_in(&release.run_dir, "health")).ok();
     let (is_loaded, mode) = (health.is_some(), health.filter(|mode| Mode::parse(mode).is_some()));
     let state =
         fs::read(release.state_file()).ok().and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
     let members = state.filter(|_| is_loaded).map(|state| state.members);
-    Ok(PodStatus { content, ticket: ticket.map(|ticket| ticket.id), mode, members })
+    Ok(PodStatus { content, ticket, mode, members, is_held: false })
 }
 
 /// Reads a request and executes it. Returns the answer.
@@ -95,6 +107,10 @@ pub fn answer(release: &Release, input: &mut dyn BufRead) -> Result<String, Stri
             .map(|()| "prepared".into()),
         PodRequest::Begin(id) => {
             Volume::lock(release).and_then(|volume| volume.decide(&id)).map(|()| "begun".into())
+        }
+        PodRequest::Admit => Volume::lock(release).and_then(|volume| volume.admit()).map(|()| "begun".into()),
+        PodRequest::Disown => {
+            Volume::lock(release).and_then(|volume| volume.disown()).map(|()| "disowned".into())
         }
         PodRequest::CheckName => return check_own_name(release).map(|()| "resolved".into()),
         PodRequest::HistoryEnd => Ok(json!(history::end(release).map_err(|e| e.to_string())).to_string()),

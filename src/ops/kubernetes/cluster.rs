@@ -13,7 +13,7 @@ use super::agent::{PodRequest, PodStatus};
 use super::api::{Api, SILENCE};
 use super::exec;
 use super::release::Release;
-use super::volume::Ticket;
+use super::volume::{COMPARED, Ticket};
 use crate::agent::time_for;
 use zkctl_proto::wire::order::Order;
 
@@ -74,6 +74,9 @@ pub(super) trait Cluster: Sync {
 
     /// Fails if the record has changed since it was read.
     fn replace_record(&self, record: &Record) -> Result<(), String>;
+
+    /// Creates the ConfigMap `NAME-compared`, which an uninstall deletes. Pods that mount it start their members at once.
+    fn mark_compared(&self) -> Result<(), String>;
 
     /// Sends a request to a pod's agent, followed by the content of `file`.
     fn ask(&self, ordinal: usize, request: &PodRequest, file: Option<&Path>) -> Result<String, String>;
@@ -188,6 +191,20 @@ impl Cluster for Kubernetes {
         let name = self.record_name();
         let replaced = self.api.call("PUT", &self.path("api", "configmaps", &name), Some(&object))?;
         replaced.map(drop).ok_or_else(|| format!("ConfigMap {name} was deleted"))
+    }
+
+    fn mark_compared(&self) -> Result<(), String> {
+        let [owner, name] = ["config", COMPARED].map(|suffix| format!("{}-{suffix}", self.release.name));
+        let found = self.object("configmaps", &owner)?;
+        let uid = &found.ok_or_else(|| format!("ConfigMap {owner} does not exist"))?["metadata"]["uid"];
+        let mut object = self.record_object();
+        object["metadata"]["name"] = json!(name);
+        object["metadata"]["ownerReferences"] =
+            json!([{ "apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": uid }]);
+        object["data"] = json!({ COMPARED: "yes" });
+        let path = self.path("api", "configmaps", &name) + "?fieldManager=zkctl&force=true";
+        let made = self.api.call("PATCH", &path, Some(&object))?;
+        made.map(drop).ok_or_else(|| format!("ConfigMap {name} cannot be created"))
     }
 
     fn ask(&self, ordinal: usize, request: &PodRequest, file: Option<&Path>) -> Result<String, String> {

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::admission::admit;
 use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
@@ -151,7 +152,8 @@ impl Founding<'_> {
         if record.generation >= self.generation {
             return match record.ticket.take_if(|ticket| ticket.generation == record.generation) {
                 Some(ticket) => begin(cluster, &ticket, &record),
-                None => Ok(Step::Finished(format!("generation {} is founded", record.generation))),
+                None => admit(cluster, &record, self.replicas)
+                    .map(|()| Step::Finished(format!("generation {} is founded", record.generation))),
             };
         }
         let pods = cluster.pods(self.replicas);
@@ -160,6 +162,9 @@ impl Founding<'_> {
         if pods.iter().flatten().any(|pod| pod.leads() || is_unrecorded(pod.content)) {
             cluster.replace_record(&Record { generation: self.generation, ticket: None, ..record })?;
             return Ok(Step::Changed("the ensemble exists, and keeps its data".into()));
+        }
+        if pods.iter().flatten().any(|pod| pod.is_held) {
+            admit(cluster, &record, self.replicas)?;
         }
         replace_outdated(cluster, &pods)?;
         if pods.iter().flatten().any(PodStatus::is_foreign) && self.restore.is_some() {
@@ -241,6 +246,10 @@ fn restored(restore: &Restore<'_>, last: Epoch) -> Result<(PathBuf, Snapshot), H
 fn begin(cluster: &dyn Cluster, ticket: &Ticket, after: &Record) -> Result<Step, Halt> {
     let (release, pods) = (cluster.release(), cluster.pods(ticket.voters));
     let mut problem = unknown(release, &pods);
+    // A first voter may restart before the others have joined it.
+    if release.holds_members && pods.iter().flatten().any(|pod| pod.ticket.as_ref() == Some(&ticket.id)) {
+        cluster.mark_compared()?;
+    }
     for (ordinal, pod) in pods.iter().enumerate() {
         if pod.as_ref().is_ok_and(|pod| pod.ticket.as_ref() == Some(&ticket.id))
             && let Err(why) = cluster.ask(ordinal, &PodRequest::Begin(ticket.id.clone()), None)

@@ -3,11 +3,12 @@
 //! | runs in | modules |
 //! |---|---|
 //! | a server's pod, without an API token | `startup`: from which members the server starts; `names`: DNS; `agent`: answers the Jobs; `volume`, `history`, `settings`: their files |
-//! | Jobs and hooks | `founding` with `takeover`, `scaling` with `fixed`, `controller`, `backups`: each a series of `steps` on a `cluster` |
+//! | Jobs and hooks | `founding` with `takeover` and `admission`, `scaling` with `fixed`, `controller`, `backups`: each a series of `steps` on a `cluster` |
 //! | the way from a Job to a pod | `api`, `exec` |
 //!
 //! docs/internals/kubernetes.md says why every prefix of a Job is safe.
 
+mod admission;
 mod agent;
 mod api;
 mod backups;

@@ -32,6 +32,9 @@ pub struct Release {
     pub(super) mounts: PathBuf,
     /// In memory, and kept while the pod exists.
     pub run_dir: PathBuf,
+    /// Whether members wait for the ConfigMap `NAME-compared`. The first release of the chart does not mount it.
+    #[serde(default)]
+    pub(super) holds_members: bool,
 }
 
 impl Release {

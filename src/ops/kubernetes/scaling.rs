@@ -7,7 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::agent::{PodRequest, PodStatus};
+use super::admission::{foreign, has_begun, refuse_foreign};
+use super::agent::PodRequest;
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::fixed::{self, FixedField};
 use super::founding::{beginning, unknown};
@@ -98,7 +99,9 @@ fn leader(pods: &Pods) -> Option<(usize, MemberList)> {
 /// Why pods do not serve.
 fn not_serving(release: &Release, pods: &Pods) -> String {
     let idle = pods.iter().enumerate().filter_map(|(ordinal, pod)| {
-        let why = match pod.as_ref().ok().filter(|pod| !pod.serves())?.content {
+        let pod = pod.as_ref().ok().filter(|pod| !pod.serves())?;
+        let why = match pod.content {
+            Content::Member if pod.is_held => "waits until the volumes of all pods are compared",
             Content::Member => "has no leader",
             Content::Empty | Content::Foreign { .. } => "has not joined",
         };
@@ -106,29 +109,6 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
     });
     let all: Vec<String> = idle.chain(unknown(release, pods)).collect();
     if all.is_empty() { "the servers have not all learned the new members".into() } else { all.join("; ") }
-}
-
-/// The pods whose volumes hold another chart's database.
-fn foreign(pods: &Pods) -> impl Iterator<Item = usize> {
-    (0..pods.len()).filter(|ordinal| pods[*ordinal].as_ref().is_ok_and(PodStatus::is_foreign))
-}
-
-/// Fails for these pods, whose volumes another chart has used, unless a takeover is under way.
-fn refuse_foreign(release: &Release, record: &Record, pods: impl Iterator<Item = usize>) -> Result<(), Halt> {
-    let names: Vec<String> = pods.map(|ordinal| release.pod(ordinal)).collect();
-    if names.is_empty() || record.ticket.is_some() {
-        return Ok(());
-    }
-    let what = format!(
-        "an ensemble was founded here before, but another chart has written the volumes of {}, which may have the newest data",
-        names.join(", ")
-    );
-    let next = format!(
-        "back up each pod. To keep these data: uninstall, delete the claims of all other pods, and install with generation={} and \
-         replicas for the claims that stay. To give them up, delete these pods and their claims",
-        record.generation + 1
-    );
-    Err(Halt::fail(exit::FAILED, what, next))
 }
 
 impl Scaling {
@@ -165,7 +145,8 @@ impl Scaling {
             let what = format!("the StatefulSet has {running} pods, and replicas is {}", self.replicas);
             return Err(Halt::fail(exit::FAILED, what, release.scale_to(self.replicas)));
         }
-        if self.hook == Hook::Grow {
+        // During a takeover, the volumes are still foreign.
+        if self.hook == Hook::Grow && record.ticket.is_none() {
             let is_voter = |ordinal: &usize| now.voters().any(|voter| voter.sid == release.sid(*ordinal));
             refuse_foreign(release, &record, foreign(&pods).filter(is_voter))?;
         }
@@ -242,7 +223,11 @@ impl Scaling {
             let logs = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
             return Err(Halt::wait("the ensemble is not founded yet", format!("see `{logs}`")));
         }
-        if self.hook == Hook::Grow && !has_member && unknown(release, pods).is_none() {
+        if self.hook == Hook::Grow
+            && record.ticket.is_none()
+            && !has_begun(pods)
+            && unknown(release, pods).is_none()
+        {
             refuse_foreign(release, record, foreign(pods))?;
         }
         if are_all_empty && !pods.is_empty() && record.ticket.is_none() {

@@ -1,5 +1,5 @@
-//! The start of a server's pod. A member starts at once. Any other pod waits until the ensemble is founded, or until it finds
-//! a leader, whose members it joins.
+//! The start of a server's pod. A member starts once the volumes of this install are compared. Any other pod waits until the
+//! ensemble is founded, or until it finds a leader, whose members it joins.
 
 use std::io;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::agent::{block_on, status};
+use super::agent::{PodStatus, block_on, status};
 use super::names::{await_own_name, check_own_name, look_up};
 use super::release::{Release, own_pod};
 use super::settings;
@@ -39,9 +39,7 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
     let watched = release.clone();
     thread::spawn(move || watch(&watched, ordinal, log));
     let on_volume = |e: io::Error| format!("{}: {e}", release.data_dir.display());
-    if let Content::Foreign { .. } =
-        Volume::lock(release).and_then(|volume| volume.content()).map_err(on_volume)?
-    {
+    if Volume::lock(release).and_then(|volume| volume.content()).map_err(on_volume)? != Content::Empty {
         // `zkctl backup` finds the database by it while the pod waits.
         settings::write_zoo_cfg(release, &settings, &release.voters(1))?;
     }
@@ -178,7 +176,7 @@ fn watch(release: &Release, ordinal: usize, log: Log) {
             advise_at = Instant::now() + ADVICE.1;
             let text = match status.serves() {
                 true => members.map(|members| without_vote(release, &members)),
-                false => advice(release, status.content, members),
+                false => advice(release, &status),
             };
             text.iter().for_each(|text| log(text));
         }
@@ -199,14 +197,14 @@ fn without_vote(release: &Release, members: &MemberList) -> String {
 }
 
 /// What the log says while this pod does not serve.
-fn advice(release: &Release, content: Content, members: Option<MemberList>) -> Option<String> {
-    if content != Content::Member
+fn advice(release: &Release, status: &PodStatus) -> Option<String> {
+    if status.content != Content::Member
         && let Err(why) = check_own_name(release)
     {
         return Some(why);
     }
     let job = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
-    Some(match content {
+    Some(match status.content {
         Content::Empty => format!(
             "the volume is empty and no pod leads, so this pod waits. An ensemble is founded only once: if its data are \
              permanently lost, take a backup in any pod that still has data, delete the remaining claims and raise the Helm value `generation` to start anew, with \
@@ -217,8 +215,12 @@ fn advice(release: &Release, content: Content, members: Option<MemberList>) -> O
              ensemble serves without it, this may be the newest data: take a backup here. After you delete this pod's claims and \
              the pod, it gets the leader's"
         ),
+        Content::Member if status.is_held => format!(
+            "this server waits until the volumes of all pods are compared, as after each install; `{job}` says what is missing. \
+             If that Job is complete, run `helm upgrade`, or delete it and apply the chart again"
+        ),
         Content::Member => {
-            let members = members?;
+            let members = status.members()?;
             format!(
                 "this server has no leader; an election needs {} of the ensemble's {} voters. If the StatefulSet has fewer \
                  pods than voters, run `{}`, and change `replicas` only with helm upgrade",

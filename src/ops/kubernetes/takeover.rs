@@ -23,7 +23,7 @@ pub(super) fn chosen_volume() -> Option<String> {
 }
 
 /// The inner error is the pod's own: its files cannot be read.
-fn ask<T: DeserializeOwned>(
+pub(super) fn ask<T: DeserializeOwned>(
     cluster: &dyn Cluster,
     ordinal: usize,
     request: &PodRequest,
@@ -90,7 +90,7 @@ pub(super) fn decide(
 }
 
 /// The txn with which a history ends; `None` if it ends with a snapshot from a leader.
-fn logged_end(end: &HistoryEnd) -> Option<&TxnMark> {
+pub(super) fn logged_end(end: &HistoryEnd) -> Option<&TxnMark> {
     end.last_txn.as_ref().filter(|txn| txn.zxid == end.zxid)
 }
 

@@ -21,6 +21,7 @@ use crate::{finding, scratch};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
+mod admission;
 mod takeover;
 
 const PODS: usize = 5;
@@ -68,7 +69,8 @@ impl Simulated {
             let data = volume.join("data");
             serde_json::from_value(json!({
                 "name": "zk", "namespace": "prod", "domain": "zk-headless.prod.svc.cluster.local", "firstId": 1, "claim": "data",
-                "volume": volume, "dataDir": data, "logDir": data, "mounts": "/none", "runDir": run,
+                "volume": volume, "dataDir": data, "logDir": data, "mounts": dir.join("mounts"), "runDir": run,
+                "holdsMembers": true,
             }))
             .unwrap()
         };
@@ -102,6 +104,14 @@ impl Simulated {
         let dir = self.pods[ordinal].data_dir.join("version-2");
         fs::create_dir_all(&dir).unwrap();
         files.iter().for_each(|name| fs::write(dir.join(name), "").unwrap());
+    }
+
+    /// Uninstalls the release and installs it again. Only the volumes and the record stay.
+    fn reinstall(&self) {
+        let _ = fs::remove_dir_all(&self.pods[0].mounts);
+        for pod in &self.pods {
+            fs::remove_dir_all(&pod.run_dir).and_then(|()| fs::create_dir(&pod.run_dir)).unwrap();
+        }
     }
 
     fn lose_volume(&self, ordinal: usize) {
@@ -214,6 +224,15 @@ impl Cluster for Simulated {
         })
     }
 
+    fn mark_compared(&self) -> Result<(), String> {
+        let dir = self.pods[0].mounts.join("compared");
+        self.call(|_| {
+            fs::create_dir_all(&dir)
+                .and_then(|()| fs::write(dir.join("compared"), ""))
+                .map_err(|e| e.to_string())
+        })
+    }
+
     fn ask(&self, ordinal: usize, request: &PodRequest, file: Option<&Path>) -> Result<String, String> {
         self.call(|state| match (request, &state.members) {
             _ if !state.is_up(ordinal) => Err("it does not run".into()),
@@ -225,7 +244,9 @@ impl Cluster for Simulated {
                 let mode =
                     state.leader().map(|leader| if leader == ordinal { "leader" } else { "follower" }.into());
                 let members = Some(list.to_dynamic_text());
-                Ok(json!(PodStatus { content: Content::Member, ticket: None, mode, members }).to_string())
+                let status =
+                    PodStatus { content: Content::Member, ticket: None, mode, members, is_held: false };
+                Ok(json!(status).to_string())
             }
             (PodRequest::Reconfigure(text), Some(now)) => {
                 let next = MemberList::from_dynamic_text("", text).unwrap();
@@ -515,6 +536,9 @@ fn the_config_map_and_the_volumes_of_each_release_continue_its_ensemble() {
             cluster.lose_volume(ordinal);
             fs::rename(unpacked.join(format!("zk-{ordinal}")), &cluster.pods[ordinal].volume).unwrap();
         }
+        cluster.reinstall();
+        assert_eq!(cluster.started(), [0; 0]);
+        cluster.found(1, None).unwrap();
         assert_eq!(cluster.started(), [0, 1, 2]);
     }
 }

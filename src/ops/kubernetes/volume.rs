@@ -37,6 +37,10 @@ pub(super) const EPOCH_FILES: [&str; 2] = ["acceptedEpoch", "currentEpoch"];
 pub(super) const LAST_SEGMENT: &str = "zkctl.segment";
 /// Lets a server begin with an empty database, once.
 const INITIALIZE: &str = "initialize";
+/// In the run directory, once this pod's server may start.
+const ADMITTED: &str = "admitted";
+/// The key of the ConfigMap `NAME-compared`, and the directory at which that is mounted.
+pub(super) const COMPARED: &str = "compared";
 
 /// One attempt to found an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -190,6 +194,33 @@ impl<'a> Volume<'a> {
         if is_member { Ok(Content::Member) } else { self.database() }
     }
 
+    /// Whether this is a member that must wait until the Job has compared the volumes of this install.
+    pub(super) fn is_held(&self) -> io::Result<bool> {
+        let Release { holds_members, mounts, run_dir, .. } = self.release;
+        let is_admitted = run_dir.join(ADMITTED).exists() || mounts.join(COMPARED).join(COMPARED).exists();
+        Ok(*holds_members && !is_admitted && self.content()? == Content::Member)
+    }
+
+    pub(super) fn admit(&self) -> io::Result<()> {
+        File::create(self.release.run_dir.join(ADMITTED)).map(drop)
+    }
+
+    pub(super) fn disown(&self) -> io::Result<()> {
+        if !self.is_held()? {
+            return Err(io::Error::other("its volume has changed since it was asked"));
+        }
+        remove(&self.path(FIRST_MEMBERS))
+    }
+
+    /// The last decided members: those of a reconfig, else the first ones.
+    pub(super) fn stored_members(&self) -> Option<MemberList> {
+        let parse = |text: &str| MemberList::from_dynamic_text("", text.split("\n\n").next()?).ok();
+        // Two lines of checksums come first, and a proposed list may follow an empty line.
+        let stored = read_config(self.path(DATABASE).join(MEMBERS)).ok();
+        let decided = stored.and_then(|text| parse(text.splitn(3, '\n').nth(2)?));
+        decided.or_else(|| parse(&read_config(self.path(FIRST_MEMBERS)).ok()?))
+    }
+
     /// Called when the container starts. A volume without a database counts as empty again: with its old member list, a
     /// single voter would begin anew by itself. One that another chart has used since is foreign again: the members that
     /// were not used could outvote it.
@@ -272,11 +303,14 @@ impl<'a> Volume<'a> {
             ticket.ok_or_else(|| io::Error::other("its volume is not prepared for this founding"))?;
         let decided = self.path(if ticket.origin == Origin::OtherVolumes { SUPERSEDED } else { FOUNDED });
         remove(&decided)?;
+        self.admit()?;
         rename(self.path(PREPARED), decided)
     }
 
     /// Makes an empty or superseded volume that of a server which gets its database from the leader of these members.
+    /// A held member is admitted: servers have started, so the volumes were compared.
     pub(super) fn join(&self, members: &MemberList) -> io::Result<()> {
+        self.admit()?;
         if self.ticket_in(SUPERSEDED)?.is_some() && self.content()? != Content::Member {
             self.set_aside("superseded")?;
             remove(&self.path(SUPERSEDED))?;
@@ -291,6 +325,9 @@ impl<'a> Volume<'a> {
 
     /// The members with which the server starts, after a decided founding is installed. `None` if it must wait.
     pub(super) fn members(&self) -> io::Result<Option<MemberList>> {
+        if self.is_held()? {
+            return Ok(None);
+        }
         if let Some(ticket) = self.ticket_in(FOUNDED)? {
             let (founded, mut members) = (self.path(FOUNDED), self.release.voters(ticket.voters));
             if ticket.origin == Origin::Volumes {
@@ -321,6 +358,8 @@ impl<'a> Volume<'a> {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             text => text?,
         };
+        // A server that runs is not held if the ConfigMap is deleted.
+        self.admit()?;
         let list =
             MemberList::from_dynamic_text(FIRST_MEMBERS, &text).ok().filter(|list| list.voters().count() > 0);
         list.map(Some).ok_or_else(|| io::Error::other(format!("{FIRST_MEMBERS} is no member list")))

@@ -62,6 +62,7 @@ fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
         ("persistence.size=9Gi", "persistence.size would change"),
         ("persistence.logClaimName=log", "persistence.logClaimName would change"),
         ("podLabels.team=a/b", "zk-check"),
+        ("hooks=false", "would reset this running StatefulSet"),
     ] {
         cluster.try_to(&Cluster::helm("upgrade", &format!("replicas=1,{values}"))).expect(1).says(reason);
         cluster.await_voters(3);
@@ -105,7 +106,14 @@ fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
     cluster.await_log("zk-2", "set the value hooks=false");
     await_pods_without_vote(&cluster, 2.0);
     let first_pod = pod_uid(&cluster);
-    for replicas in [3, 1, 3] {
+    // As the manual switches a running release.
+    let all_pods = || cluster.ask("kubectl get pods zk-0 zk-1 zk-2 -o jsonpath={.items[*].metadata.uid}");
+    let before = all_pods();
+    cluster.run("kubectl annotate statefulset zk kubectl.kubernetes.io/last-applied-configuration-");
+    control(3);
+    is_whole(&cluster, 3, &writer);
+    assert_eq!(all_pods(), before);
+    for replicas in [1, 3] {
         control(replicas);
         is_whole(&cluster, replicas, &writer);
     }

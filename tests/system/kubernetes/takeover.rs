@@ -13,7 +13,7 @@ use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 
 use super::pod_writer::PodWriter;
-use super::scenarios::{is_whole, service, upgrade};
+use super::scenarios::{install, is_whole, service, upgrade};
 use crate::rigs::kubernetes::Cluster;
 
 /// The znodes that the server writes after it is left alone, in thousands.
@@ -74,12 +74,17 @@ fn volumes_in_the_layout_of_bitnami_s_chart_are_taken_over() {
     earlier.check(service(), count);
 }
 
-/// Runs a server alone, as Bitnami's chart does with one replica, until it has a tree that takes seconds to load.
-fn goes_on_alone(server: &mut Server) {
+/// As Bitnami's chart does with one replica.
+fn make_standalone(server: &mut Server) {
     let zoo_cfg = server.configuration();
     let lines =
         zoo_cfg.lines().filter(|line| !line.starts_with("server.") && !line.starts_with("standalone"));
     server.configure(&lines.map(|line| format!("{line}\n")).collect::<String>());
+}
+
+/// Runs a server alone until it has a tree that takes seconds to load.
+fn goes_on_alone(server: &mut Server) {
+    make_standalone(server);
     server.start();
     server.wait_serving();
     let mut client = Client::of(server.address());
@@ -150,11 +155,25 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     cluster.run("helm test zk --logs").says("voters: 3");
 
     cluster.run("helm uninstall zk --wait --cascade foreground");
-    returns_to_apache_and_back(&cluster, &mut apache.servers[0], &cluster.dir.join("volumes/v3/data"));
+    returns_and_is_taken_over(&cluster, &mut apache.servers[0], &cluster.dir.join("volumes/v3/data"));
+}
+
+#[test]
+#[ignore = "needs Kubernetes: make soak-kubernetes"]
+fn nor_do_the_chart_s_own_members_after_zkctl_went_on_alone() {
+    let cluster = Cluster::start("alone", None);
+    let writer = install(&cluster, "uid=1001,replicas=3");
+    is_whole(&cluster, 3, &writer);
+    writer.writer.abandon();
+    cluster.run("helm uninstall zk --wait --cascade foreground");
+    let volume = cluster.run("kubectl get pvc data-zk-0 -o jsonpath={.spec.volumeName}").stdout;
+    let mut alone = three_servers(&fresh_dir("standalone"), "").remove(0);
+    make_standalone(&mut alone);
+    returns_and_is_taken_over(&cluster, &mut alone, &cluster.dir.join(format!("volumes/{volume}/data")));
 }
 
 /// Bitnami's chart runs again with one replica, on `volume`. The other claims are those of zkctl's own members.
-fn returns_to_apache_and_back(cluster: &Cluster, alone: &mut Server, volume: &Path) {
+fn returns_and_is_taken_over(cluster: &Cluster, alone: &mut Server, volume: &Path) {
     let replace = |from: &Path, to: &Path| {
         fs::remove_dir_all(to).unwrap();
         must("cp", &["-r", from.to_str().unwrap(), to.to_str().unwrap()]);
@@ -167,7 +186,12 @@ fn returns_to_apache_and_back(cluster: &Cluster, alone: &mut Server, volume: &Pa
     replace(&alone.data(), volume);
     must("chown", &["-R", "1001:1001", volume.to_str().unwrap()]);
     let refused = cluster.try_to(&Cluster::helm("install", "uid=1001,replicas=3")).expect(1);
-    refused.says("another chart has written the volumes of zk-0,").says("generation=2");
+    refused.says("the volumes of zk-0 were written without").says("generation=2");
+    cluster.await_log("zk-1", "waits until the volumes of all pods are compared");
+    assert!(cluster.ready().is_empty());
+    for pod in ["zk-0", "zk-1"] {
+        cluster.run(&format!("kubectl exec {pod} -- zkctl backup --to /tmp"));
+    }
     cluster.run("helm uninstall zk --wait --cascade foreground");
     cluster.run("kubectl delete pvc data-zk-1 data-zk-2");
     cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=1,generation=2"));

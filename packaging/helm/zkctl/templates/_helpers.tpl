@@ -137,6 +137,7 @@ env:
       "dataDir" $data
       "logDir" (ternary $data "/var/lib/zkctl-log" (empty .Values.persistence.logClaimName))
       "mounts" "/etc/zkctl"
+      "holdsMembers" true
       "runDir" "/run/zkctl" | toJson | quote }}
 {{- end }}
 
@@ -145,6 +146,7 @@ env:
 - {name: zkctl-run, mountPath: /run/zkctl}
 - {name: zkctl-tmp, mountPath: /tmp}
 - {name: zkctl-config, mountPath: /etc/zkctl/config, readOnly: true}
+- {name: zkctl-compared, mountPath: /etc/zkctl/compared, readOnly: true}
 {{- range $kind := list "tls" "sasl" "kerberos" }}
 {{- if (get $.Values $kind).secretName }}
 - {name: zkctl-{{ $kind }}, mountPath: /etc/zkctl/{{ $kind }}, readOnly: true}
@@ -156,6 +158,7 @@ env:
 - {name: zkctl-run, emptyDir: {medium: Memory}}
 - {name: zkctl-tmp, emptyDir: {}}
 - {name: zkctl-config, configMap: {name: {{ include "zkctl.fullname" . }}-config}}
+- {name: zkctl-compared, configMap: {name: {{ include "zkctl.fullname" . }}-compared, optional: true}}
 {{- range $kind := list "tls" "sasl" "kerberos" }}
 {{- with (get $.Values $kind).secretName }}
 - {name: zkctl-{{ $kind }}, secret: {secretName: {{ quote . }}, defaultMode: 288}}

@@ -30,6 +30,9 @@ rules:
   - {apiGroups: [""], resources: [services], verbs: [get], resourceNames: [{{ quote $name }}]}
   {{- else }}
   - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: {{ toJson $pods }}}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-config]}
+  # OpenShift lets only those set an object's owner who may delete it.
+  - {apiGroups: [""], resources: [configmaps], verbs: [create, patch, delete], resourceNames: [{{ $name }}-compared]}
   {{- end }}
   {{- if not (include "zkctl.hasHooks" $) }}
   - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [update], resourceNames: [{{ quote $name }}]}

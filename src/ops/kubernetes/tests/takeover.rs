@@ -15,7 +15,7 @@ use zkctl_proto::zxid::Zxid;
 
 /// Writes the files that these words describe. `FIRST-LAST@DAY` is a log with these zxids, in hex, written on that day of
 /// 1970. It ends with half a record after `~`, and has a corrupt first one after `!`. Any other word is a file's name.
-fn write(cluster: &Simulated, ordinal: usize, words: &str) {
+pub(super) fn write(cluster: &Simulated, ordinal: usize, words: &str) {
     let dir = cluster.pods[ordinal].data_dir.join("version-2");
     for word in words.split_whitespace() {
         cluster.write(ordinal, &["snapshot.0"]);
@@ -41,7 +41,7 @@ fn write(cluster: &Simulated, ordinal: usize, words: &str) {
     }
 }
 
-fn with_volumes(volumes: &[&str]) -> Simulated {
+pub(super) fn with_volumes(volumes: &[&str]) -> Simulated {
     let cluster = Simulated::new("takeover", volumes.len());
     volumes.iter().enumerate().for_each(|(ordinal, words)| write(&cluster, ordinal, words));
     cluster

@@ -1,0 +1,122 @@
+//! Holds the members back after an install, until their volumes are compared.
+//!
+//! Another chart may have used some of the claims while this one was uninstalled. The others would then elect a leader, serve
+//! stale data, and truncate the newest history. No server leaves a reliable trace of who ran it, so the txns decide.
+
+use super::agent::{PodRequest, PodStatus};
+use super::cluster::{Cluster, Pods, Record};
+use super::founding::unknown;
+use super::history::HistoryEnd;
+use super::release::{REPLICAS_MAX, Release};
+use super::steps::Halt;
+use super::takeover::{ask, logged_end};
+use super::volume::Content;
+use crate::failure::exit;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::Sid;
+
+/// The pods whose volumes hold another chart's database.
+pub(super) fn foreign(pods: &Pods) -> impl Iterator<Item = usize> {
+    (0..pods.len()).filter(|ordinal| pods[*ordinal].as_ref().is_ok_and(PodStatus::is_foreign))
+}
+
+/// Whether a member is allowed to start, or runs already.
+pub(super) fn has_begun(pods: &Pods) -> bool {
+    pods.iter().flatten().any(|pod| pod.content == Content::Member && !pod.is_held)
+}
+
+/// Fails for these pods, whose volumes another chart has used.
+pub(super) fn refuse_foreign(
+    release: &Release,
+    record: &Record,
+    pods: impl Iterator<Item = usize>,
+) -> Result<(), Halt> {
+    let names: Vec<String> = pods.map(|ordinal| release.pod(ordinal)).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let what = format!(
+        "an ensemble was founded here before, but the volumes of {} were written without the other members, as by another \
+         chart, and may have the newest data",
+        names.join(", ")
+    );
+    let next = format!(
+        "back up each pod. To keep these data: uninstall, delete the claims of all other pods, and install with generation={} and \
+         replicas for the claims that stay. To give them up, delete these pods and their claims",
+        record.generation + 1
+    );
+    Err(Halt::fail(exit::FAILED, what, next))
+}
+
+/// Lets the members start, unless an election among them could lose another chart's writes.
+pub(super) fn admit(cluster: &dyn Cluster, record: &Record, replicas: usize) -> Result<(), Halt> {
+    let release = cluster.release();
+    if !release.holds_members {
+        return Ok(());
+    }
+    let pods = cluster.pods(cluster.replicas()?.unwrap_or(0).clamp(replicas, REPLICAS_MAX));
+    let unknown = unknown(release, &pods);
+    if !has_begun(&pods) {
+        if let Some(why) = &unknown {
+            return Err(format!("the volumes are not compared yet: {why}").into());
+        }
+        let mut used: Vec<usize> = foreign(&pods).collect();
+        for ordinal in written_apart(cluster, &pods)? {
+            let disowned = cluster.ask(ordinal, &PodRequest::Disown, None);
+            disowned.map_err(|why| format!("{} could not be asked: {why}", release.pod(ordinal)))?;
+            used.push(ordinal);
+        }
+        refuse_foreign(release, record, used.into_iter()).map_err(Halt::patient)?;
+    }
+    cluster.mark_compared()?;
+    // A running pod sees the new ConfigMap only after a minute or more.
+    for ordinal in (0..pods.len()).filter(|ordinal| pods[*ordinal].as_ref().is_ok_and(|pod| pod.is_held)) {
+        let admitted = cluster.ask(ordinal, &PodRequest::Admit, None);
+        admitted.map_err(|why| format!("{} has not begun: {why}", release.pod(ordinal)))?;
+    }
+    Ok(unknown.map_or(Ok(()), Err)?)
+}
+
+/// The members with a history that their own ensemble has not written, and that an election could lose.
+fn written_apart(cluster: &dyn Cluster, pods: &Pods) -> Result<Vec<usize>, Halt> {
+    let release = cluster.release();
+    let lists = pods.iter().flatten().filter_map(PodStatus::members);
+    let Some(list) = lists.max_by_key(|list| list.version) else { return Ok(Vec::new()) };
+    // The missing voters would start later, without a comparison.
+    if !list.is_quorum(|sid| release.replicas_for(sid) <= pods.len()) {
+        let fix = format!("run `{}`", release.scale_back(&list));
+        return Err(Halt::wait("the StatefulSet has the pods of no majority of the voters", fix));
+    }
+    let mut ends = Vec::new();
+    for (ordinal, pod) in pods.iter().flatten().enumerate() {
+        // The server repairs or refuses a database that cannot be read.
+        let end = pod.is_held.then(|| ask::<HistoryEnd>(cluster, ordinal, &PodRequest::HistoryEnd));
+        ends.push(end.transpose()?.and_then(Result::ok));
+    }
+    let is_apart = |own: &HistoryEnd| could_be_outvoted(release, &list, own, &ends);
+    Ok((0..ends.len()).filter(|ordinal| ends[*ordinal].as_ref().is_some_and(is_apart)).collect())
+}
+
+/// Every server begins a new log when it starts. Voters whose histories end before the last log of `own` have none of that
+/// run's txns. In one ensemble they are a minority, and lose an election against it.
+fn could_be_outvoted(
+    release: &Release,
+    list: &MemberList,
+    own: &HistoryEnd,
+    ends: &[Option<HistoryEnd>],
+) -> bool {
+    let (Some(first), Some(last)) = (&own.first_txn, &own.last_txn) else { return false };
+    let is_behind = |other: &HistoryEnd| match logged_end(other) {
+        // A later leader may have had an earlier clock.
+        Some(txn) => txn.time < first.time.min(last.time),
+        None => !(first.zxid..=own.zxid).contains(&other.zxid),
+    };
+    let would_win = |other: &HistoryEnd| {
+        is_behind(other)
+            && logged_end(other).is_some()
+            && (other.zxid >= first.zxid || other.epoch > own.epoch)
+    };
+    let end_of = |sid: Sid| ends.get(release.replicas_for(sid).wrapping_sub(1));
+    list.is_quorum(|sid| end_of(sid).is_none_or(|end| end.as_ref().is_some_and(is_behind)))
+        || list.voters().any(|voter| end_of(voter.sid).and_then(Option::as_ref).is_some_and(would_win))
+}
