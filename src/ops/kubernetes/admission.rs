@@ -15,6 +15,9 @@ use crate::failure::exit;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
+/// How much later than its followers' a leader's history may end. No other chart can be installed and start within that time.
+const LAG_MS: i64 = 1000;
+
 /// The pods whose volumes hold another chart's database.
 pub(super) fn foreign(pods: &Pods) -> impl Iterator<Item = usize> {
     (0..pods.len()).filter(|ordinal| pods[*ordinal].as_ref().is_ok_and(PodStatus::is_foreign))
@@ -97,24 +100,20 @@ fn written_apart(cluster: &dyn Cluster, pods: &Pods) -> Result<Vec<usize>, Halt>
     Ok((0..ends.len()).filter(|ordinal| ends[*ordinal].as_ref().is_some_and(is_apart)).collect())
 }
 
-/// Every server begins a new log when it starts. Voters whose histories end before the last log of `own` have none of that
-/// run's txns. In one ensemble they are a minority, and lose an election against it.
+/// Voters that stopped logging well before `own` did lack its last txns. In one ensemble they are a minority, since a leader
+/// does not go on without its followers, and they lose an election against it.
 fn could_be_outvoted(
     release: &Release,
     list: &MemberList,
     own: &HistoryEnd,
     ends: &[Option<HistoryEnd>],
 ) -> bool {
-    let (Some(first), Some(last)) = (&own.first_txn, &own.last_txn) else { return false };
-    let is_behind = |other: &HistoryEnd| match logged_end(other) {
-        // A later leader may have had an earlier clock.
-        Some(txn) => txn.time < first.time.min(last.time),
-        None => !(first.zxid..=own.zxid).contains(&other.zxid),
+    let Some(last) = logged_end(own) else { return false };
+    let is_behind = |other: &HistoryEnd| {
+        logged_end(other).map_or(other.zxid != own.zxid, |txn| txn.time.saturating_add(LAG_MS) < last.time)
     };
     let would_win = |other: &HistoryEnd| {
-        is_behind(other)
-            && logged_end(other).is_some()
-            && (other.zxid >= first.zxid || other.epoch > own.epoch)
+        is_behind(other) && logged_end(other).is_some() && (other.zxid >= own.zxid || other.epoch > own.epoch)
     };
     let end_of = |sid: Sid| ends.get(release.replicas_for(sid).wrapping_sub(1));
     list.is_quorum(|sid| end_of(sid).is_none_or(|end| end.as_ref().is_some_and(is_behind)))

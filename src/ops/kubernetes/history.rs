@@ -36,9 +36,6 @@ pub(super) struct HistoryEnd {
     /// The zxid of the last txn, or of a later snapshot.
     pub(super) zxid: u64,
     pub(super) last_txn: Option<TxnMark>,
-    /// The first txn of the log that has the last one.
-    #[serde(default)]
-    pub(super) first_txn: Option<TxnMark>,
     /// The last epoch that the server has accepted.
     pub(super) epoch: u32,
 }
@@ -112,9 +109,6 @@ pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {
         return Err(io::Error::other(format!("{name} marks the database as incomplete")));
     }
     let last_txn = txn_up_to(release, Zxid(u64::MAX))?;
-    let logs = all(&names_in(&release.log_dir.join(DATABASE))?, "log");
-    let first = logs.into_iter().rfind(|first| last_txn.as_ref().is_some_and(|txn| first.0 <= txn.zxid));
-    let first_txn = first.map(|first| txn_up_to(release, first)).transpose()?.flatten();
     let mut zxid = last_txn.as_ref().map_or(Zxid::ZERO, |txn| Zxid(txn.zxid));
     for name in SnapshotName::all(&names) {
         // A compressed snapshot of Apache ZooKeeper does not show whether it is complete.
@@ -123,5 +117,5 @@ pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {
         }
     }
     let stored = EPOCH_FILES.iter().filter_map(|name| read_config(dir.join(name)).ok()?.trim().parse().ok());
-    Ok(HistoryEnd { zxid: zxid.0, last_txn, first_txn, epoch: stored.fold(zxid.epoch().0, u32::max) })
+    Ok(HistoryEnd { zxid: zxid.0, last_txn, epoch: stored.fold(zxid.epoch().0, u32::max) })
 }
