@@ -7,6 +7,7 @@ from results import CLIENTS, MIXES, PLACES, Results
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
+SPREAD = "range of the rounds: zkctl; Apache"
 
 
 def number(value: float) -> str:
@@ -22,7 +23,17 @@ def cell(results: Results, row: str, key: str, name: str = "zkctl") -> str:
 
 
 def gain(results: Results, row: str, key: str) -> str:
-    return number(results.gain(row, key))
+    """How many times better zkctl is, as the quotient of the two cells that the page shows."""
+    ours, theirs = (float(number(results.median(row, key, name)).replace(",", "")) for name in COLOURS)
+    dividend, divisor = (ours, theirs) if key == "per_second" else (theirs, ours)
+    # CPU times count in clock ticks, so that of a short run can be 0.
+    return number(dividend / divisor) if divisor else "unknown"
+
+
+def spread(results: Results, row: str, key: str) -> str:
+    """The lowest and the highest round of zkctl, and of Apache."""
+    rounds = ([run[key] for run in results.rows[row][name].values()] for name in COLOURS)
+    return "; ".join(f"{number(min(values))}–{number(max(values))}" if len(values) > 1 else "one run" for values in rounds)
 
 
 def table(head: list[str], rows: list[list[str]]) -> str:
@@ -31,18 +42,20 @@ def table(head: list[str], rows: list[list[str]]) -> str:
 
 
 def beside_apache(results: Results, rows: list[tuple[str, str, str]]) -> str:
-    lines = [[title, cell(results, row, key), cell(results, row, key, "apache"), gain(results, row, key)] for title, row, key in rows]
-    return table(["figure", "zkctl", "Apache", "ratio"], lines)
+    lines = [[title, cell(results, row, key), cell(results, row, key, "apache"), gain(results, row, key), spread(results, row, key)]
+             for title, row, key in rows]
+    return table(["figure", "zkctl", "Apache", "ratio", SPREAD], lines)
 
 
 def throughput(results: Results) -> str:
     rows = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
     lines = [
         [row, cell(results, row, "per_second"), cell(results, row, "per_second", "apache"), gain(results, row, "per_second"),
-         cell(results, row, "p50_ms"), cell(results, row, "p99_ms"), cell(results, row, "cpu_us"), gain(results, row, "cpu_us")]
+         spread(results, row, "per_second"), cell(results, row, "p50_ms"), cell(results, row, "p99_ms"), cell(results, row, "cpu_us"),
+         cell(results, row, "cpu_us", "apache")]
         for row in rows
     ]
-    return table(["load", "zkctl", "Apache", "ratio", "zkctl's p50", "zkctl's p99", "zkctl's CPU per request", "CPU ratio"], lines)
+    return table(["load", "zkctl", "Apache", "ratio", SPREAD, "zkctl's p50", "zkctl's p99", "zkctl's CPU per request", "Apache's"], lines)
 
 
 def trees(results: Results) -> str:
@@ -95,11 +108,13 @@ Three hosts, which are one sshd on loopback. Most of the time is OpenSSH's key e
 
 
 def headlines(results: Results) -> str:
-    rows = (("reads of 1 KB", "get on tmpfs", "per_second", "as many"), ("writes of 1 KB, on the disk", "set on disk", "per_second", "as many"),
-            ("restart of one server with a million znodes", "a million", "restart_s", "as fast"),
-            ("memory of an idle server", "idle", "resident_mib", "smaller"))
-    lines = [[title, cell(results, row, key), f"{gain(results, row, key)} times {word}"] for title, row, key, word in rows]
-    return table(["figure", "zkctl", "compared with Apache"], lines)
+    rows = (("reads of 1 KB; three servers on tmpfs", "get on tmpfs", "per_second"),
+            ("writes of 1 KB; three servers on disk", "set on disk", "per_second"),
+            ("restart with a million znodes; one server on disk", "a million", "restart_s"),
+            ("memory of one idle server", "idle", "resident_mib"))
+    lines = [[title, cell(results, row, key), cell(results, row, key, "apache"), gain(results, row, key)] for title, row, key in rows]
+    setup = results.setups[0]
+    return table(["figure", "zkctl", "Apache", "ratio"], lines) + f"\nMeasured with {setup['build']}, and Apache ZooKeeper {setup['apache']}.\n"
 
 
 def chart(results: Results) -> str:
