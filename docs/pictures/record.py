@@ -18,11 +18,20 @@ from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
 COMMANDS = (
-    "zkctl deploy inventories/local.yaml --yes",
-    "zkctl status",
-    "zkctl add-observer zk4 --host 127.0.0.1 --yes",
+    "zkctl status --server 127.0.0.1:2181",
+    "zkctl top -n 1 -d 1 --only paths --depth 1",
+    "zkctl shell deleteall /app/config",
+    "zkctl data copy /app/config /app/config --before-delete --yes",
 )
-COLUMNS, ROWS = 124, 22
+# Typed into the shell before the recording.
+ZNODES = """create /app
+create /app/config
+create /app/config/database db1:5432
+create /app/config/workers 4
+"""
+# Gives `top` something to show.
+LOAD = "bench --yes -m mixed -c 4 --rate 300 --time 10"
+COLUMNS, ROWS = 124, 30
 CHAR_WIDTH, LINE_HEIGHT, MARGIN = 7.25, 17, 12
 # Seconds added so that a viewer can read: after a command is typed, at least per line, and after its output.
 TYPING, PER_LINE, READING = 1.0, 0.06, 3.0
@@ -107,7 +116,10 @@ def main() -> None:
         (directory / "inventories").mkdir()
         shutil.copy(HERE.parents[1] / "inventories/local.yaml", directory / "inventories")
         try:
-            lines = record(binary, directory)
+            subprocess.run([binary, "deploy", "--yes"], cwd=directory, check=True, capture_output=True)
+            subprocess.run([binary, "shell"], input=ZNODES, text=True, cwd=directory, check=True, capture_output=True)
+            with subprocess.Popen([binary, *shlex.split(LOAD)], cwd=directory, stdout=subprocess.DEVNULL):
+                lines = record(binary, directory)
         finally:
             subprocess.run([binary, "stop", "--yes", "--quiet"], cwd=directory, check=False, capture_output=True)
     (HERE / "terminal.svg").write_text(svg(lines))
