@@ -13,14 +13,15 @@ fn make_stand_in(podman: &Podman) {
     let dir = podman.dir.join("stand-in");
     fs::create_dir(&dir).unwrap();
     let cargo = r#"[ "$*" = "build --profile dist --locked --bin zkctl" ] && [ -f Cargo.lock ] && install -D /built target/dist/zkctl"#;
-    for (program, script) in [("cargo", cargo), ("apt-get", ""), ("groupadd", ""), ("useradd", "")] {
+    let idle = ["apt-get", "groupadd", "useradd", "python3"].map(|program| (program, ""));
+    for (program, script) in idle.into_iter().chain([("cargo", cargo)]) {
         fs::write(dir.join(program), format!("#!/bin/sh\n{script}\n")).unwrap();
     }
     must("chmod", &["-R", "755", dir.to_str().unwrap()]);
     must("cp", &[zkctl().to_str().unwrap(), dir.join("built").to_str().unwrap()]);
     let base = must(root().join("packaging/image-base").to_str().unwrap(), &[]);
     podman.run(&["import", "-q", base.trim(), "localhost/base"]).expect(0);
-    let file = "FROM localhost/base\nCOPY built /\nCOPY cargo apt-get groupadd useradd /usr/bin/\nENV PATH=/usr/bin\n";
+    let file = "FROM localhost/base\nCOPY built /\nCOPY cargo apt-get groupadd useradd python3 /usr/bin/\nENV PATH=/usr/bin\n";
     fs::write(dir.join("Containerfile"), file).unwrap();
     podman.run(&["build", "-q", "--layers=false", "-t", "stand-in", dir.to_str().unwrap()]).expect(0);
 }
