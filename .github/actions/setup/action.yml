@@ -1,0 +1,16 @@
+name: Set up
+description: Installs micromamba and the Rust of packaging/rust-version, in a container of rust:1-bookworm.
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: |
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        rust=$(cat packaging/rust-version)
+        rustup toolchain install "$rust" --profile minimal
+        rustup default "$rust"
+        apt-get update -q
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        micromamba-binary-path: /usr/local/bin/micromamba
+        init-shell: none
