@@ -1,0 +1,65 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    container: rust:1-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+      - run: .ci/deny advisories
+
+  parts:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        shell: bash
+        run: |
+          names=$(tests/soak/run --list | jq -Rnc '[inputs | split(" ")[0]]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  # Each part draws a new seed, and prints it.
+  soak:
+    needs: parts
+    strategy:
+      fail-fast: false
+      max-parallel: 10
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init --cgroupns=host --volume /dev:/dev
+    env:
+      PART: ${{ matrix.part }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # Some parts build earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+      - if: startsWith(matrix.part, 'libfuzzer')
+        run: rustup toolchain install nightly --profile minimal && cargo install --locked cargo-fuzz
+      # Kubernetes needs cgroups v1, and GitHub's machines have v2.
+      - run: PROOF_LEDGER=$PWD/target/soak/ledger.jsonl tests/soak/run --allow-skip kubernetes "$PART"
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.part }}
+          path: |
+            target/soak
+            fuzz/artifacts
