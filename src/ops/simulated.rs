@@ -745,7 +745,7 @@ impl Host for SimHost {
                 && self.hosts.state().hung.contains(&node.name)
             {
                 tokio::time::sleep(within).await;
-                return Err("it did not end in time".into());
+                return Err("the command timed out".into());
             }
             self.call(|state| state.answer(&self.name, request))
         })

@@ -335,7 +335,7 @@ fn deviations(
         ));
     }
     if live.is_some_and(|list| list.get(view.node.sid).is_none()) {
-        out.push("it is no member any more and has no vote; `zkctl deploy` adds it again".to_owned());
+        out.push("it is no longer a member and has no vote; `zkctl deploy` adds it again".to_owned());
     } else if let Service::As(mode) = view.service()
         && (mode == Mode::Observer) != (view.node.role == Role::Observer)
     {
@@ -610,7 +610,7 @@ mod tests {
         let remark = |views: &[NodeView], i: usize| {
             status(&ensemble, views).nodes[i].remark.clone().unwrap_or_default()
         };
-        let expected = "it is no member any more and has no vote; `zkctl deploy` adds it again";
+        let expected = "it is no longer a member and has no vote; `zkctl deploy` adds it again";
         assert_eq!(remark(&views, 2), expected);
         for (learners, says_so) in [(0, false), (2, false), (3, true)] {
             views[0].facts.as_mut().unwrap().learners = learners;

@@ -70,8 +70,9 @@ static FILTER: OnceLock<Filter> = OnceLock::new();
 
 /// Writes lines from this level on, until the server ends.
 pub(super) fn set_level(level: &str) -> Result<String, String> {
-    let level: tracing::Level =
-        level.parse().map_err(|_| format!("`{level}` is no log level: error, warn, info, debug, trace"))?;
+    let level: tracing::Level = level
+        .parse()
+        .map_err(|_| format!("`{level}` is not a log level: error, warn, info, debug, trace"))?;
     let filter = Targets::new().with_default(level);
     let handle = FILTER.get().ok_or("this server does not log")?;
     handle.reload(filter).map_err(|e| e.to_string())?;

@@ -98,7 +98,7 @@ impl ZkServer {
                 let stdout = format!("Apache ZooKeeper, version {}\n", zkctl_core::server::VERSION);
                 return Ok(ScriptOutput { stdout, ..ScriptOutput::default() });
             }
-            other => return Err(format!("{other} is no command of zkServer.sh")),
+            other => return Err(format!("{other} is not a command of zkServer.sh")),
         };
         block_on(call.run(verb)).map_err(|error| error.to_string())
     }

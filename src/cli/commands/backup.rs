@@ -73,7 +73,7 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         return Err(Failure::new(exit::USAGE, why));
     }
     if to_stdout && io::stdout().is_terminal() {
-        let failure = Failure::new(exit::USAGE, "a backup is no text, and standard output is this terminal");
+        let failure = Failure::new(exit::USAGE, "a backup is binary data, and standard output is a terminal");
         return Err(failure.next("send it to a file or a program: `zkctl backup --to - >FILE`"));
     }
     let dir = if to_stdout { std::env::temp_dir() } else { context.directory.join(to) };

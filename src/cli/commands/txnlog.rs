@@ -172,7 +172,7 @@ impl Scan {
             Ok(Some(damage)) => {
                 self.code = refuse(exit::FAILED, &format!("{name}: {damage}; {count} txns before{range}"))
             }
-            Err(why) => self.code = refuse(exit::FAILED, &format!("{name} is no log file: {why}")),
+            Err(why) => self.code = refuse(exit::FAILED, &format!("{name} is not a log file: {why}")),
         }
     }
 

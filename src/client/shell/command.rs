@@ -405,7 +405,7 @@ impl Parsed {
         if !self.has('b') {
             return Ok(text.into_bytes());
         }
-        BASE64.decode(&text).map_err(|why| format!("`{text}` is no base64: {why}"))
+        BASE64.decode(&text).map_err(|why| format!("`{text}` is not valid base64: {why}"))
     }
 
     /// The one limit that is named.

@@ -23,7 +23,7 @@ const MANIFEST_MAX: u64 = 16 << 20;
 /// Why an archive cannot be used.
 #[derive(Debug, Error)]
 pub enum ArchiveError {
-    #[error("this is no backup of zkctl: {0}")]
+    #[error("this is not a zkctl backup: {0}")]
     NoBackup(String),
     #[error("the backup is corrupt: {0}")]
     Damaged(String),
@@ -118,7 +118,7 @@ pub fn unpack(mut archive: impl Read, to: Option<&Path>) -> Result<Manifest, Arc
     archive.by_ref().take(2).read_to_end(&mut head).map_err(|e| ArchiveError::NoBackup(e.to_string()))?;
     if head != [0x1f, 0x8b] {
         return Err(ArchiveError::NoBackup(
-            if head.is_empty() { "it is empty" } else { "it is no gzip file" }.into(),
+            if head.is_empty() { "it is empty" } else { "it is not a gzip file" }.into(),
         ));
     }
     let mut input = Measured { input: head.as_slice().chain(archive), bytes: 0, has_ended: false };
@@ -220,6 +220,6 @@ mod tests {
             assert!(cut.contains(&format!("it is truncated after {at} bytes")), "{cut}");
         }
         let refused = unpack(&b"snapshot"[..], None).unwrap_err().to_string();
-        assert!(refused.starts_with("this is no backup of zkctl"), "{refused}");
+        assert!(refused.starts_with("this is not a zkctl backup"), "{refused}");
     }
 }

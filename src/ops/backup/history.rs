@@ -127,7 +127,7 @@ impl<'a> History<'a> {
     /// common images have beside it.
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
-            let none = if dir == data { "it is no dataDir" } else { "--log-dir is no dataLogDir" };
+            let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
             let none = || format!("{none}: it has no version-2, snapshots or txn logs");
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };

@@ -108,7 +108,9 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
             format!("`chown {user}` and `chmod 400` it, and let that user enter its directories"),
         ),
         (Keytab::Closed, None) => ("may not be read by its server".into(), "change its permissions".into()),
-        (Keytab::Other, _) => ("is no keytab".into(), "export it again, and copy it as a binary file".into()),
+        (Keytab::Other, _) => {
+            ("is not a keytab".into(), "export it again, and copy it as a binary file".into())
+        }
         (Keytab::Listed, _) if !login.principals.iter().any(is_it) => {
             let more = if login.principals.len() > PRINCIPALS_SHOWN { ", and more" } else { "" };
             let has = login.principals.iter().take(PRINCIPALS_SHOWN).map(String::as_str).collect::<Vec<_>>();

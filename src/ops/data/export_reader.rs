@@ -116,7 +116,7 @@ impl<R: Read> Blocks<R> {
             self.rest.drain(..end);
             return text
                 .map(Some)
-                .ok_or_else(|| io::Error::other("it is no valid UTF-16; save the file as UTF-8"));
+                .ok_or_else(|| io::Error::other("it is not valid UTF-16; save the file as UTF-8"));
         }
     }
 }
@@ -199,7 +199,7 @@ impl Parser {
                 Err(format!("the export has version {version}, which needs a later zkctl"))
             }
             _ => Err(format!(
-                "this is no backup or snapshot, and an export begins with `{} {}`",
+                "this is not a backup or snapshot, and an export begins with `{} {}`",
                 FORMAT.0, FORMAT.1
             )),
         }
@@ -256,7 +256,7 @@ impl Parser {
             (Some(text), _) => self.values.extend_from_slice(text.as_bytes()),
             (_, Some((line, text))) => STANDARD
                 .decode_vec(text, &mut self.values)
-                .map_err(|_| (line, "the value that begins here is no valid base64".to_owned()))?,
+                .map_err(|_| (line, "the value that begins here is not valid base64".to_owned()))?,
             (None, None) => return Ok(()),
         }
         entry.value = Some((self.offset + from as u64, self.values.len() - from));
@@ -442,7 +442,7 @@ end
     fn a_malformed_export_is_refused_with_its_line() {
         for (from, to, why) in [
             ("export 1", "export 2", "1: the export has version 2"),
-            ("zkctl-export 1\n", "", "1: this is no backup or snapshot"),
+            ("zkctl-export 1\n", "", "1: this is not a backup or snapshot"),
             ("root /app\n", "", "3: `root PATH` must come"),
             ("container", "ephemeral", "5: the modes are"),
             ("alice:aGFzaA==", "alice", "6: the id of a `digest` entry"),

@@ -580,7 +580,7 @@ impl Planner {
         note(writes, "zxids, times and versions cannot be restored; the servers give new ones".into());
         note(
             writes && source.is_live(),
-            "a running source is no single moment, and its containers and TTL znodes become persistent"
+            "a running source is not read at a single moment, and its containers and TTL znodes become persistent"
                 .into(),
         );
         note(ephemerals > 0, format!("left out: {}", counted(ephemerals, "ephemeral")));

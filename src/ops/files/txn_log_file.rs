@@ -50,7 +50,7 @@ pub fn damage(end: &End) -> Option<String> {
 pub enum RepairError {
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
-    #[error("{0} is no log file: {1}")]
+    #[error("{0} is not a log file: {1}")]
     NoLog(String, Error),
     #[error("{0} is whole: there is nothing to repair")]
     Whole(String),

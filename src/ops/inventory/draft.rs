@@ -67,21 +67,25 @@ impl Login {
 }
 
 pub fn refuse_name(cluster: &str) -> Result<(), String> {
-    is_name(cluster).then_some(()).ok_or_else(|| format!("`{cluster}` is no good name: write {NAME_FORM}"))
+    is_name(cluster)
+        .then_some(())
+        .ok_or_else(|| format!("`{cluster}` is not a valid name: write {NAME_FORM}"))
 }
 
 pub fn refuse_host(host: &str) -> Result<(), String> {
-    Destination::parse(host).map(drop).ok_or_else(|| format!("`{host}` is no host: write {HOST_FORM}"))
+    Destination::parse(host)
+        .map(drop)
+        .ok_or_else(|| format!("`{host}` is not a valid host: write {HOST_FORM}"))
 }
 
 pub fn refuse_user(user: &str) -> Result<(), String> {
-    is_user(user).then_some(()).ok_or_else(|| format!("`{user}` is no login name"))
+    is_user(user).then_some(()).ok_or_else(|| format!("`{user}` is not a valid login name"))
 }
 
 /// Validates a directory path on the hosts.
 pub fn refuse_path(path: &str) -> Result<(), String> {
     let is_path = path.starts_with('/') && !path.contains(['{', '}']) && !path.contains(char::is_control);
-    is_path.then_some(()).ok_or_else(|| format!("`{path}` is no path on a host: it begins with /"))
+    is_path.then_some(()).ok_or_else(|| format!("`{path}` is not a valid path on a host: it begins with /"))
 }
 
 impl Draft {

@@ -196,7 +196,7 @@ fn super_user(at: &At<'_>) -> Option<String> {
     let name = at.text()?;
     if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c.is_control() || ",:".contains(c)) {
         let help = "write a list of identities as ACLs have them after `sasl:`, such as [zookeeper, admin@EXAMPLE.COM]";
-        at.problem(format!("`{}` is no identity", name.escape_debug()), Some(help.into()));
+        at.problem(format!("`{}` is not a valid identity", name.escape_debug()), Some(help.into()));
         return None;
     }
     Some(name)
@@ -223,7 +223,7 @@ fn digest_user(at: &At<'_>) -> Option<(String, String)> {
         return None;
     };
     if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "-_.@/".contains(c)) {
-        at.get("name")?.problem("this is no user name", Some("letters, digits and `-_.@/`".into()));
+        at.get("name")?.problem("this is not a valid user name", Some("letters, digits and `-_.@/`".into()));
     }
     if password.is_empty() || password.contains(['\n', '\r']) {
         at.get("password")?.problem("a password is one line that is not empty", None);
@@ -235,7 +235,7 @@ fn digest_user(at: &At<'_>) -> Option<(String, String)> {
 fn path(at: &At<'_>, node: &str, connection: Connection, base: &Path) -> Option<String> {
     let text = at.text()?.replace("{name}", node);
     let (what, help) = if text.is_empty() || text.contains(|c: char| c.is_control() || "{}".contains(c)) {
-        ("is no path", "`{name}` is the only placeholder")
+        ("is not a valid path", "`{name}` is the only placeholder")
     } else if text.contains(':') {
         // The Kerberos library takes a colon for the end of a type, or for a separator of files.
         ("has a colon", "write the path alone, as in /etc/security/keytabs/zk.service.keytab")
@@ -261,7 +261,7 @@ fn principal(at: &At<'_>) -> Option<String> {
         }
         _ => {
             let help = "write SERVICE/HOST@REALM, such as zookeeper/_HOST@EXAMPLE.COM; `_HOST` stands for the node's address";
-            at.problem(format!("`{}` is no principal of a service", text.escape_debug()), Some(help.into()));
+            at.problem(format!("`{}` is not a service principal", text.escape_debug()), Some(help.into()));
             None
         }
     }
@@ -391,20 +391,20 @@ mod tests {
             ("kerberos: { quorum: true }".into(), "kerberos: { keytab: /k }", "names no keytab for a"),
             ("kerberos: { keytab: zk.keytab }".into(), "", "zkctl does not copy it"),
             ("kerberos: { keytab: 'FILE:/k' }".into(), "", "has a colon"),
-            ("kerberos: { keytab: '/${x}' }".into(), "", "is no path"),
+            ("kerberos: { keytab: '/${x}' }".into(), "", "is not a valid path"),
             (String::new(), "kerberos: { keytab: /k }", "does not use Kerberos"),
             (with(""), "kerberos: { clients: off }", "unknown key `clients`"),
-            (with("principal: zookeeper@R"), "", "no principal of a service"),
-            (with("principal: zookeeper/_host"), "", "no principal of a service"),
-            (with("principal: 'zk/a.test\"'"), "", "no principal of a service"),
+            (with("principal: zookeeper@R"), "", "not a service principal"),
+            (with("principal: zookeeper/_host"), "", "not a service principal"),
+            (with("principal: 'zk/a.test\"'"), "", "not a service principal"),
             (with("principal: zk/a.test"), "", "know b as b.test, and its principal is zk/a.test"),
             (with(""), "address: B.test", "in lower case"),
             (with(""), "kerberos: { principal: zk/_HOST }", "one service name"),
             (with("clients: off, quorum: off"), "", "neither clients nor servers"),
             (with("rules: 'RULE:[1:$1]/L'"), "", "`/L`"),
-            (with("super_users: 'a, b'"), "", "is no identity"),
+            (with("super_users: 'a, b'"), "", "is not a valid identity"),
             (with("digest_users: [{ name: bob }]"), "", "needs a name and a password"),
-            (with("digest_users: [{ name: 'a b', password: tulip }]"), "", "no user name"),
+            (with("digest_users: [{ name: 'a b', password: tulip }]"), "", "not a valid user name"),
             (with("digest_users: [{ name: b, password: tulip }]"), "engine: apache", "takes no DIGEST-MD5"),
             (with(""), "config: { java.security.auth.login.config: /j }", "JAAS file of your own"),
             (with("quorum: false"), "config: { quorum.auth.enableSasl: true }", "is decided by `kerberos`"),

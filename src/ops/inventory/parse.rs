@@ -321,7 +321,7 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 fn valid_name(at: &At<'_>, name: &str) -> bool {
-    require(at, is_name(name), format!("`{name}` is no good name"), NAME_FORM)
+    require(at, is_name(name), format!("`{name}` is not a valid name"), NAME_FORM)
 }
 
 /// The name of the cluster or of a node. One that YAML takes for a number keeps the spelling of earlier releases if it
@@ -348,7 +348,7 @@ fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<Str
     let at = mandatory(node, "host", "this node has no host", help)?;
     let text = at.text()?;
     let Some(Destination { user, host, port }) = Destination::parse(&text) else {
-        at.problem(format!("`{text}` is no host"), Some(HOST_FORM.into()));
+        at.problem(format!("`{text}` is not a valid host"), Some(HOST_FORM.into()));
         return None;
     };
     let is_plain = connection == Connection::Ssh || user.is_none() && port.is_none();
@@ -368,7 +368,7 @@ fn read_host(node: &At<'_>, connection: Connection, ssh: &mut Ssh) -> Option<Str
     (ssh.user, ssh.port) = (user.or(ssh.user.take()), port.or(ssh.port));
     let help = "write HOST or HOST:PORT; for an ssh alias, add `address`";
     let fits = node.get("address").is_some() || is_address(&host);
-    require(&at, fits, format!("`{host}` is no address for the other servers"), help).then_some(host)
+    require(&at, fits, format!("`{host}` is not an address for the other servers"), help).then_some(host)
 }
 
 /// A node's `address` or `bind`. `ports` are the keys for the ports that go with it.
@@ -383,7 +383,7 @@ fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
             ("has a user", "write that in `host`, or as `ssh.user`".into())
         }
         Some(Destination { host, .. }) if is_address(&host) => return Some(host),
-        _ => ("is no address", format!("write a name or an IP address, and ports as {ports}")),
+        _ => ("is not a valid address", format!("write a name or an IP address, and ports as {ports}")),
     };
     at.problem(format!("`{text}` {what}"), Some(help));
     None
@@ -391,7 +391,7 @@ fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
 
 fn valid_jump(at: &At<'_>, jump: &str) -> bool {
     let good = Destination::parse(jump).is_some() && jump == jump.trim() && !jump.starts_with("ssh://");
-    require(at, good, format!("`{jump}` is no jump host"), "[USER@]HOST[:PORT], or a list of such")
+    require(at, good, format!("`{jump}` is not a valid jump host"), "[USER@]HOST[:PORT], or a list of such")
 }
 
 fn read_ports(at: Option<&At<'_>>, otherwise: [u16; 3]) -> [u16; 3] {
@@ -473,7 +473,9 @@ fn read_ssh(at: Option<&At<'_>>, base: &Path, otherwise: &Ssh) -> Ssh {
     let Some(at) = at.filter(|at| at.expect_keys(SSH)) else { return ssh };
     if let Some(found) = at.get("user") {
         let help = "write it as NAME, NAME@DOMAIN or DOMAIN\\NAME";
-        let fits = |user: &String| require(&found, is_user(user), format!("`{user}` is no login name"), help);
+        let fits = |user: &String| {
+            require(&found, is_user(user), format!("`{user}` is not a valid login name"), help)
+        };
         ssh.user = found.text().filter(fits).or(ssh.user);
     }
     ssh.port = at.get("port").and_then(|at| at.port()).or(ssh.port);
@@ -534,14 +536,14 @@ fn missing_files(at: &At<'_>, base: &Path, strict: bool) {
 
 fn is_absolute(at: &At<'_>, path: &str) -> bool {
     let is_path = path.starts_with('/') && !path.chars().any(char::is_control);
-    require(at, is_path, format!("`{path}` is no absolute path"), "paths on hosts begin with /")
+    require(at, is_path, format!("`{path}` is not an absolute path"), "paths on hosts begin with /")
 }
 
 fn read_binary(at: &At<'_>, base: &Path) -> Option<PathBuf> {
     let path = at.text()?;
     let is_path = !path.is_empty() && !path.contains("://");
     let help = "download the release archives into a directory, and name that";
-    require(at, is_path, "this is no path on this machine".into(), help);
+    require(at, is_path, "this is not a valid path on this machine".into(), help);
     Some(local(base, &path))
 }
 
@@ -586,7 +588,12 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
         // Allow an instance of a template unit, such as zookeeper@1.service.
         let fits = |unit: &String| {
             let is_unit = is_host(&unit.replacen('@', "-", 1));
-            require(&found, is_unit, format!("`{unit}` is no unit"), "write a name such as zookeeper.service")
+            require(
+                &found,
+                is_unit,
+                format!("`{unit}` is not a valid unit name"),
+                "write a name such as zookeeper.service",
+            )
         };
         let unit = found.text().filter(fits);
         let named = |unit: String| if unit.contains(".service") { unit } else { unit + ".service" };

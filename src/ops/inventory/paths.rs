@@ -65,7 +65,7 @@ impl PathContext<'_> {
             None
         };
         if text.chars().any(char::is_control) || text.contains(['{', '}']) {
-            return refuse(format!("`{text}` is no path"), "`{name}` is the only placeholder");
+            return refuse(format!("`{text}` is not a valid path"), "`{name}` is the only placeholder");
         }
         if text.starts_with('/') {
             return Some(normal(&text));

@@ -98,14 +98,14 @@ fn every_problem_comes_at_once_with_its_place() {
     let found = problems(text);
     let all = found.join("\n");
     for part in [
-        "inv.yaml:1:10: `my prod` is no good name",
+        "inv.yaml:1:10: `my prod` is not a valid name",
         "inv.yaml:2:1: unknown key `conection`",
         "did you mean `connection`?",
         "inv.yaml:4:35: unknown key `clientport`",
         "did you mean `client_port`?",
         "inv.yaml:5:22: `300` is no id",
         "inv.yaml:6:5: this node has no id",
-        "inv.yaml:6:24: `-oProxy` is no host",
+        "inv.yaml:6:24: `-oProxy` is not a valid host",
         "inv.yaml:6:39: `votre` is not known here",
     ] {
         assert!(all.contains(part), "{part} in\n{all}");
@@ -235,7 +235,7 @@ fn a_jump_host_is_a_host_with_a_user_and_a_port_at_most() {
     assert_eq!(with("['me@b:22', '[::1]:22']").unwrap(), ["me@b:22", "[::1]:22"]);
     for bad in ["'-oProxyCommand=x'", "'a,b'", "'a b'", "'a@-b'", "'@b'"] {
         let problems = with(bad).unwrap_err();
-        assert!(problems[0].to_string().contains("is no jump host"), "{bad}: {}", problems[0]);
+        assert!(problems[0].to_string().contains("is not a valid jump host"), "{bad}: {}", problems[0]);
     }
 }
 

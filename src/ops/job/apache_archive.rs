@@ -57,7 +57,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
             format!("name apache-zookeeper-{version}-bin.tar.gz"),
         ),
         NoServer::Other(why) => refused(
-            format!("{} is no archive of Apache ZooKeeper: {why}", file.display()),
+            format!("{} is not an archive of Apache ZooKeeper: {why}", file.display()),
             "name its -bin.tar.gz",
         ),
     })?;

@@ -120,7 +120,7 @@ impl Output {
     pub(crate) fn with_code(&self, text: &[u8]) -> String {
         let text = String::from_utf8_lossy(text);
         let code = match self.code {
-            Some(TIMED_OUT) => "it did not end in time".to_owned(),
+            Some(TIMED_OUT) => "the command timed out".to_owned(),
             Some(code) => format!("exit code {code}"),
             None => "ended by a signal".to_owned(),
         };
@@ -156,6 +156,6 @@ mod tests {
     #[test]
     fn a_complaint_tells_nothing_of_what_was_printed() {
         let output = Output { code: Some(124), stdout: b"zoo_cfg c2VjcmV0".into(), stderr: b" \n".into() };
-        assert_eq!(output.complaint(), "it did not end in time");
+        assert_eq!(output.complaint(), "the command timed out");
     }
 }

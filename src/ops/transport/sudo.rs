@@ -72,7 +72,7 @@ async fn look_up(client: &SshClient, reference: &str) -> Result<String, String> 
     let owned = reference.to_owned();
     let find = async || {
         let found = tokio::task::spawn_blocking(move || secrets::find(&owned, Path::new(""))).await;
-        found.map_err(|e| e.to_string())??.ok_or_else(|| "it is no reference to a secret".to_owned())
+        found.map_err(|e| e.to_string())??.ok_or_else(|| "it is not a secret reference".to_owned())
     };
     client.memory.sudo_passwords.get(reference.to_owned()).get_or_init(find).await.clone()
 }

@@ -138,7 +138,7 @@ impl Program {
             return Err(fail(io::Error::other(what)));
         }
         if !is_zkctl && program.is_some() {
-            return Err(fail(io::Error::other("this is no zkctl")));
+            return Err(fail(io::Error::other("this is not a zkctl binary")));
         }
         let arch = machine(&head).unwrap_or(std::env::consts::ARCH).to_owned();
         let may_run = !is_archive && arch == std::env::consts::ARCH;
@@ -304,7 +304,7 @@ mod tests {
         fs::write(&path, [b"#!/bin/sh\n", MARK].concat()).unwrap();
         assert_eq!(Program::of(Some(&path)).unwrap().arch, std::env::consts::ARCH);
         fs::write(&path, "#!/bin/sh\n").unwrap();
-        assert!(Program::of(Some(&path)).unwrap_err().to_string().ends_with("this is no zkctl"));
+        assert!(Program::of(Some(&path)).unwrap_err().to_string().ends_with("this is not a zkctl binary"));
         fs::remove_file(path).unwrap();
     }
 }

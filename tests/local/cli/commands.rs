@@ -453,7 +453,7 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
     for (arguments, why) in [
         (["snapshot", "summary", log.as_str()].as_slice(), "not a whole snapshot"),
         (&["snapshot", "dump", &new, "/no"], "has no znode /no"),
-        (&["txnlog", "verify", &new], "is no log file"),
+        (&["txnlog", "verify", &new], "is not a log file"),
         (&["txnlog", "repair", &log], "is whole: there is nothing to repair; nothing was changed"),
     ] {
         let refused = project.run_args(arguments);

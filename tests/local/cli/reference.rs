@@ -57,7 +57,7 @@ fn the_command_reference_is_the_help() {
     );
     let update = format!("{UPDATE}=1 cargo test --test local cli::reference");
     let page = format!(
-        "# Commands\n\nThe help of every command. The options in the first block are accepted by all commands, and are not repeated.\n\n\
+        "# Commands\n\nThe help of every command. The options in the first block are not repeated. A command ignores those that its `--help` does not list, and only `zkctl` itself takes `--version`.\n\n\
          <!-- Generated; to update: {update} -->\n\n```text\n{top}```\n{sections}"
     );
     let file = root().join("docs/reference/commands.md");

@@ -175,7 +175,7 @@ fn check_finds_what_keeps_kerberos_from_working() {
         (with(&kdc.dir().join("none"), ""), "", deploy, (8, "/none is not there")),
         (with(&closed, ""), "", "check", (8, "may not be read by the user `nobody`")),
         (site, "", deploy, (8, "may not be read by the user `nobody`")),
-        (with(&kdc.conf(), ""), "", deploy, (8, "krb5.conf is no keytab")),
+        (with(&kdc.conf(), ""), "", deploy, (8, "krb5.conf is not a keytab")),
         (
             with(&holes, "principal: a/_HOST"),
             "",

@@ -34,7 +34,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     project.expect("deploy inventories/local.yaml --yes", 0);
     project.expect("shell reconfig -remove 3", 0);
     let status = project.expect("status", 10);
-    assert!(status.contains("zk3: it is no member any more and has no vote"), "{status}");
+    assert!(status.contains("zk3: it is no longer a member and has no vote"), "{status}");
     let said = project.expect("deploy --dry-run", 0);
     assert!(said.contains("clients have changed the members since the last deploy"), "{said}");
     assert!(said.contains("to keep what they did, the inventory needs no zk3"), "{said}");

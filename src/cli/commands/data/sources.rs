@@ -99,7 +99,7 @@ impl Select {
             locations.iter().map(Location::path).collect::<Option<Vec<_>>>().filter(|_| self.path.is_some())
         {
             return Err(usage(format!(
-                "--path is for files, and {} is no file or database on this machine",
+                "--path is for files, and {} is not a file or database on this machine",
                 path[0]
             )));
         }

@@ -92,11 +92,9 @@ pub(super) fn of(
         return Err("its name, `ansible_host` or `ansible_user` has characters that ssh does not take".into());
     }
     let port = get(&["ansible_ssh_port", "ansible_port"])?.map(|port| port.parse::<u16>());
-    let port = port.transpose().map_err(|_| "`ansible_port` is no port")?;
-    let id = get(&IDS)?
-        .map(|id| id.parse())
-        .transpose()
-        .map_err(|_| "its server id is no number that zkctl takes")?;
+    let port = port.transpose().map_err(|_| "`ansible_port` is not a port number")?;
+    let id =
+        get(&IDS)?.map(|id| id.parse()).transpose().map_err(|_| "its server id is not a valid number")?;
     // What cannot be read of the rest is left to the user's ssh configuration.
     let mut lost = Vec::new();
     let mut optional = |names: &[&str]| get(names).map_err(|why| lost.push(why)).ok().flatten();

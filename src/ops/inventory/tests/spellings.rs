@@ -248,13 +248,13 @@ fn a_host_is_what_ssh_takes() {
         assert_eq!([node.host, node.address], [host; 2]);
     }
     for (typed, part) in [
-        ("h:0", "is no host"),
-        ("h:70000", "is no host"),
-        ("'h:'", "is no host"),
-        ("-o@h", "is no host"),
-        ("a:b@h", "is no host"),
-        ("a b@h", "is no host"),
-        ("h:2182:2183", "is no address for the other servers"),
+        ("h:0", "is not a valid host"),
+        ("h:70000", "is not a valid host"),
+        ("'h:'", "is not a valid host"),
+        ("-o@h", "is not a valid host"),
+        ("a:b@h", "is not a valid host"),
+        ("a b@h", "is not a valid host"),
+        ("h:2182:2183", "is not an address for the other servers"),
         ("h:22\n    ssh: {port: 24}", "`ssh.port` disagree"),
         ("h\n    address: h:2182", "`quorum_port` or `election_port`; that of ssh is `ssh.port`"),
         ("h\n    address: root@h", "has a user"),
