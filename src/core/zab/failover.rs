@@ -11,6 +11,8 @@ use zkctl_proto::time::Millis;
 
 /// How long a candidate lets others go first after no follower could reach it, in milliseconds; at least one tick.
 const YIELD_MS: u64 = 1000;
+/// How often that time doubles when the candidate fails again. Another candidate may yield too, after one failure of its own.
+const YIELD_DOUBLINGS: u8 = 3;
 
 impl Shared {
     /// The default limit for a leader's silence, if it is in effect.
@@ -26,7 +28,8 @@ impl Shared {
     }
 
     pub(super) fn unreachable_yield_ms(&self) -> u64 {
-        if self.failover.was_unreachable { YIELD_MS.max(self.cfg.tick_ms) } else { 0 }
+        let repeats = self.failover.times_unreachable.checked_sub(1);
+        repeats.map_or(0, |repeats| YIELD_MS.max(self.cfg.tick_ms) << repeats.min(YIELD_DOUBLINGS))
     }
 
     /// On a learner. Should it lead next, it knows this much about the voters, also about those that are down.

@@ -96,8 +96,8 @@ pub(super) struct FailoverState {
     pub(super) leaders: [Option<Sid>; 2],
     /// The server that this one has just given up. The election does not wait for its vote.
     silent: Option<Sid>,
-    /// This server was elected, and no quorum connected to it. Until it serves, it lets other candidates go first.
-    pub(super) was_unreachable: bool,
+    /// How often this server was elected since it last served, and no quorum connected to it. It lets other candidates go first.
+    pub(super) times_unreachable: u8,
 }
 
 impl FailoverState {
@@ -121,7 +121,7 @@ impl FailoverState {
     /// This server has begun to serve. A learner has no agreement until its leader announces one.
     pub(super) fn on_broadcast(&mut self, leader: Sid, leads: bool) {
         self.leaders = [Some(leader), self.leaders[0]];
-        (self.agreed, self.misses_moves, self.was_unreachable) = (Features::NONE, false, false);
+        (self.agreed, self.misses_moves, self.times_unreachable) = (Features::NONE, false, 0);
         self.after_silence &= leads;
     }
 
@@ -142,6 +142,7 @@ impl FailoverState {
     }
 
     pub(super) fn on_unreachable_as_leader(&mut self) {
-        self.was_unreachable = mutant!(self.settings.is_some(), UnreachableCandidateStays => false);
+        let yields = mutant!(self.settings.is_some(), UnreachableCandidateStays => false);
+        self.times_unreachable = self.times_unreachable.saturating_add(yields.into());
     }
 }

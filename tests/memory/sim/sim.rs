@@ -184,3 +184,19 @@ fn one_seed() {
 fn a_learner_that_asks_for_a_snapshot_drops_the_messages_of_its_old_link() {
     assert!(run(2_000_087).is_ok());
 }
+
+/// The txns in memory that follow a DIFF from the log were taken for the backlog of a slow learner, each time that it joined.
+#[test]
+fn a_learner_far_behind_a_full_tree_catches_up() {
+    for seed in [3_026_019, 3_039_014, 3_121_385] {
+        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+    }
+}
+
+/// Two candidates let others go first for equally long, so the one that no follower reaches won each election.
+#[test]
+fn an_unreachable_candidate_yields_to_one_that_has_failed_once() {
+    for seed in [3_016_218, 3_096_980] {
+        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+    }
+}

@@ -41,11 +41,17 @@ pub(super) struct OutgoingStream {
     source: Source,
     /// Messages that follow the stream.
     pub(super) queued: Vec<u8>,
+    /// How many bytes of them were there at the start. A learner that joins again would get as many, so they are no backlog.
+    queued_at_start: Option<usize>,
     /// Bytes of the stream that were passed to the runtime and may not be written to the socket yet.
     unsent: usize,
 }
 
 impl OutgoingStream {
+    fn new(source: Source) -> OutgoingStream {
+        OutgoingStream { source, queued: Vec::new(), queued_at_start: None, unsent: 0 }
+    }
+
     pub(super) fn cursor(&self) -> Option<CursorId> {
         if let Source::Tree(cursor) = self.source { Some(cursor) } else { None }
     }
@@ -71,8 +77,7 @@ impl Peers {
         ctx.metrics.tally().snapshots_sent += 1;
         ctx.metrics.tally().record(Sample::SnapshotsInFlight, 1 + others as u64);
         if let Some(entry) = self.links.get_mut(link) {
-            let source = Source::Tree(ctx.db.open_cursor());
-            entry.sending = Some(OutgoingStream { source, queued: Vec::new(), unsent: 0 });
+            entry.sending = Some(OutgoingStream::new(Source::Tree(ctx.db.open_cursor())));
         }
     }
 
@@ -99,7 +104,7 @@ impl Peers {
     pub(crate) fn send_log(&mut self, link: LinkId, after: Zxid, upto: Zxid) {
         let Some(entry) = self.links.get_mut(link) else { return };
         let source = Source::Log { next: Some(LogPosition::after(after)), upto };
-        entry.sending = Some(OutgoingStream { source, queued: Vec::new(), unsent: 0 });
+        entry.sending = Some(OutgoingStream::new(source));
     }
 
     /// A part of the log was read for the learner on this link.
@@ -108,7 +113,8 @@ impl Peers {
         if let Some(search) = entry.log_search.take() {
             return self.continue_search(ctx, link, search, part);
         }
-        let Some(OutgoingStream { source: Source::Log { next, upto }, queued, unsent }) = &mut entry.sending
+        let Some(OutgoingStream { source: Source::Log { next, upto }, queued, unsent, .. }) =
+            &mut entry.sending
         else {
             return;
         };
@@ -181,7 +187,8 @@ impl Peers {
         for (&id, link) in &mut self.links.links {
             let Some(sending) = &mut link.sending else { continue };
             let saved = sending.cursor().map_or(0, |cursor| ctx.db.tree().saved_bytes(cursor));
-            if saved + sending.queued.len() > limits::PEER_OUT_BYTES_MAX.min(ctx.db.copy_bytes_max()) {
+            let backlog = sending.queued.len() - *sending.queued_at_start.get_or_insert(sending.queued.len());
+            if saved + backlog > limits::PEER_OUT_BYTES_MAX.min(ctx.db.copy_bytes_max()) {
                 too_slow.push(id);
                 continue;
             }
