@@ -231,7 +231,10 @@ fn refusal(all: &[Candidate<'_>]) -> String {
     let can_start = |one: &&Candidate<'_>| one.reading.config.is_ok();
     let able = match best.database {
         Some(_) => all.iter().filter(can_start).max_by_key(|one| one.earlier_rank()),
-        None => meant.into_iter().find(can_start),
+        // Without their members, the containers of an ensemble would each serve alone.
+        None => {
+            meant.into_iter().filter(can_start).find(|one| !one.unmet.iter().any(|it| it.names_members()))
+        }
     };
     let able = able.map(Candidate::name);
     match (&best.database, able) {

@@ -355,6 +355,7 @@ const EDGES: &[(&str, &str, &str)] = &[
     ("", "ALLOW_ANONYMOUS_LOGIN=no|ZOO_MY_ID=1|/data", "ALLOW_ANONYMOUS_LOGIN (authentication)"),
     ("", "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_SERVER_USERS=ann", "ZOO_SERVER_USERS (authentication)"),
     ("", "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_TLS_CLIENT_ENABLE=ture", "ZOO_TLS_CLIENT_ENABLE (TLS)"),
+    ("", "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_TLS_CLIENT_AUTH=none|ZOO_TLS_QUORUM_CLIENT_AUTH=none", "bitnami by"),
     ("", "ZOO_ENABLE_AUTH_FILE=/none|/data", "ZOO_ENABLE_AUTH_FILE: cannot read /none"),
     ("", "ZOO_ENABLE_AUTH=yes|/data!standalone", "ZOO_ENABLE_AUTH (authentication)"),
     ("", "ZOO_ENABLE_AUTH=yes|ZKCTL_DIALECT=official", "official by ZKCTL_DIALECT"),
@@ -366,6 +367,13 @@ fn the_edges_of_the_rule() {
         let outcome = outcome(&Container::default().with(base).with(items), None);
         assert!(outcome.contains(says), "{items}: {outcome}");
     }
+}
+
+#[test]
+fn a_refusal_offers_no_dialect_that_would_ignore_the_members() {
+    let without_port = "ZOOKEEPER_SERVER_ID=2|ZOOKEEPER_SERVERS=a:1:2;b:1:2;c:1:2|/data";
+    let outcome = outcome(&Container::default().with(without_port), None);
+    assert!(outcome.contains("set ZOOKEEPER_CLIENT_PORT") && !outcome.contains("ZKCTL_DIALECT"), "{outcome}");
 }
 
 #[test]

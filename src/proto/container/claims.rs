@@ -138,6 +138,10 @@ impl Claim {
         matches!(&self.source, Source::Variable(name) | Source::Flags(name) if dialect.reads(name))
     }
 
+    pub(super) fn names_members(&self) -> bool {
+        self.topic == Some(Topic::Members)
+    }
+
     fn is_read_by(&self, reading: &Reading) -> bool {
         let dialect = reading.dialect;
         match &self.source {
@@ -205,6 +209,7 @@ fn needs_of_known(name: &str, value: &str, all: &Variables) -> Needs {
         let need = match all.get(switch) {
             Some(on) if bitnami::is_yes(on) => Need::Reader,
             Some(off) if is_off(off) => return Needs::new(),
+            None if name.ends_with("_CLIENT_AUTH") && is_off(value) => return Needs::new(),
             // The switch is forgotten or misspelled.
             _ => Need::Topic,
         };
