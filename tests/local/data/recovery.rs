@@ -169,11 +169,18 @@ fn apache_s_snapshots_and_data_directories_are_restored() {
 #[test]
 fn another_ensemble_s_logs_are_not_restored() {
     let project = Project::new("data-other-logs");
-    let [own, other] = [3, 9].map(|writes| {
-        let mut ensemble = Ensemble::standalone(&format!("data-logs-{writes}"), "snapCount=2\n");
+    let mut writes = 0;
+    let [own, other] = ["own", "other"].map(|name| {
+        let mut ensemble = Ensemble::standalone(&format!("data-logs-{name}"), "snapCount=2\n");
         let mut client = Client::of(ensemble.servers[0].address());
-        (0..writes).for_each(|n| client.create(&format!("/{writes}-{n}"), b""));
-        until("a snapshot", || ensemble.servers[0].files("snapshot.").len() > 1);
+        let mut write = |n: usize| client.create(&format!("/{name}-{n}"), b"");
+        // The other's logs go beyond all own snapshots. The first two of these may hold no znode.
+        (0..writes).for_each(&mut write);
+        until("a snapshot with a znode", || {
+            write(writes);
+            writes += 1;
+            ensemble.servers[0].files("snapshot.").len() > 2
+        });
         ensemble.servers[0].stop();
         ensemble
     });
