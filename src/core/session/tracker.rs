@@ -19,6 +19,8 @@ struct TrackedSession {
     timeout_ms: i32,
     closing: bool,
     owner: Option<Sid>,
+    /// The learner through which the session was resumed: its owner, or that one's observer master.
+    route: Option<Sid>,
     /// The client's last address, if it was connected to this server.
     address: Option<SocketAddr>,
 }
@@ -68,7 +70,14 @@ impl SessionTracker {
         if !self.sessions.contains(&session) {
             self.sessions.insert(
                 session,
-                TrackedSession { deadline, timeout_ms, closing: false, owner: None, address: None },
+                TrackedSession {
+                    deadline,
+                    timeout_ms,
+                    closing: false,
+                    owner: None,
+                    route: None,
+                    address: None,
+                },
             );
             self.buckets.entry(deadline).or_default().insert(session);
         } else {
@@ -177,11 +186,22 @@ impl SessionTracker {
     pub fn set_owner(&mut self, session: SessionId, owner: Sid) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&session) {
             Some(tracked) if !tracked.closing => {
-                (tracked.owner, tracked.address) = (Some(owner), None);
+                (tracked.owner, tracked.route, tracked.address) = (Some(owner), None, None);
                 Ok(())
             }
             _ => Err(ErrorCode::SESSIONEXPIRED),
         }
+    }
+
+    pub(crate) fn set_route(&mut self, session: SessionId, learner: Sid) {
+        if let Some(tracked) = self.sessions.get_mut(&session) {
+            tracked.route = Some(learner);
+        }
+    }
+
+    /// Whether the session was resumed through another learner than this one.
+    pub(crate) fn has_other_route(&self, session: SessionId, learner: Sid) -> bool {
+        self.sessions.get(&session).and_then(|tracked| tracked.route).is_some_and(|route| route != learner)
     }
 
     pub(crate) fn set_address(&mut self, session: SessionId, address: SocketAddr) {

@@ -1,6 +1,7 @@
 //! How servers agree on `features`, and the limits that follow from the agreement.
 
 use super::features::{Failover, Features};
+use super::leader_transfer::TAKE_OVER_MS;
 use super::learners::Learners;
 use super::progress::Stage;
 use super::shared::{Ctx, Shared};
@@ -69,7 +70,8 @@ impl Learners {
         for voter in members.quorum().voters().iter().filter(|sid| **sid != cfg.me) {
             agreed &= failover.members.get(voter).map_or(0, |features| features.0);
         }
-        failover.agreed = Features(agreed | failover.outsiders(ctx.now).0);
+        let misses_moves = Features::MISSES_MOVES.only_if(failover.misses_moves);
+        failover.agreed = Features(agreed | failover.outsiders(ctx.now).0 | misses_moves.0);
         self.announce(ctx);
     }
 
@@ -115,6 +117,11 @@ impl Zab {
         self.shared.failover.misses_moves = true;
     }
 
+    /// Whether sessions may have moved without a txn under the leader before the present one.
+    pub(crate) fn has_missed_moves(&self) -> bool {
+        self.shared.failover.missed_moves
+    }
+
     /// Whether the leader before this one may still run, even if its host refuses connections, as a firewall does.
     pub(crate) fn leads_after_silence(&self) -> bool {
         self.shared.failover.after_silence
@@ -130,9 +137,13 @@ impl Zab {
         self.shared.failover.outsiders(now) != Features::NONE
     }
 
-    /// On a leader: for how long it has not heard from a quorum, in milliseconds.
+    /// On a leader, or while the next one takes over: for how long this server has not heard from a quorum, in milliseconds.
     pub(crate) fn quorum_silence_ms(&self, now: Millis) -> Option<u64> {
-        let (Role::Leading(leader), Some(_)) = (&self.role, self.failover()) else { return None };
+        self.failover()?;
+        if let Some(until) = self.take_over_until {
+            return Some((now + TAKE_OVER_MS).0.saturating_sub(until.0));
+        }
+        let Role::Leading(leader) = &self.role else { return None };
         let active = leader.learners.by_link.values().filter(|l| l.stage == Stage::Active);
         let silences =
             active.map(|l| (l.sid, (now + self.shared.cfg.sync_ms()).0.saturating_sub(l.deadline.0)));

@@ -162,7 +162,7 @@ impl Connections {
             && endangered_timeout_ms(ctx).is_some_and(|ms| (client.timeout_ms as u64) < ms)
         {
             client.stage = ClientStage::Closing;
-            return AfterFrame::Close("no quorum has answered for two thirds of its timeout");
+            return AfterFrame::Close("no quorum has answered for a third of its timeout");
         }
         let response = if valid {
             ConnectResponse {

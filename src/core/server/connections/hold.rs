@@ -55,11 +55,12 @@ impl Client {
     }
 }
 
-/// On a leader that has not heard a quorum for a tick: sessions with a shorter timeout than this are not served any more.
+/// On a leader that has not heard a quorum for a tick: sessions with a shorter timeout than this are not served any more. The
+/// rest of the timeout is for clients to notice, and for a connection whose timeout is longer than that of its session.
 pub(super) fn endangered_timeout_ms(ctx: &Ctx<'_>) -> Option<u64> {
     let silence_ms =
         ctx.replica.zab().quorum_silence_ms(ctx.now.mono).filter(|ms| *ms > ctx.settings.tick_ms);
-    mutant!(silence_ms.map(|ms| ms * 3 / 2), CutOffLeaderKeepsClients => None)
+    mutant!(silence_ms.map(|ms| ms * 3), CutOffLeaderKeepsClients => None)
 }
 
 impl Connections {
@@ -140,14 +141,20 @@ impl Connections {
         if !was_held && before != Service::Changing {
             return;
         }
-        let knows_moves = mutant!(last.unrecorded_moves < Some(last.epoch), UnrecordedMovesIgnored => true);
+        // A server that joined by a snapshot has not seen the txn that says so, but the leader's announcement.
+        let knows_moves = last.unrecorded_moves < Some(last.epoch) && !ctx.replica.zab().has_missed_moves();
+        let knows_moves = mutant!(knows_moves, UnrecordedMovesIgnored => true);
         let is_certain = knows_moves && (!was_held || leads || ctx.replica.zab().leader_is_zkctl());
         // The same leader may still propose or commit what it was sent.
         let may_resubmit = mutant!(epoch > last.epoch, ResubmittedToSameLeader => true);
+        // It takes the writes of a resumed session only through the observer master that passed on the resumption.
+        let has_other_route =
+            epoch == last.epoch && matches!(ctx.replica.service(), Service::Observing { .. });
         let is_in_doubt = |client: &Client| {
             let is_undecided = client.has_submitted_write() || client.stage == ClientStage::OpeningSession;
             !is_certain
                 || client.has_moved
+                || (client.resumes && has_other_route)
                 || (is_undecided && !may_resubmit)
                 || (was_held && last.led && client.has_submitted_write())
                 || mutant!(client.has_overtaken_write(), OvertakenWriteResubmitted => false)
@@ -195,8 +202,13 @@ impl Connections {
         let Some(endangered_ms) = endangered_timeout_ms(ctx) else { return };
         let is_over =
             |client: &Client| client.stage == ClientStage::Open && (client.timeout_ms as u64) < endangered_ms;
-        let over = self.range(..).filter(|(_, client)| is_over(client)).map(|(conn, _)| *conn).collect();
-        self.close_each(ctx, over, "no quorum has answered for two thirds of its timeout");
+        let mut over = Vec::new();
+        for (conn, client) in self.range(..).filter(|(_, client)| is_over(client)) {
+            // This server may only have been paused, and go on leading. The client needs time to return.
+            ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
+            over.push(*conn);
+        }
+        self.close_each(ctx, over, "no quorum has answered for a third of its timeout");
     }
 
     fn close_each(&mut self, ctx: &mut Ctx<'_>, conns: Vec<ConnId>, why: &str) {

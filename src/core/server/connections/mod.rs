@@ -289,16 +289,15 @@ impl Connections {
     /// lost.
     pub(crate) fn close_idle(&mut self, ctx: &mut Ctx<'_>) {
         let (now, limit) = (ctx.now, ctx.settings.sessionless_ms);
-        // After a pause much of what clients and followers have sent is still unread, so they only seem idle.
-        let is_known = !ctx.sessions.is_expiry_postponed(now) && self.hold.is_none();
-        if is_known {
+        if self.hold.is_none() {
             self.close_without_quorum(ctx);
         }
         if now.mono < self.next_idle_check {
             return;
         }
         self.next_idle_check = now.mono + IDLE_CHECK_MS;
-        if !is_known {
+        // After a pause much of what clients have sent is still unread, so they only seem idle.
+        if ctx.sessions.is_expiry_postponed(now) || self.hold.is_some() {
             return;
         }
         let silent = self.range(..).filter(|(_, c)| match c.stage {

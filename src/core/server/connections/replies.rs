@@ -38,15 +38,15 @@ impl Connections {
         let Some(conn) = self.by_session.get(&session).copied() else { return };
         match record.txn {
             Txn::CreateSession { .. } => {
-                if let Some(client) = self.clients.get_mut(&conn) {
-                    client.scope = SessionScope::Global;
-                    // It may also be a local session that becomes global.
-                    if client.stage == ClientStage::OpeningSession {
-                        let (zxid, since) = (Some(record.header.zxid), client.handshake_at);
-                        client.on_completed(ctx, OpCode::CreateSession, zxid, since);
-                    }
+                let Some(client) = self.clients.get_mut(&conn) else { return };
+                client.scope = SessionScope::Global;
+                // It may also be a local session that becomes global. A client that resumes its session waits for the
+                // leader's answer: this txn is older than its request, and the session may have moved or expired since.
+                if client.stage == ClientStage::OpeningSession && !client.resumes {
+                    let (zxid, since) = (Some(record.header.zxid), client.handshake_at);
+                    client.on_completed(ctx, OpCode::CreateSession, zxid, since);
+                    self.finish_handshake(ctx, conn, true);
                 }
-                self.finish_handshake(ctx, conn, true);
                 self.handle_buffered(ctx, writes, conn);
             }
             Txn::CloseSession { .. } => {
@@ -137,8 +137,11 @@ impl Connections {
                 self.close(ctx, conn);
                 continue;
             };
-            if cxid == CREATE_SESSION_CXID {
+            if cxid == CREATE_SESSION_CXID && client.scope == SessionScope::Upgrading {
+                // The leader may have room again for the ephemeral that follows, and would refuse it as a local session's.
                 client.cancel_upgrade(ctx);
+                self.close(ctx, conn);
+                continue;
             }
             client.refuse_write(ctx, client.xid_of(cxid), ErrorCode::OPERATIONTIMEOUT);
             self.write_due_replies(ctx, writes, conn);

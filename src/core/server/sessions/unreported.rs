@@ -93,11 +93,11 @@ impl Unreported {
     }
 
     /// A member's host has refused a connection: the server is down, or a firewall rejects packets. Behind one, only a leader
-    /// that is alone closes its clients in time (`Connections::close_without_quorum`).
+    /// that is alone closes its clients in time (`Connections::close_without_quorum`), which it considers only after a tick.
     pub(crate) fn on_refusal(&mut self, now: Millis, member: Sid, zab: &Zab) {
         let is_lone_leader = zab.previous_leader() == Some(member) && self.missing().eq([member]);
         if mutant!(is_lone_leader, RefusingMembersAreDown => true) && !zab.leads_after_silence() {
-            self.account_for(now, member);
+            self.account_for(now + self.cfg.tick_ms, member);
         }
     }
 

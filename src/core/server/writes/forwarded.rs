@@ -23,6 +23,8 @@ const DISK_SPACE_KEY: SessionId = SessionId(i64::MIN);
 const TREE_LIMIT_KEY: SessionId = SessionId(i64::MIN + 15);
 /// Likewise for the milliseconds for which the sender, and its observers, serve without a message from their leader.
 const PATIENCE_KEY: SessionId = SessionId(i64::MIN + 16);
+/// Owns no session, so its writes fail with SESSIONMOVED.
+const NO_SERVER: Sid = Sid(i64::MIN);
 
 impl WritePath {
     /// On a learner: answers the leader's PING with this server's disk space and the sessions that were active.
@@ -95,6 +97,9 @@ impl WritePath {
                     ctx.metrics.tally().refused += 1;
                     return ctx.replica.send_refusal(ctx.now, link, encode_session_pairs([(session, cxid)]));
                 }
+                // An observer master that the observer has left may still pass on writes of an earlier connection.
+                let is_stale = ctx.sessions.global().is_some_and(|all| all.has_other_route(session, sid));
+                let owner = if is_stale && op != OpCode::CreateSession { NO_SERVER } else { owner };
                 let (last, mut identities) = std::mem::take(&mut self.last_identities);
                 if last != auth {
                     identities = quorum::decode_auth(&auth).unwrap_or_default();
@@ -111,6 +116,7 @@ impl WritePath {
                 let (requester, owner) = (Requester::Learner(link), observer.unwrap_or(sid));
                 if has_failover {
                     self.resume(ctx, requester, owner, (session, timeout_ms));
+                    ctx.sessions.global_mut().into_iter().for_each(|all| all.set_route(session, sid));
                 } else if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
                     answer_revalidation(ctx, requester, session, true);
                 } else {

@@ -300,8 +300,13 @@ impl WritePath {
                 forwarded::answer_revalidation(ctx, requester, session, valid)
             }
             PendingReply::Resumed { requester, session } => {
-                // The client could not ping while it waited.
                 let timeout_ms = ctx.db.sessions().timeout_ms(session);
+                if timeout_ms.is_some() && ctx.sessions.global().is_some_and(|all| !all.is_alive(session)) {
+                    // It has expired meanwhile. That is certain only when its closeSession is committed.
+                    self.check_leadership(ctx, PendingReply::Resumed { requester, session });
+                    return None;
+                }
+                // The client could not ping while it waited.
                 timeout_ms
                     .iter()
                     .for_each(|ms| ctx.sessions.touch(session, SessionScope::Global, *ms, ctx.now.mono));
