@@ -31,7 +31,7 @@ fn a_fault_is_named_with_its_place_and_without_the_secrets_of_its_line() {
         ("a ansible_host='-oProxyCommand=x'\n", "hosts: host a: its name, `ansible_host` or"),
         ("a ansible_port=ssh\n", "hosts: host a: `ansible_port` is not a port number"),
         ("a ansible_connection=winrm\n", "hosts: host a: its `ansible_connection` is not ssh"),
-        ("a myid=one\n", "hosts: host a: its server id is no number"),
+        ("a myid=one\n", "hosts: host a: its server id is not a valid number"),
         ("a myid=1_0\n", "hosts: host a: `myid` is encrypted, or a value that needs Ansible"),
         ("a myid=1\nb\n", "hosts: only some hosts have a server id"),
         (

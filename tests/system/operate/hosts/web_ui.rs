@@ -6,6 +6,7 @@ use std::io::{BufRead as _, BufReader};
 use crate::operate::hosts::{HOSTS, json, shipped};
 use crate::rigs::ssh_hosts::SshHosts;
 use harness::command::program;
+use harness::wait::until;
 
 #[test]
 fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
@@ -34,8 +35,8 @@ fn the_page_reaches_hosts_over_ssh_and_servers_that_demand_tls() {
     curl(&[address.trim()]);
     let get = |path: &str| json(&curl(&[&format!("{home}/api/{path}")]));
 
-    let status = get("ensemble");
-    assert_eq!(status["health"], "healthy", "{status}");
+    // On a busy machine the first ssh logins and TLS handshakes take longer than the UI waits for one round.
+    until("the web UI shows a healthy ensemble", || get("ensemble")["health"] == "healthy");
     let new = r#"{"path": "/seen", "data": "here", "sequential": false}"#;
     let made =
         curl(&["--header", "Content-Type: application/json", "--data", new, &format!("{home}/api/create")]);

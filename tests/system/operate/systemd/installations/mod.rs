@@ -196,6 +196,10 @@ fn life(installation: &Installation, count: usize) {
         // Here systemd itself restarts the server, and with it the broker.
         until_serving(&site.world, &site.names);
         site.world.on("zk1", "systemctl start broker");
+    } else if installation.name == "supervisord" {
+        // The supervisor restarts the server, which leaves `start` only the status to report.
+        until_serving(&site.world, &site.names);
+        site.until_healthy();
     }
     site.run("start", 0);
     if let Some(why) = installation.refusal {
