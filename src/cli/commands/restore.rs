@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use super::prelude::*;
 use super::snapshot::{rebuild, until};
 use crate::cli::invocation::time;
-use zkctl_ops::backup::history::Moment;
+use zkctl_ops::backup::history::{Moment, missed};
 use zkctl_ops::backup::restorable::{self, Restorable};
 use zkctl_ops::backup::restore_named;
 use zkctl_ops::backup::store::Stage;
@@ -82,7 +82,7 @@ impl Run for Restore {
             let source = (self.file.as_path(), self.log_dir.as_deref());
             let Restorable { manifest, database, name } =
                 restorable::open(source, moment, &stage.0, (rebuild, load)).await?;
-            if let Some(text) = moment.and_then(|moment| moment.missed_by(manifest.contents.last_zxid)) {
+            if let Some(text) = missed(moment, manifest.contents.last_zxid) {
                 context.reporter.report(&Event::Warning(text));
             }
             let dir = stage.0.clone();

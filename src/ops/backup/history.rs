@@ -39,15 +39,13 @@ pub enum Moment {
     Time(i64),
 }
 
-impl Moment {
-    /// A warning if this is a zxid, and the database that was rebuilt for it ends with another one.
-    pub fn missed_by(self, last: Zxid) -> Option<String> {
-        let Moment::Zxid(zxid) = self else { return None };
-        let text = format!(
-            "the logs have no txn {zxid}, and the last one before it is {last}. If it has existed, a log is missing"
-        );
-        (zxid != last && zxid.counter() > 0).then_some(text)
-    }
+/// A warning if `moment` is a zxid, and the database that was rebuilt for it ends with another one.
+pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
+    let Some(Moment::Zxid(zxid)) = moment else { return None };
+    let text = format!(
+        "the logs have no txn {zxid}, and the last one before it is {last}. If it has existed, a log is missing"
+    );
+    (zxid != last && zxid.counter() > 0).then_some(text)
 }
 
 /// A database at one moment.

@@ -7,7 +7,7 @@ use super::access::{Servers, failure};
 use super::export_reader::Export;
 use super::source::{Input, Source};
 use crate::backup::history::{
-    History, Moment, Rebuild, Rebuilt, before_removal_in_ensemble, of_ensemble, only_one_moment,
+    History, Moment, Rebuild, Rebuilt, before_removal_in_ensemble, missed, of_ensemble, only_one_moment,
 };
 use crate::backup::store::in_background;
 use crate::failure::{Failure, exit};
@@ -129,7 +129,7 @@ impl Reading<'_> {
         name: &str,
         top: &str,
     ) -> Result<Source, Failure> {
-        if let Some(text) = moment.and_then(|moment| moment.missed_by(rebuilt.contents.last_zxid)) {
+        if let Some(text) = missed(moment, rebuilt.contents.last_zxid) {
             self.context.warning(text);
         }
         let time = rebuilt.contents.last_time.map(|time| format!(" of {time}")).unwrap_or_default();
