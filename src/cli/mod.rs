@@ -44,11 +44,18 @@ Exit codes
   serve: those of Apache ZooKeeper (0 to 4, 10, 12 to 14); its own from 64";
 
 /// The first line is the version alone: every release reads it from a binary that it deploys.
-const LONG_VERSION: &str = concat!(
-    env!("CARGO_PKG_VERSION"),
-    "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000\ncommit ",
-    env!("ZKCTL_COMMIT")
-);
+macro_rules! long_version {
+    ($build:literal) => {
+        concat!(
+            env!("CARGO_PKG_VERSION"),
+            "\nserves and speaks ZooKeeper 3.9: client protocol 0, quorum protocol 0x10000\ncommit ",
+            env!("ZKCTL_COMMIT"),
+            $build
+        )
+    };
+}
+const LONG_VERSION: &str =
+    if cfg!(debug_assertions) { long_version!("\nunoptimized build") } else { long_version!("") };
 
 /// Runs the command line.
 pub fn main() -> ExitCode {

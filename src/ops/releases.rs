@@ -26,10 +26,12 @@ const WORDS_OF_FIRST: &[&str] = &["conf", "envi", "isro", "mntr", "ruok", "srvr"
 const SINCE: &[(&str, &str)] = &[
     ("zkctl.admin.", "0.2.0"),
     ("zkctl.clientOutputMb", "0.2.0"),
+    ("zkctl.election.", "0.3.0"),
     ("zkctl.jaas.", "0.2.0"),
     ("zkctl.kerberos.", "0.2.0"),
     ("zkctl.metrics.", "0.2.0"),
     ("zkctl.ssl.", "0.2.0"),
+    ("zkctl.treeLimitMb", "0.3.0"),
 ];
 
 /// Why a node cannot do what came with `version`, if its server is an earlier zkctl.
@@ -96,6 +98,7 @@ mod tests {
             (SECOND, "tls: auto", None),
             (SECOND, "config: { zkctl.clientOutputMb: 64 }", Some("`zkctl.clientOutputMb`")),
             ("0.2.0-a", "config: { zkctl.clientOutputMb: 64 }", None),
+            ("0.2.0-a", "config: { zkctl.treeLimitMb: 64 }", Some("`zkctl.treeLimitMb`")),
         ] {
             let text = format!("cluster: c\n{line}\nnodes:\n- {{name: a, id: 1, host: h1}}\n");
             let ensemble = crate::inventory::parse("f", &text, std::path::Path::new("/")).unwrap().0;

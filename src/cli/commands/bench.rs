@@ -228,7 +228,13 @@ impl Run for Bench {
         let is_app = self.mix == Operations::App;
         if self.scaling && is_app {
             return fail("--scaling does not run `app`; use -m get, set, create or mixed", 2);
-        } else if self.scaling {
+        }
+        if cfg!(debug_assertions) {
+            err(
+                "zkctl bench: this unoptimized build may be slower than the servers; use `cargo build --release`\n",
+            );
+        }
+        if self.scaling {
             return compare(&options, cli.screen);
         }
         let lacks_servers = options.servers.is_empty() && !options.null;

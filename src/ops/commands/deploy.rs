@@ -15,12 +15,13 @@ use crate::execute::Executor;
 use crate::facts::{NodeView, Service};
 use crate::failure::{Failure, exit};
 use crate::finding::Verdict;
-use crate::inventory::{Inventory, remember, remember_nodes, replace_file};
+use crate::inventory::{Engine, Inventory, remember, remember_nodes, replace_file};
 use crate::job::{Context, Job, Outcome, archive, goal, older_inventory, program, renderer};
 use crate::pipeline::{self, Operation};
 use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
 use crate::plan::{Action, Plan, Step};
 use crate::service_user;
+use crate::transport::unoptimized;
 use zkctl_proto::config::{MemberList, Role};
 
 /// Options of `deploy` and the commands built on it.
@@ -128,6 +129,11 @@ impl Deployment {
     }
 }
 
+/// Whether a node is about to get its first zkctl binary.
+fn lacks_server(view: &NodeView) -> bool {
+    view.node.engine == Engine::Zkctl && view.facts.as_ref().is_ok_and(|facts| facts.release.is_none())
+}
+
 /// A deployment under way.
 struct Converge<'a> {
     job: &'a Job<'a>,
@@ -183,6 +189,9 @@ impl Operation for Converge<'_> {
         let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
         if let Some(why) = new.and_then(NodeView::why_unknown) {
             return Err(Failure::new(exit::PARTIAL, why).state("nothing was changed"));
+        }
+        if views.iter().any(|view| view.in_inventory && lacks_server(view)) {
+            unoptimized(&self.goal.program).into_iter().for_each(|text| job.context.warning(text));
         }
         Ok(Preflight { job, inventory, origin, goal: &self.goal, is_check: false }.verdict(views).await)
     }

@@ -36,6 +36,9 @@ pub async fn upgrade(
         let fix = "name the archive as `apache: { archive: ... }` in the inventory, and leave --binary out";
         return Err(Failure::new(exit::USAGE, what).next(fix));
     }
+    if inventory.ensemble.nodes.iter().any(|node| node.engine == Engine::Zkctl) {
+        crate::transport::unoptimized(&program).into_iter().for_each(|text| context.warning(text));
+    }
     let archive = if file.is_none() { archive(context, &inventory.ensemble)? } else { None };
     crate::certificates::check_upgrade(context, &inventory.ensemble, archive.as_deref()).await?;
     let of_archive = archive.as_ref().map(|archive| archive.release.clone());

@@ -44,6 +44,7 @@ pub(crate) use prelude::{decoded, host_address};
 pub use ssh::{Remote, RemoteError, Target};
 pub(crate) use sudo::fix as sudo_fix;
 pub(crate) use tunnel::Tunnel;
+pub(crate) use upload::unoptimized;
 pub use upload::{Program, ProgramError};
 
 use super::agent::protocol::{Answer, HostFacts, ProbeRequest, Request, Response};

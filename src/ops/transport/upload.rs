@@ -202,11 +202,29 @@ fn glibc(head: &[u8]) -> Option<String> {
     found.map(|(at, _)| minor(at)).max().map(|minor| format!("2.{minor}"))
 }
 
-/// The version that a binary prints, if it runs on this machine.
-fn version_of(program: &Path) -> Option<String> {
+/// What a binary prints for `--version`, if it runs on this machine.
+fn long_version(program: &Path) -> Option<String> {
     // A bare name would be looked up in the PATH.
     let output = std::process::Command::new(Path::new(".").join(program)).arg("--version").output().ok()?;
-    let text = String::from_utf8(output.stdout).ok()?;
+    String::from_utf8(output.stdout).ok()
+}
+
+/// A warning if servers would get a binary that was built without optimization.
+pub(crate) fn unoptimized(program: &Program) -> Option<String> {
+    let is_unoptimized = if program.is_own {
+        cfg!(debug_assertions)
+    } else {
+        program.arch == std::env::consts::ARCH
+            && !release_archive::is_archive(&fs::File::open(&program.file).ok()?)
+            && long_version(&program.file)?.contains("\nunoptimized build")
+    };
+    let text =
+        "the servers get an unoptimized build, which is several times slower; use `cargo build --release`";
+    is_unoptimized.then(|| text.to_owned())
+}
+
+fn version_of(program: &Path) -> Option<String> {
+    let text = long_version(program)?;
     let version = text.lines().next()?.strip_prefix("zkctl ")?.trim();
     release_archive::is_version(version).then(|| version.to_owned())
 }

@@ -164,6 +164,7 @@ fn the_program_prints_json_and_refuses_nonsense() {
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let report: serde_json::Value = serde_json::from_slice(&done.stdout).unwrap();
     assert_eq!((report["mix"].as_str(), report["errors"].as_object().unwrap().len()), (Some("set"), 0));
+    assert_eq!(String::from_utf8_lossy(&done.stderr).contains("unoptimized build"), cfg!(debug_assertions));
     let table = bench(&["--null"]);
     assert!(String::from_utf8_lossy(&table.stdout).contains("null server"), "{table:?}");
     let sessions = bench(&["--null", "--mix", "connect", "-o", "json"]);
@@ -199,7 +200,11 @@ fn the_program_prints_json_and_refuses_nonsense() {
     {
         let refused = bench(&nonsense);
         assert_eq!(refused.status.code(), Some(2), "{nonsense:?}");
-        assert!(String::from_utf8_lossy(&refused.stderr).starts_with("zkctl bench: "), "{nonsense:?}");
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(
+            said.lines().any(|l| l.starts_with("zkctl bench: ") && !l.contains("unoptimized")),
+            "{nonsense:?}"
+        );
     }
     assert_clean(&ensemble);
 }

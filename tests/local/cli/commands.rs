@@ -19,6 +19,19 @@ fn stderr(output: &Output) -> String {
 }
 
 #[test]
+fn an_unoptimized_build_is_named_before_servers_get_it() {
+    let project = Project::empty("unoptimized").with_local_inventory();
+    let binary = env!("CARGO_BIN_EXE_zkctl");
+    for line in [&["--version"][..], &["deploy"], &["deploy", "--binary", binary], &["upgrade", "--dry-run"]]
+    {
+        let output = project.run_args(line);
+        let said = stdout(&output) + &String::from_utf8_lossy(&output.stderr);
+        let expected = usize::from(cfg!(debug_assertions));
+        assert_eq!(said.matches("unoptimized build").count(), expected, "{line:?}: {said}");
+    }
+}
+
+#[test]
 fn versions_and_help() {
     let project = Project::empty("help");
     let output = project.run_args(&["--version"]);
@@ -258,7 +271,7 @@ fn lint_finds_what_a_file_and_what_an_ensemble_has_wrong() {
     let output = project.run_args(&["lint", "1.cfg", "2.cfg", "3.cfg"]);
     assert_eq!(code(&output), 3);
     let text = stdout(&output);
-    assert!(text.contains("error: 2.cfg:8: server.n: `n` is no server id"), "{text}");
+    assert!(text.contains("error: 2.cfg:8: server.n: `n` is not a server id"), "{text}");
     assert!(
         text.contains("error: 3.cfg: server.2: is `b:2282:2183:participant` here, but `b:2182"),
         "{text}"

@@ -117,7 +117,7 @@ fn lint_refuses_what_serve_refuses() {
         ("zkctl.session.keyFile=f\n", Some(("f", "short")), "the key is too short"),
         ("dynamicConfigFile=f\n", None, "dynamicConfigFile"),
         (MEMBERS, None, "myid: is missing"),
-        ("", Some(("data/myid", "zk1")), "`zk1` is no id"),
+        ("", Some(("data/myid", "zk1")), "`zk1` is not an id"),
         ("", Some(("data/myid/f", "")), "cannot read myid"),
         ("datadir.autocreate=false\n", None, "datadir.autocreate is false"),
         ("dataLogDir=log\n", Some(("data/version-2/log.1", "")), "belongs into dataLogDir"),

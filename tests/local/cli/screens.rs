@@ -28,8 +28,9 @@ const VARYING: &[(&str, &str)] = &[
     (r"(\S)  +", "$1  "),
 ];
 
-/// Warnings that depend on the machine that runs the test.
-const OF_THIS_MACHINE: [&str; 3] = ["is in memory only", "MB are free in", "its server may open only"];
+/// Warnings that depend on the machine that runs the test, or on the profile that built it.
+const OF_THIS_MACHINE: [&str; 4] =
+    ["an unoptimized build", "is in memory only", "MB are free in", "its server may open only"];
 
 /// A terminal in a project with three servers on this machine.
 struct Terminal(Project);
@@ -160,6 +161,7 @@ fn the_day_of_an_ensemble() {
     terminal.shows("day-1-deploy-declined", "deploy", "n");
     terminal.shows("day-1-deploy-interrupted", "deploy", "\u{3}");
     let deployed = terminal.screen(80, "deploy", "y");
+    assert!(deployed.ends_with("exit code 0\n"), "{deployed}");
     // Which server is ready first, and which one leads, is not always the same.
     let (before, _) = deployed.split_once("[2/2]").unwrap();
     check("day-2-deploy", "deploy", before, before);
