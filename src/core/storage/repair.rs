@@ -215,10 +215,10 @@ fn describe(
     for file in quarantine.files.iter().filter(|f| f.dir == Dir::Log) {
         up_to = up_to.max(last_record(disk, file)?);
     }
-    let end = up_to.map_or_else(String::new, |end| format!(" to {end}"));
+    let end = up_to.map_or_else(String::new, |end| format!(" up to {end}"));
     let lost = match (quarantine.last_kept, quarantine.first_lost) {
-        (Some(last), _) => format!("; lost are the zxids behind {last}{end}"),
-        (None, Some(first)) => format!("; lost are the zxids from {first}{end}"),
+        (Some(last), _) => format!("; the txns after {last}{end} are lost"),
+        (None, Some(first)) => format!("; the txns from {first}{end} are lost"),
         (None, None) => String::new(),
     };
     if quarantine.files.is_empty() {

@@ -72,7 +72,7 @@ mod mode_text {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Mode, D::Error> {
         let word = String::deserialize(deserializer)?;
-        Mode::parse(&word).ok_or_else(|| D::Error::custom(format!("{word:?} is no mode")))
+        Mode::parse(&word).ok_or_else(|| D::Error::custom(format!("{word:?} is not a mode")))
     }
 }
 

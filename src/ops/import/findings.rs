@@ -297,7 +297,7 @@ mod tests {
             (purge, Danger, "a c", "old snapshots and txn logs are never deleted"),
             ("forceSync=no\n", Danger, "b", "before they are on disk"),
             ("4lw.commands.whitelist=*\n", Advice, "b", "every four-letter word"),
-            ("4lw.commands.whitelist=stat, rouk\n", Advice, "b", "`rouk` is no four-letter word"),
+            ("4lw.commands.whitelist=stat, rouk\n", Advice, "b", "`rouk` is not a four-letter word"),
             ("jute.maxbuffer=9\n", Advice, "b", "jute.maxbuffer in zoo.cfg has no effect"),
             ("syncLimit=9\n", Advice, "b", "syncLimit=9; most have tickTime=2000, initLimit=10, syncLimit=5"),
             ("server.3=10.0.0.8:2182:2183\n", Danger, "b", "3=10.0.0.8:participant; most have 1=10.0.0.1"),

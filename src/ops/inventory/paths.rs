@@ -110,7 +110,7 @@ fn said<'a>(paths: &At<'a>, key: &str, is_local: bool) -> Option<At<'a>> {
         Value::Null(text) if text == "~" && is_local && key == "base" => Some(at),
         Value::Null(text) if text == "~" => {
             at.warning(
-                "a lone `~` is no value in YAML, so the default is used",
+                "a lone `~` is not a value in YAML, so the default is used",
                 Some("write the path, or remove the key".into()),
             );
             None

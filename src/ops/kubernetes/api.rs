@@ -31,7 +31,7 @@ impl Api {
     pub(super) fn of_this_pod() -> Result<Api, String> {
         let variable = |name: &str| std::env::var(name).map_err(|_| format!("{name} is not set"));
         let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
-        let port = port.parse().map_err(|_| format!("KUBERNETES_SERVICE_PORT: `{port}` is no port"))?;
+        let port = port.parse().map_err(|_| format!("KUBERNETES_SERVICE_PORT: `{port}` is not a port"))?;
         let trust_store =
             Store { location: format!("{ACCOUNT}/ca.crt"), kind: Some(StoreKind::Pem), ..Store::default() };
         let read = |path: &str| fs::read(path).map_err(|e| format!("cannot read {path}: {e}"));

@@ -47,7 +47,7 @@ fn last_in(path: &Path, limit: Zxid) -> io::Result<Option<TxnMark>> {
     if bytes.len() < HEADER_LEN || (at_eof && is_zero(&bytes)) {
         return Ok(None);
     }
-    read_header(&bytes).map_err(|_| io::Error::other("it is no txn log"))?;
+    read_header(&bytes).map_err(|_| io::Error::other("it is not a txn log"))?;
     let (mut at, mut offset, mut last, mut record) = (HEADER_LEN, HEADER_LEN as u64, None, Vec::new());
     loop {
         let wanted = match step(&bytes[at..], offset, at_eof) {

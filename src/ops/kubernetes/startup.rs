@@ -33,7 +33,7 @@ pub struct ServerFiles {
 pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String> {
     let pod = own_pod();
     let ordinal = pod.strip_prefix(&format!("{}-", release.name)).and_then(|ordinal| ordinal.parse().ok());
-    let ordinal = ordinal.ok_or_else(|| format!("{pod} is no pod of StatefulSet {}", release.name))?;
+    let ordinal = ordinal.ok_or_else(|| format!("{pod} is not a pod of StatefulSet {}", release.name))?;
     let settings = settings::prepare(release)?;
     open_volume(release, ordinal)?;
     let watched = release.clone();

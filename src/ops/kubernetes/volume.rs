@@ -362,6 +362,6 @@ impl<'a> Volume<'a> {
         self.admit()?;
         let list =
             MemberList::from_dynamic_text(FIRST_MEMBERS, &text).ok().filter(|list| list.voters().count() > 0);
-        list.map(Some).ok_or_else(|| io::Error::other(format!("{FIRST_MEMBERS} is no member list")))
+        list.map(Some).ok_or_else(|| io::Error::other(format!("{FIRST_MEMBERS} is not a member list")))
     }
 }

@@ -129,7 +129,7 @@ fn is_verbatim(key: &str) -> bool {
 pub(super) fn trailing_comment(key: &str, value: &str) -> Option<(String, String)> {
     let at = value.find(['#', '!']).into_iter().chain(value.find(" //")).min()?;
     Some((
-        format!("`{value}` is no value: a comment cannot follow one on its line"),
+        format!("`{value}` is not a value: a comment cannot follow one on its line"),
         format!("put the comment on a line of its own and write {key}={}", value[..at].trim()),
     ))
 }

@@ -35,7 +35,7 @@ pub struct Groups {
 impl Groups {
     /// Parses one `group.G` or `weight.N` entry.
     pub(super) fn read(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let id = |text: &str| text.trim_ascii().parse().map_err(|_| format!("`{text}` is no number"));
+        let id = |text: &str| text.trim_ascii().parse().map_err(|_| format!("`{text}` is not a number"));
         let (kind, number) = key.split_once('.').ok_or("there is no number after it: group.1, weight.1")?;
         let number = id(number)?;
         match kind {
@@ -48,8 +48,10 @@ impl Groups {
                 }
             }
             _ if kind.starts_with("weight") => {
-                let weight =
-                    value.trim_ascii().parse().map_err(|_| format!("`{value}` is no weight: 0, 1, 2 ..."))?;
+                let weight = value
+                    .trim_ascii()
+                    .parse()
+                    .map_err(|_| format!("`{value}` is not a weight: 0, 1, 2 ..."))?;
                 self.weights.insert(Sid(number), weight);
             }
             _ => return Err("unknown key; write group.N or weight.N".into()),
@@ -66,7 +68,7 @@ impl Groups {
             self.weights.entry(sid).or_insert(1);
         }
         match self.group_of.keys().find(|sid| !self.weights.contains_key(sid)) {
-            Some(sid) => Err(format!("server {sid} is in a group, and is no voter")),
+            Some(sid) => Err(format!("server {sid} is in a group, and is not a voter")),
             None => Ok(()),
         }
     }

@@ -184,7 +184,7 @@ pub(super) fn apply(properties: &mut BTreeMap<String, String>, s: &mut Setting<'
             ),
             Some(Principal { host: Some(_), .. }) => {}
             _ => s.warn(
-                &format!("`{}` is no service principal", s.value),
+                &format!("`{}` is not a service principal", s.value),
                 Some("write zookeeper/_HOST".into()),
             ),
         },

@@ -193,7 +193,7 @@ fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         "peerType" => match Role::parse(s.value) {
             Some(role) => c.peer_type = Some(role),
             None => {
-                s.error(&format!("`{}` is no role", s.value), Some("write participant or observer".into()))
+                s.error(&format!("`{}` is not a role", s.value), Some("write participant or observer".into()))
             }
         },
         "observerMasterPort" => c.observer_master_port = s.positive(65535, PORT),
@@ -539,7 +539,7 @@ impl Setting<'_> {
         let (all, words): (Vec<&str>, Vec<&str>) = words.partition(|w| *w == "*");
         for word in &words {
             if !FOUR_LETTER_WORDS.contains(word) {
-                self.warn_of_unknown(&format!("`{word}` is no four-letter word"), word, FOUR_LETTER_WORDS);
+                self.warn_of_unknown(&format!("`{word}` is not a four-letter word"), word, FOUR_LETTER_WORDS);
             }
         }
         Whitelist { all: !all.is_empty(), words: words.into_iter().map(str::to_owned).collect() }

@@ -42,7 +42,7 @@ impl MemberList {
             if entry.key == "version" {
                 match u64::from_str_radix(&entry.value, 16) {
                     Ok(version) => list.version = version,
-                    Err(_) => errors.push(problem(&format!("`{}` is no hexadecimal number", entry.value))),
+                    Err(_) => errors.push(problem(&format!("`{}` is not a hexadecimal number", entry.value))),
                 }
             } else if !is_membership_key(&entry.key) {
                 errors
@@ -73,7 +73,7 @@ impl MemberList {
             }
             let Some(id) = entry.key.strip_prefix("server.") else { continue };
             let Ok(id) = id.trim_ascii().parse::<i64>() else {
-                errors.push(problem(format!("`{id}` is no server id")).fix(format!(
+                errors.push(problem(format!("`{id}` is not a server id")).fix(format!(
                     "replace `{id}` by the server's id, the number in its myid file: server.3={}",
                     entry.value
                 )));

@@ -642,7 +642,7 @@ impl Draft {
                 Err(found) => {
                     let among = if ids.is_empty() { String::new() } else { format!(": one of {choice}") };
                     let fix = format!("write one number, this server's id{among}");
-                    self.errors.push(Problem::in_file(&file, format!("`{found}` is no id")).fix(fix));
+                    self.errors.push(Problem::in_file(&file, format!("`{found}` is not an id")).fix(fix));
                 }
                 Ok(sid) => self.config.my_sid = Some(sid),
             },

@@ -241,7 +241,7 @@ fn peer_address(text: &str) -> Result<(PeerAddress, Option<Role>), Refused> {
         None => None,
         Some((_, Some(role))) => Some(role),
         Some((word, None)) => {
-            return refused(format!("`{word}` is no role"), "a role is `participant` or `observer`");
+            return refused(format!("`{word}` is not a role"), "a role is `participant` or `observer`");
         }
     };
     Ok((PeerAddress { host: host_name(host)?, quorum_port, election_port }, role))

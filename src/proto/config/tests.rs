@@ -67,7 +67,10 @@ fn a_literal_n_is_no_id_but_a_colon_separates() {
     let text = ARTICLE.replace("server.3=", "server.n:");
     let errors = bad(&text, "1");
     assert_eq!(errors.len(), 1);
-    assert!(errors[0].starts_with("zoo.cfg:9: server.n: `n` is no server id; replace `n` by"), "{errors:?}");
+    assert!(
+        errors[0].starts_with("zoo.cfg:9: server.n: `n` is not a server id; replace `n` by"),
+        "{errors:?}"
+    );
 }
 
 #[test]
@@ -88,7 +91,7 @@ fn a_trailing_comment_is_refused_saying_so() {
     assert_eq!(
         errors,
         [
-            "zoo.cfg:10: autopurge.purgeInterval: `1 # hours` is no value: a comment cannot follow one on its line; \
+            "zoo.cfg:10: autopurge.purgeInterval: `1 # hours` is not a value: a comment cannot follow one on its line; \
           put the comment on a line of its own and write autopurge.purgeInterval=1"
         ]
     );
@@ -160,7 +163,7 @@ fn a_whitelist_with_an_unknown_word_warns() {
             && !config.whitelist.allows("mntr")
     );
     assert_eq!(warnings.len(), 1);
-    assert!(warnings[0].contains("`cnof` is no four-letter word; did you mean conf?"), "{warnings:?}");
+    assert!(warnings[0].contains("`cnof` is not a four-letter word; did you mean conf?"), "{warnings:?}");
     assert_eq!(good(&format!("{ARTICLE}4lw.commands.whitelist=*\n"), "1").0.whitelist, Whitelist::ALL);
     let named = good(&format!("{ARTICLE}4lw.commands.whitelist=*, kill\n"), "1").0.whitelist;
     assert!(named.allows("kill") && named.allows("mntr"));
@@ -186,8 +189,8 @@ fn myid_is_checked_against_the_members() {
         "/data/server/zk1/data/myid: is missing; write this server's id there, one of 1, 2, 3: \
          echo 1 > /data/server/zk1/data/myid"
     );
-    assert!(bad(ARTICLE, "zk1")[0].contains("`zk1` is no id"));
-    assert!(bad(ARTICLE, "")[0].contains("`` is no id"));
+    assert!(bad(ARTICLE, "zk1")[0].contains("`zk1` is not an id"));
+    assert!(bad(ARTICLE, "")[0].contains("`` is not an id"));
     assert!(bad(ARTICLE, "4")[0].contains("id 4 is not among the members 1, 2, 3 of zoo.cfg"));
     assert_eq!(good(ARTICLE, " 3 \nrest").0.my_sid, Some(Sid(3)));
 }
@@ -444,9 +447,9 @@ fn a_dynamic_file_is_read_and_only_it_names_members() {
 #[test]
 fn what_is_not_supported_is_refused_with_a_way_out() {
     for (line, part) in [
-        ("group.1=1:2:two", "`two` is no number"),
+        ("group.1=1:2:two", "`two` is not a number"),
         ("group.1=1:2:2", "server 2 is in several groups"),
-        ("weight.1=heavy", "`heavy` is no weight"),
+        ("weight.1=heavy", "`heavy` is not a weight"),
         ("sslQuorum=true", "ssl.quorum.keyStore.location is not set"),
         ("ssl.enabledProtocols=TLSv1.1", "older versions are not safe"),
         ("ssl.ocsp=true", "was revoked"),
@@ -459,7 +462,7 @@ fn what_is_not_supported_is_refused_with_a_way_out() {
         ("server.4=a:1:2|b:1:2", "multiAddress.enabled"),
         ("server.4=::1:2182:2183", "stands in brackets"),
         ("server.4=[::1:2182:2183", "never closes"),
-        ("server.4=a:1:2:voter", "`voter` is no role"),
+        ("server.4=a:1:2:voter", "`voter` is not a role"),
         ("server.4=a:1:70000", "no election port"),
         ("server.4=a:1:2;b:c:3", "not [address:]clientPort"),
         ("a=\\u12", "no \\u escape"),

@@ -148,7 +148,8 @@ pub fn decide(
 /// The dialect of `ZKCTL_DIALECT`. The user answers for the variables, but may not know of a database.
 fn named(name: &str, mut all: Vec<Candidate<'_>>, files: &dyn Files) -> Result<Choice, String> {
     let position = all.iter().position(|one| one.name().eq_ignore_ascii_case(name.trim()));
-    let unknown = || format!("ZKCTL_DIALECT: `{name}` is no dialect; write official, confluent or bitnami");
+    let unknown =
+        || format!("ZKCTL_DIALECT: `{name}` is not a dialect; write official, confluent or bitnami");
     let chosen = all.remove(position.ok_or_else(unknown)?);
     let is_empty = chosen.database.is_none() && files.database(chosen.reading.data_dir()).is_none();
     if let Some((other, database)) =

@@ -178,7 +178,7 @@ fn the_dialect_follows_the_setting_the_database_the_variables_and_the_mounts() {
         (chosen("ZOO_TICK_TIME=1|ZOOKEEPER_TICK_TIME=1", &[], &["/logs"]), "official by default"),
         (chosen("ZOOKEEPER_CLIENT_PORT=tcp://10.0.0.1:2181", &[], &[]), "official by default"),
         (chosen("ZKCTL_DIALECT=Official", &two, &["/bitnami"]), "official by ZKCTL_DIALECT"),
-        (chosen("ZKCTL_DIALECT=cp", &[], &[]), "ZKCTL_DIALECT: `cp` is no dialect"),
+        (chosen("ZKCTL_DIALECT=cp", &[], &[]), "ZKCTL_DIALECT: `cp` is not a dialect"),
         (chosen("", &two, &[]), "both /data and /bitnami/zookeeper/data hold a database"),
         (chosen("ZOO_MY_ID=1|ALLOW_ANONYMOUS_LOGIN=1", &two[1..], &["/data"]), "bitnami by its database"),
         (

@@ -42,6 +42,6 @@ mod zxid {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Zxid, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Zxid::parse(&text).ok_or_else(|| D::Error::custom(format!("`{text}` is no zxid")))
+        Zxid::parse(&text).ok_or_else(|| D::Error::custom(format!("`{text}` is not a zxid")))
     }
 }

@@ -54,7 +54,7 @@ impl Order {
             ("lead", "") => Ok(Order::Lead(None)),
             ("lead", sid) => match sid.parse() {
                 Ok(sid) => Ok(Order::Lead(Some(Sid(sid)))),
-                Err(_) => Err(format!("`{sid}` is no server id")),
+                Err(_) => Err(format!("`{sid}` is not a server id")),
             },
             ("members", list) if !list.is_empty() => Ok(Order::Members(list.replace(',', "\n"))),
             ("joined", list) => {
@@ -76,7 +76,7 @@ impl Order {
                 known.map(Order::List).ok_or_else(|| format!("`{word}` is not a four-letter word"))
             }
             ("history", after) => {
-                after.parse().map(Order::History).map_err(|_| format!("`{after}` is no time"))
+                after.parse().map(Order::History).map_err(|_| format!("`{after}` is not a time"))
             }
             ("log-level", level) if !level.is_empty() => Ok(Order::LogLevel(level.to_owned())),
             _ => Err(format!(

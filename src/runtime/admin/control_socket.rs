@@ -126,7 +126,8 @@ impl Handler {
 
     /// The text that a word lists, as JSON: an answer has one line.
     fn list(&self, word: Word) -> Outcome {
-        let listing = Listing::for_operator(word).ok_or_else(|| format!("`{}` is no list", word.text()))?;
+        let listing =
+            Listing::for_operator(word).ok_or_else(|| format!("`{}` is not a list", word.text()))?;
         let busy = |_| "the server is busy".to_owned();
         if self.inspector.look(|server, _| server.srvr().is_none()).map_err(busy)? {
             return Err(NOT_SERVING.trim_end().to_owned());

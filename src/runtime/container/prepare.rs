@@ -214,7 +214,8 @@ impl Start {
         let (file, pending) = (data.join("myid"), data.join(ROOT_ACL_PENDING));
         let name = self.dialect.id_variable();
         let parse = |id: &str| {
-            my_id_from_text(id).map_err(|id| format!("{name}: `{id}` is no id; write a number from 1 to 255"))
+            my_id_from_text(id)
+                .map_err(|id| format!("{name}: `{id}` is not an id; write a number from 1 to 255"))
         };
         let wanted = self.variables.get(name).map(parse).transpose()?;
         if lacks_id(data) {

@@ -93,7 +93,7 @@ fn an_untrusted_database_is_not_served_alone() {
     let mut ensemble = written("untrusted-alone");
     let server = &mut ensemble.servers[0];
     let mark = server.database().join("zkctl.untrusted");
-    fs::write(&mark, b"log.1 is corrupt at offset 99; lost are the zxids behind 0x1\n").unwrap();
+    fs::write(&mark, b"log.1 is corrupt at offset 99; the txns after 0x1 are lost\n").unwrap();
     let ended = server.start_and_fail();
     assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
     for part in ["log.1 is corrupt at offset 99", "remove zkctl.untrusted"] {

@@ -15,7 +15,7 @@ const SLOW_SECONDS: u64 = 20;
 /// A number of the environment.
 pub(crate) fn number(name: &str, default: u64) -> u64 {
     let Ok(text) = env::var(name) else { return default };
-    text.replace('_', "").parse().unwrap_or_else(|_| panic!("{name} is no number: {text:?}"))
+    text.replace('_', "").parse().unwrap_or_else(|_| panic!("{name} is not a number: {text:?}"))
 }
 
 /// The input of a seed: bytes without form, or a valid one that was changed.

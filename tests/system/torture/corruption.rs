@@ -247,7 +247,7 @@ fn without_a_trusted_majority_nobody_serves_and_the_way_out_is_named() {
         let said = until("it says what it lost", || {
             Some(ensemble.servers[index].log()).filter(|s| s.contains("this database is not trusted"))
         });
-        for part in ["is corrupt at offset", "lost are the zxids behind", "remove zkctl.untrusted"] {
+        for part in ["is corrupt at offset", "; the txns after", "remove zkctl.untrusted"] {
             assert!(said.contains(part), "{part:?} is not said: {said}");
         }
     }

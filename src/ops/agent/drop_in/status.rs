@@ -35,7 +35,7 @@ pub(super) async fn status(call: &ScriptCall, target: &Target) -> ScriptOutput {
 }
 
 async fn ask(call: &ScriptCall, target: &Target, endpoint: &Endpoint) -> Result<String, String> {
-    let port = endpoint.port.parse().map_err(|_| format!("`{}` is no port", endpoint.port))?;
+    let port = endpoint.port.parse().map_err(|_| format!("`{}` is not a port", endpoint.port))?;
     let tls = endpoint.is_tls.then(|| tls(call, target)).transpose()?;
     four_letter_word(endpoint.host(), port, tls.as_ref(), "srvr", ANSWER)
         .await
