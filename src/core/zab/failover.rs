@@ -140,7 +140,7 @@ impl Zab {
     /// On a leader, or while the next one takes over: for how long this server has not heard from a quorum, in milliseconds.
     pub(crate) fn quorum_silence_ms(&self, now: Millis) -> Option<u64> {
         self.failover()?;
-        if let Some(until) = self.take_over_until {
+        if let Some(until) = self.take_over_until.filter(|_| !self.is_in_broadcast()) {
             return Some((now + TAKE_OVER_MS).0.saturating_sub(until.0));
         }
         let Role::Leading(leader) = &self.role else { return None };

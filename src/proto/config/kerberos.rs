@@ -231,7 +231,7 @@ mod tests {
         for (line, warning) in [
             ("kerberos.removeHostFromPrincipal=TRUE", "only `true` counts"),
             ("quorum.auth.kerberos.servicePrincipal=zk/_HOST@R", "write zk/_HOST"),
-            ("quorum.auth.kerberos.servicePrincipal=zookeeper", "is no service principal"),
+            ("quorum.auth.kerberos.servicePrincipal=zookeeper", "is not a service principal"),
             ("security.auth_to_local=RULE:[1:$1]/L", "`/L`"),
         ] {
             let (settings, warnings) = read(line).unwrap();

@@ -456,7 +456,7 @@ fn what_is_not_supported_is_refused_with_a_way_out() {
         ("quorum.auth.enableSasl=true", "sections QuorumServer and QuorumLearner"),
         ("quorum.auth.learnerRequireSasl=true", "quorum.auth.enableSasl is not"),
         ("sessionRequireClientSASLAuth=true", "set authProvider.sasl="),
-        ("DigestAuthenticationProvider.digestAlg=RIPEMD160", "no algorithm of Java"),
+        ("DigestAuthenticationProvider.digestAlg=RIPEMD160", "not an algorithm of Java"),
         ("electionAlg=1", "election algorithm 3"),
         ("peerType=arbiter", "write participant or observer"),
         ("server.4=a:1:2|b:1:2", "multiAddress.enabled"),

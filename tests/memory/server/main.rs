@@ -25,6 +25,7 @@ mod pauses;
 mod reconnects;
 mod refused_writes;
 mod repair;
+mod resumed_sessions;
 mod scale;
 mod snapshots;
 mod unread_answers;

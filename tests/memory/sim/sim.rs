@@ -200,3 +200,11 @@ fn an_unreachable_candidate_yields_to_one_that_has_failed_once() {
         assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
+
+/// A server that had followed a leadership transfer went on counting the time since, and closed each client at once.
+#[test]
+fn the_wait_for_a_successor_ends_when_it_serves() {
+    for seed in [5_000_451, 5_001_812, 5_003_364] {
+        assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
+    }
+}
