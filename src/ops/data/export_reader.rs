@@ -12,7 +12,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::export::{FORMAT, is_ambiguous, is_invisible};
+use super::export::{FORMAT, is_ambiguous, is_invisible, put_header, put_znode};
 use super::spool::{temporary_failure, temporary_file};
 use crate::failure::{Failure, exit};
 use zkctl_client::AclItem;
@@ -86,6 +86,16 @@ impl Export {
         }
         Ok(Some(znode))
     }
+}
+
+/// An export as `zkctl data export` would write it. The fuzzer's entry to reader and writer.
+pub fn reformat_export(input: &[u8]) -> Result<String, Failure> {
+    let (mut export, mut text) = (Export::read(input, "export", None)?, String::new());
+    put_header(&mut text, &export.top);
+    while let Some(path) = export.entries.as_slice().first().map(|entry| entry.path.clone()) {
+        export.next()?.iter().for_each(|znode| put_znode(&mut text, &path, znode));
+    }
+    Ok(text + "\nend\n")
 }
 
 /// Decodes a text in pieces that end with a line.

@@ -33,6 +33,7 @@ pub use access::{Access, Credentials, Servers, credentials_line, put_responsive_
 pub use apply::apply;
 pub use audited::apply_audited;
 pub use export::{export, export_to};
+pub use export_reader::reformat_export;
 pub use inspect::{Filter, diff, diff_with_values, du, find};
 pub use location::{Location, znode_path};
 pub use open::{Reading, Selection, before_delete};

@@ -38,7 +38,7 @@ use super::targets;
 tests! {
     jute requests replies txns peer_messages votes client_stream leader_stream learner_stream election_stream
     zoo_cfg dynamic_config log_file snapshot_file recovery paths_and_acls inventory words operator_client
-    properties server_lines jaas jks digest_md5 inventory_edits
+    properties server_lines jaas jks digest_md5 inventory_edits export dialects
 }
 
 #[test]

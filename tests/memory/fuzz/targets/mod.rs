@@ -4,9 +4,11 @@
 mod database;
 
 pub(crate) mod client_stream;
+pub(crate) mod dialects;
 pub(crate) mod digest_md5;
 pub(crate) mod dynamic_config;
 pub(crate) mod election_stream;
+pub(crate) mod export;
 pub(crate) mod inventory;
 pub(crate) mod inventory_edits;
 pub(crate) mod jaas;
