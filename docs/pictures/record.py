@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
 COMMANDS = (
-    "zkctl status --server 127.0.0.1:2181",
+    "zkctl status --server 127.0.0.1:2181,127.0.0.1:2281,127.0.0.1:2381",
     "zkctl top -n 1 -d 1 --only paths --depth 1",
     "zkctl shell deleteall /app/config",
     "zkctl data copy /app/config /app/config --before-delete --yes",

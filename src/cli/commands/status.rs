@@ -15,7 +15,7 @@ Examples
   zkctl status --wide
   zkctl status -w
   zkctl status -o json | jq -r .health
-  zkctl status --server zk1:2181
+  zkctl status --server zk1:2181,zk2:2181,zk3:2181
 
 Writes are proven by opening a session on each node that serves. Exit code: 0
 healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too few servers

@@ -24,7 +24,7 @@ pub(super) struct OldServer {
 impl OldServer {
     pub(super) fn step(&self) -> Step {
         let Node { name, host, .. } = &self.node;
-        let title = format!("stop the server of {name} on {host} permanently; its data stay there");
+        let title = format!("stop the server of {name} on {host} permanently; its data stays there");
         Step { writes: self.writes, ..Step::titled(Action::Retire, vec![name.clone()], title) }
     }
 

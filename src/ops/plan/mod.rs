@@ -142,7 +142,7 @@ impl Step {
             Action::Destroy => return format!("remove binaries, configuration and logs of {nodes}"),
             Action::DestroyData => return format!("remove {nodes} with all data"),
             Action::CopyBackup => return format!("copy the backup to {nodes}"),
-            Action::Restore => return format!("put it in the place of the databases of {nodes}"),
+            Action::Restore => return format!("replace the databases of {nodes}"),
             Action::Lead => return format!("let {nodes} lead"),
             Action::Reconfigure => {
                 return format!("change the members{} while they run: {}{effect}", self.role(), self.change);
