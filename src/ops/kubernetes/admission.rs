@@ -10,7 +10,7 @@ use super::history::HistoryEnd;
 use super::release::{REPLICAS_MAX, Release};
 use super::steps::Halt;
 use super::takeover::{ask, logged_end};
-use super::volume::Content;
+use super::volume::{Content, Ticket};
 use crate::failure::exit;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -51,6 +51,52 @@ pub(super) fn refuse_foreign(
     Err(Halt::fail(exit::FAILED, what, next))
 }
 
+/// The decided founding that lost its pods before it was complete, as by an uninstall, unless members have begun since.
+fn interrupted<'a>(record: &Record, pods: &'a Pods) -> Option<&'a Ticket> {
+    let mut tickets = pods.iter().flatten().filter_map(|pod| pod.stale_ticket.as_ref());
+    tickets.find(|ticket| ticket.generation == record.generation && !has_begun(pods))
+}
+
+/// Whether an interrupted founding can be decided anew. It cannot if a first voter has lost its volume: that may have served.
+pub(super) fn is_repeatable(record: &Record, pods: &Pods) -> bool {
+    interrupted(record, pods).is_some_and(|ticket| {
+        let votes = |ordinal| {
+            ticket.takeover.as_ref().map_or(ordinal < ticket.voters, |it| it.voters.contains(&ordinal))
+        };
+        let is_lost = |pod: &PodStatus| pod.content == Content::Empty && pod.ticket.is_none();
+        !pods.iter().enumerate().any(|(ordinal, pod)| votes(ordinal) && pod.as_ref().is_ok_and(is_lost))
+    })
+}
+
+/// Withdraws the decision of an interrupted founding, since the volumes may have changed after their comparison.
+pub(super) fn withdraw_interrupted(cluster: &dyn Cluster, record: &Record, pods: &Pods) -> Result<(), Halt> {
+    if interrupted(record, pods).is_none() {
+        return Ok(());
+    }
+    if let Some(why) = unknown(cluster.release(), pods) {
+        return Err(format!("the volumes are not compared yet: {why}").into());
+    }
+    let mut withdrawn = Record { ticket: None, ..record.clone() };
+    if is_repeatable(record, pods) {
+        for (ordinal, _) in pods.iter().flatten().enumerate().filter(|(_, pod)| pod.is_held) {
+            disown(cluster, ordinal)?;
+        }
+        withdrawn.generation = record.generation.saturating_sub(1);
+    }
+    if withdrawn == *record {
+        return Ok(());
+    }
+    cluster.replace_record(&withdrawn)?;
+    Err("an earlier install did not complete its founding, so the volumes are compared again"
+        .to_owned()
+        .into())
+}
+
+fn disown(cluster: &dyn Cluster, ordinal: usize) -> Result<(), String> {
+    let disowned = cluster.ask(ordinal, &PodRequest::Disown, None);
+    disowned.map(drop).map_err(|why| format!("{} could not be asked: {why}", cluster.release().pod(ordinal)))
+}
+
 /// Lets the members start, unless an election among them could lose another chart's writes.
 pub(super) fn admit(cluster: &dyn Cluster, record: &Record, replicas: usize) -> Result<(), Halt> {
     let release = cluster.release();
@@ -58,6 +104,7 @@ pub(super) fn admit(cluster: &dyn Cluster, record: &Record, replicas: usize) -> 
         return Ok(());
     }
     let pods = cluster.pods(cluster.replicas()?.unwrap_or(0).clamp(replicas, REPLICAS_MAX));
+    withdraw_interrupted(cluster, record, &pods)?;
     let unknown = unknown(release, &pods);
     if !has_begun(&pods) {
         if let Some(why) = &unknown {
@@ -65,8 +112,7 @@ pub(super) fn admit(cluster: &dyn Cluster, record: &Record, replicas: usize) -> 
         }
         let mut used: Vec<usize> = foreign(&pods).collect();
         for ordinal in written_apart(cluster, &pods)? {
-            let disowned = cluster.ask(ordinal, &PodRequest::Disown, None);
-            disowned.map_err(|why| format!("{} could not be asked: {why}", release.pod(ordinal)))?;
+            disown(cluster, ordinal)?;
             used.push(ordinal);
         }
         refuse_foreign(release, record, used.into_iter()).map_err(Halt::patient)?;

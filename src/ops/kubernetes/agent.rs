@@ -52,6 +52,9 @@ pub(super) struct PodStatus {
     /// It is a member that waits until the volumes are compared.
     #[serde(default)]
     pub(super) is_held: bool,
+    /// The ticket that an earlier pod has left unused beside a database.
+    #[serde(default)]
+    pub(super) stale_ticket: Option<Ticket>,
 }
 
 impl PodStatus {
@@ -81,9 +84,10 @@ pub(super) fn block_on<T>(future: impl Future<Output = Result<T, String>>) -> Re
 pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
     let volume = Volume::lock(release)?;
     let (content, ticket) = (volume.content()?, volume.ticket()?.map(|ticket| ticket.id));
+    let stale_ticket = volume.stale_ticket()?;
     if volume.is_held()? {
         let members = volume.stored_members().map(|list| list.to_dynamic_text());
-        return Ok(PodStatus { content, ticket, mode: None, members, is_held: true });
+        return Ok(PodStatus { content, ticket, mode: None, members, is_held: true, stale_ticket });
     }
     drop(volume);
     // Until the server has read its database, its state file has the first members. The control socket opens after that.
@@ -92,7 +96,7 @@ pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
     let state =
         fs::read(release.state_file()).ok().and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
     let members = state.filter(|_| is_loaded).map(|state| state.members);
-    Ok(PodStatus { content, ticket, mode, members, is_held: false })
+    Ok(PodStatus { content, ticket, mode, members, is_held: false, stale_ticket })
 }
 
 /// Reads a request and executes it. Returns the answer.

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::admission::admit;
+use super::admission::{admit, withdraw_interrupted};
 use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::release::{REPLICAS_MAX, Release};
@@ -148,10 +148,10 @@ pub(super) fn beginning(
 
 impl Founding<'_> {
     pub(super) fn step(&self, cluster: &dyn Cluster) -> Result<Step, Halt> {
-        let mut record = cluster.record()?;
+        let record = cluster.record()?;
         if record.generation >= self.generation {
-            return match record.ticket.take_if(|ticket| ticket.generation == record.generation) {
-                Some(ticket) => begin(cluster, &ticket, &record),
+            return match record.ticket.as_ref().filter(|ticket| ticket.generation == record.generation) {
+                Some(ticket) => begin(cluster, ticket, &record),
                 None => admit(cluster, &record, self.replicas)
                     .map(|()| Step::Finished(format!("generation {} is founded", record.generation))),
             };
@@ -242,9 +242,10 @@ fn restored(restore: &Restore<'_>, last: Epoch) -> Result<(PathBuf, Snapshot), H
     Ok((path, Snapshot { name, bytes, sha256 }))
 }
 
-/// Tells the prepared pods that the founding is decided. When none is left, stores `after`, the record without the ticket.
-fn begin(cluster: &dyn Cluster, ticket: &Ticket, after: &Record) -> Result<Step, Halt> {
+/// Tells the prepared pods that the founding is decided. When none is left, removes the ticket from the record.
+fn begin(cluster: &dyn Cluster, ticket: &Ticket, record: &Record) -> Result<Step, Halt> {
     let (release, pods) = (cluster.release(), cluster.pods(ticket.voters));
+    withdraw_interrupted(cluster, record, &pods)?;
     let mut problem = unknown(release, &pods);
     // A first voter may restart before the others have joined it.
     if release.holds_members && pods.iter().flatten().any(|pod| pod.ticket.as_ref() == Some(&ticket.id)) {
@@ -257,6 +258,6 @@ fn begin(cluster: &dyn Cluster, ticket: &Ticket, after: &Record) -> Result<Step,
             problem = Some(format!("{} has not begun: {why}", release.pod(ordinal)));
         }
     }
-    problem.map_or_else(|| cluster.replace_record(after), Err)?;
+    problem.map_or_else(|| cluster.replace_record(&Record { ticket: None, ..record.clone() }), Err)?;
     Ok(Step::Changed("the first voters have begun".into()))
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::admission::{foreign, has_begun, refuse_foreign};
+use super::admission::{foreign, has_begun, is_repeatable, refuse_foreign};
 use super::agent::PodRequest;
 use super::cluster::{Cluster, Kubernetes, Pods, Record};
 use super::fixed::{self, FixedField};
@@ -227,6 +227,9 @@ impl Scaling {
             && record.ticket.is_none()
             && !has_begun(pods)
             && unknown(release, pods).is_none()
+            && !is_repeatable(record, pods)
+            // The Job may have withdrawn a founding while the pods were asked.
+            && cluster.record().map(|now| now.generation == record.generation && now.ticket.is_none())?
         {
             refuse_foreign(release, record, foreign(pods))?;
         }

@@ -244,8 +244,14 @@ impl Cluster for Simulated {
                 let mode =
                     state.leader().map(|leader| if leader == ordinal { "leader" } else { "follower" }.into());
                 let members = Some(list.to_dynamic_text());
-                let status =
-                    PodStatus { content: Content::Member, ticket: None, mode, members, is_held: false };
+                let status = PodStatus {
+                    content: Content::Member,
+                    ticket: None,
+                    mode,
+                    members,
+                    is_held: false,
+                    stale_ticket: None,
+                };
                 Ok(json!(status).to_string())
             }
             (PodRequest::Reconfigure(text), Some(now)) => {

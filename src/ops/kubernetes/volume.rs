@@ -39,6 +39,8 @@ pub(super) const LAST_SEGMENT: &str = "zkctl.segment";
 const INITIALIZE: &str = "initialize";
 /// In the run directory, once this pod's server may start.
 const ADMITTED: &str = "admitted";
+/// In the run directory, once this pod has got a ticket.
+const TICKETED: &str = "ticketed";
 /// The key of the ConfigMap `NAME-compared`, and the directory at which that is mounted.
 pub(super) const COMPARED: &str = "compared";
 
@@ -178,6 +180,19 @@ impl<'a> Volume<'a> {
         self.ticket_in(PREPARED)
     }
 
+    /// The ticket that an earlier pod has left unused beside a database. Another chart may have written to that since.
+    pub(super) fn stale_ticket(&self) -> io::Result<Option<Ticket>> {
+        if self.release.run_dir.join(TICKETED).try_exists()? {
+            return Ok(None);
+        }
+        // A restore brings a database of its own.
+        let founded = self.ticket_in(FOUNDED)?.filter(|ticket| !matches!(ticket.origin, Origin::Backup(_)));
+        match self.ticket()?.or(self.ticket_in(SUPERSEDED)?).or(founded) {
+            Some(ticket) if self.database()? != Content::Empty => Ok(Some(ticket)),
+            _ => Ok(None),
+        }
+    }
+
     /// What the volume holds, judged by the database alone.
     fn database(&self) -> io::Result<Content> {
         let has_log =
@@ -208,6 +223,9 @@ impl<'a> Volume<'a> {
     pub(super) fn disown(&self) -> io::Result<()> {
         if !self.is_held()? {
             return Err(io::Error::other("its volume has changed since it was asked"));
+        }
+        if self.ticket_in(FOUNDED)?.is_some() {
+            rename(self.path(FOUNDED), self.path(PREPARED))?;
         }
         remove(&self.path(FIRST_MEMBERS))
     }
@@ -292,7 +310,8 @@ impl<'a> Volume<'a> {
         // Without its ticket, the rest of the directory means nothing.
         remove(&self.path(PREPARED).join(TICKET))?;
         remove(&self.path(PREPARED))?;
-        rename(&stage.0, self.path(PREPARED))
+        rename(&stage.0, self.path(PREPARED))?;
+        File::create(self.release.run_dir.join(TICKETED)).map(drop)
     }
 
     /// Records that the founding with this id is decided.

@@ -184,3 +184,57 @@ fn a_member_s_volume_that_another_chart_has_used_since_is_taken_over_anew() {
     }
     assert!(!file(0, "zkctl.members").exists());
 }
+
+/// A takeover that an uninstall interrupts after so many calls, and whether the Job was complete by then.
+fn interrupted(volumes: &[&str], calls: usize, installs_tickets: bool) -> (Simulated, bool) {
+    let cluster = with_volumes(volumes);
+    cluster.with(|state| state.calls_left = Some(calls));
+    let is_complete = take_over(&cluster, None).is_ok();
+    cluster.with(|state| state.calls_left = None);
+    if installs_tickets {
+        cluster.started();
+    }
+    cluster.reinstall();
+    (cluster, is_complete)
+}
+
+/// Lets the Job go on after it has withdrawn a founding.
+fn take_over_again(cluster: &Simulated) -> Result<(), String> {
+    take_over(cluster, None)
+        .or_else(|why| if why.ends_with("compared again") { take_over(cluster, None) } else { Err(why) })
+}
+
+#[test]
+fn a_takeover_that_an_uninstall_interrupts_compares_the_volumes_again() {
+    // What the other chart then writes on pod 0, and the voters that follow from it.
+    let rows: [(&str, &[usize]); 3] = [("", &[1, 2]), ("5-5@1 6-9@2", &[0]), ("5-9@2", &[])];
+    for ((words, expected), installs_tickets) in rows.into_iter().flat_map(|row| [(row, false), (row, true)])
+    {
+        with_every_kill(|calls| {
+            let (cluster, is_complete) = interrupted(&["1-4@1", "1-5@1", "1-5@1"], calls, installs_tickets);
+            write(&cluster, 0, words);
+            assert_eq!(cluster.started(), [0; 0]);
+            let hook = cluster.hook(super::Hook::Grow, 3).unwrap_err();
+            assert!(!hook.contains("were written without"), "{calls}: {hook}");
+            let refused = take_over_again(&cluster).err();
+            assert_eq!(voters(&cluster), expected, "{words}, {calls}: {refused:?}");
+            assert_eq!(refused.is_some_and(|why| why.contains("diverge")), expected.is_empty());
+            is_complete
+        });
+    }
+}
+
+#[test]
+fn nor_does_an_interrupted_founding_begin_on_volumes_that_have_changed() {
+    with_every_kill(|calls| {
+        let (cluster, is_complete) = interrupted(&[""; 3], calls, false);
+        write(&cluster, 0, "1-9@2");
+        assert!(take_over_again(&cluster).is_err() && cluster.started().is_empty(), "{calls}");
+        is_complete
+    });
+    // The lost volume may have had writes of the new ensemble.
+    let (cluster, _) = interrupted(&["1-4@1", "1-5@1", "1-4@1"], usize::MAX, true);
+    cluster.lose_volume(1);
+    assert!(take_over_again(&cluster).unwrap_err().contains("generation=2"));
+    assert_eq!(cluster.started(), [0; 0]);
+}
