@@ -2,6 +2,7 @@
 //!
 //! Bounds that zoo.cfg does not set are in `limits`.
 
+use super::nearest::nearest;
 use super::server::{ContainerSettings, SyncsMax};
 use crate::limits;
 
@@ -323,4 +324,12 @@ pub(super) const ABSENT: &[&str] = &[
 /// Whether a key is in `WITHOUT_EFFECT` or `ABSENT`.
 pub(super) fn listed(table: &[&str], key: &str) -> bool {
     table.iter().any(|known| if known.ends_with(['.', '_']) { key.starts_with(known) } else { key == *known })
+}
+
+/// The key that an unknown one resembles. `None` for a key that zkctl knows.
+pub(crate) fn intended_key(key: &str) -> Option<&'static str> {
+    let is_known = KNOWN.contains(&key)
+        || [WITHOUT_EFFECT, ABSENT, &["superUser."]].iter().any(|table| listed(table, key));
+    let bare = key.strip_prefix("zookeeper.").unwrap_or(key);
+    if is_known { None } else { nearest(bare, KNOWN.iter().copied()) }
 }

@@ -35,6 +35,7 @@ mod tests;
 
 pub use auth_to_local::NameMapping;
 pub use cause::{Cause, Causes};
+pub(crate) use defaults::intended_key;
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
 pub use error::{ConfigErrors, Problem};
 pub use extra::ExtraSettings;

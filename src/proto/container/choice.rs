@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::claims::{self, Claim};
 use super::reading::{Author, Config, Database, Files, Reading, author};
-use super::{Dialect, Mounts, Variables};
+use super::{Dialect, Mounts, Variables, typos};
 
 /// How a container starts. It has no `Debug`: variables may be passwords.
 pub struct Choice {
@@ -129,7 +129,9 @@ pub fn decide(
     let is_viable = |one: &Candidate<'_>| {
         one.objection().is_none() && (one.evidence != Evidence::default() || !needs_evidence)
     };
-    let position = all.iter().position(is_viable).ok_or_else(|| refusal(&all))?;
+    let position = all.iter().position(is_viable);
+    typos::check(&all[position.unwrap_or(0)].reading, files)?;
+    let position = position.ok_or_else(|| refusal(&all))?;
     let chosen = all.remove(position);
     check_left_behind(&chosen, None, files)?;
     check_joining(&chosen, &all, files)?;

@@ -369,6 +369,57 @@ fn the_edges_of_the_rule() {
     }
 }
 
+const BITNAMI_SASL: &str = "ALLOW_ANONYMOUS_LOGIN=yes|JVMFLAGS=-Djava.security.auth.login.config=/j";
+const CONFLUENT_SASL: &str = "ZOOKEEPER_CLIENT_PORT=2181|ZOOKEEPER_AUTH_PROVIDER_SASL=x";
+
+/// Valid items, one with a typo, and the fix that its refusal names.
+const TYPOS: &[(&str, &str, &str)] = &[
+    (BITNAMI_SASL, "ZOO_ENABLE_AUTH=\"yes\"", "write yes or no, without quotes"),
+    (BITNAMI_SASL, "ZOO_ENABLE_QUORUM_AUTH=yse", "write yes or no"),
+    (BITNAMI_SASL, "ZOO_ENABLE_AUHT=yes", "write ZOO_ENABLE_AUTH"),
+    ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_QUORUM_ENABLE=yes", "ZOO_TLS_CLIENT_ENABLE='true'", "write yes or no"),
+    ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_CLIENT_ENABLE=yes", "ZOO_TLS_QUORUM_ENABLE=ture", "write yes or no"),
+    ("ZOO_ENABLE_AUTH=yes|ZOO_TLS_CLIENT_ENABLE=yes", "ZOO_TLS_CLIENT_AUTH=ned", "write need, want or none"),
+    (BITNAMI_SASL, "ZOO_CFG_sessionRequireClientSASLAuth=yes", "write true or false"),
+    (BITNAMI_SASL, "ZOO_CFG_SESSIONREQUIRECLIENTSASLAUTH=true", "write sessionRequireClientSASLAuth"),
+    (BITNAMI_SASL, "ZOO_CFG_ssl_clientAuht=need", "write ssl.clientAuth"),
+    (CONFLUENT_SASL, "ZOOKEEPER_SSL_QUORUM=\"true\"", "write true or false, without quotes"),
+    (CONFLUENT_SASL, "ZOOKEEPER_SESSION_REQUIRE_CLIENT_SASL_AUHT=true", "set sessionRequireClientSASLAuth"),
+    (CONFLUENT_SASL, "KAFKA_OPTS=\"-Djava.security.auth.login.config=/j\"", "remove the quotes"),
+    (CONFLUENT_SASL, "KAFKA_OPTS=-Dzookeeper.sessionRequireClientSASLAuth=true'", "without quotes"),
+    ("", "JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuht=true", "write sessionRequireClientSASLAuth"),
+    ("", "JVMFLAGS=-Dzookeper.enforce.auth.enabled=true", "write zookeeper.enforce.auth.enabled"),
+    ("", "JVMFLAGS=-Dzookeeper.admin.needClientAuth=1", "write true or false"),
+    ("", "ZOO_CFG_EXTRA=quorum.auth.enableSasl=ture", "write true or false"),
+    ("", "ZOO_CFG_EXTRA=zookeeper.enforce.auth.enabled=true", "write enforce.auth.enabled"),
+    ("", "ZOO_CFG_EXTRA=ssl.keyStore.pasword=hush", "write ssl.keyStore.password"),
+    ("", "/conf/zoo.cfg<dataDir=/data\nenforce.auth.enabled=\"true\"", "without quotes"),
+];
+
+#[test]
+fn quotes_and_typos_leave_no_protection_off() {
+    for (base, item, fix) in TYPOS {
+        let base = Container::default().with(base);
+        let container = base.with(item);
+        let outcome = outcome(&container, None);
+        assert!(outcome.starts_with(name_of(item)) && outcome.contains(fix), "{item}: {outcome}");
+        assert!(!outcome.contains("hush"), "{outcome}");
+        assert!(container.as_dialect(base.decide(None).unwrap().dialect).decide(None).is_ok(), "{item}");
+    }
+    for items in [
+        "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_ENABLE_AUTH=\"no\"|ZOO_CFG_sslQuorum=FALSE",
+        "ALLOW_ANONYMOUS_LOGIN=yes|ZOO_TLS_CLIENT_ENABLE=ture|/opt/bitnami/zookeeper/conf/zoo.cfg<dataDir=/d",
+        "ZOO_CFG_EXTRA=requireClientAuthScheme=sasl quorum.auth.learner.loginContext=L tickTme=1 superUser.1=a",
+        "ZOO_CFG_EXTRA=sslQuorum=True sslquorum=True authProvider.1=x skipACL=true",
+        "JVMFLAGS=-Dzookeeper.sasl.client=true -Dzookeeper.sasl.clientconfig=C -Djavax.net.ssl.keyStore=/k",
+        "/conf/zoo.cfg<dataDir=/data\nzookeeper.superUser=ann\nsessionRequireClientSASLAuth=true ",
+        "/conf/java.env<JVMFLAGS=\"-Dzookeeper.sessionRequireClientSASLAuth=$REQUIRED\"",
+    ] {
+        let container = Container::default().with(items);
+        assert!(container.decide(None).is_ok(), "{items}: {}", outcome(&container, None));
+    }
+}
+
 #[test]
 fn a_refusal_offers_no_dialect_that_would_ignore_the_members() {
     let without_port = "ZOOKEEPER_SERVER_ID=2|ZOOKEEPER_SERVERS=a:1:2;b:1:2;c:1:2|/data";

@@ -9,7 +9,7 @@ use crate::config::names_members;
 use crate::ids::Sid;
 
 /// Switches that keep clients or servers out. No other setting of the topic stands in for one of them.
-const GATES: [&str; 7] = [
+pub(super) const GATES: [&str; 7] = [
     "enforce.auth.enabled",
     "quorum.auth.enableSasl",
     "quorum.auth.learnerRequireSasl",
@@ -19,7 +19,7 @@ const GATES: [&str; 7] = [
     "sslQuorum",
 ];
 /// Variables that only clients in the container read, or that zkctl sets.
-const OF_CLIENTS: [&str; 5] = [
+pub(super) const OF_CLIENTS: [&str; 5] = [
     "CLIENT_JVMFLAGS",
     "ZKCTL_JVM_FLAGS",
     "ZOOKEEPER_SASL_ENABLED",
@@ -27,16 +27,30 @@ const OF_CLIENTS: [&str; 5] = [
     "ZOO_CLIENT_USER",
 ];
 
+/// A compose file's list of variables and an env file keep these in the value.
+pub(super) const QUOTES: [char; 2] = ['"', '\''];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Topic {
+pub(super) enum Topic {
     Members,
     Authentication,
     Acls,
     Tls,
 }
 
+impl Topic {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Topic::Members => "members",
+            Topic::Authentication => "authentication",
+            Topic::Acls => "ACLs",
+            Topic::Tls => "TLS",
+        }
+    }
+}
+
 /// The topic of a key or a variable, by its name.
-fn topic(name: &str) -> Option<Topic> {
+pub(super) fn topic(name: &str) -> Option<Topic> {
     let lower = name.to_ascii_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     if lower.starts_with("sasl.client") || lower == "client.secure" {
@@ -54,8 +68,9 @@ fn topic(name: &str) -> Option<Topic> {
     }
 }
 
-fn is_off(value: &str) -> bool {
-    ["false", "no", "0", "off", "none", "disabled"].iter().any(|word| word.eq_ignore_ascii_case(value.trim()))
+pub(super) fn is_off(value: &str) -> bool {
+    let value = value.trim().trim_matches(QUOTES);
+    ["false", "no", "0", "off", "none", "disabled"].iter().any(|word| word.eq_ignore_ascii_case(value))
 }
 
 /// The member list without client ports and default roles. It is empty for a standalone server.
@@ -122,13 +137,7 @@ impl fmt::Display for Claim {
             Source::Variable(name) | Source::Flags(name) => f.write_str(name)?,
             Source::Config(file) | Source::Script(file) => file.display().fmt(f)?,
         }
-        f.write_str(match self.topic {
-            Some(Topic::Members) => " (members)",
-            Some(Topic::Authentication) => " (authentication)",
-            Some(Topic::Acls) => " (ACLs)",
-            Some(Topic::Tls) => " (TLS)",
-            None => " (unreadable)",
-        })
+        write!(f, " ({})", self.topic.map_or("unreadable", Topic::name))
     }
 }
 

@@ -14,6 +14,7 @@ mod official;
 mod reading;
 #[cfg(test)]
 mod tests;
+mod typos;
 mod variables;
 
 pub use choice::{Choice, choose, decide};

@@ -45,6 +45,12 @@ fn variables_outrank_an_empty_mount() {
     podman.exec("zk", "zkctl shell create /x").expect(1).says("Insufficient permission");
     podman.exec("zk", "ZKCTL_PASSWORD=secret zkctl shell --user app create /x").expect(0);
 
+    let quoted = format!("{} -e ALLOW_ANONYMOUS_LOGIN=yes", USERS.replace("=yes", "=\"yes\""));
+    ended(&podman, &quoted, &[], 2).says("ZOO_ENABLE_AUTH (authentication)").says("without quotes");
+    ended(&podman, "-e ZOO_CFG_EXTRA=sessionRequireClientSASLAuht=true", &[], 2)
+        .says("ZOO_CFG_EXTRA (authentication)")
+        .says("write sessionRequireClientSASLAuth");
+
     let jaas = podman.dir.join("jaas.conf");
     fs::write(
         &jaas,
