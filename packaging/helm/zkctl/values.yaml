@@ -9,8 +9,8 @@ restoreFrom: ""
 # POD:ZXID of the volume whose data a takeover keeps. It is needed only if the Job cannot tell which is the newest, and lists them.
 takeOverFrom: ""
 
-# false: for `helm template` and GitOps. The chart then has no hooks and no `helm test`. A Deployment changes the members, and sets
-# the StatefulSet's replicas.
+# false: only for `helm template` and GitOps. The chart then has no hooks and no `helm test`. A Deployment changes the members, and
+# sets the StatefulSet's replicas. To change this value on a running ensemble, replace the StatefulSet as the manual says.
 hooks: true
 
 # `make image` builds the image. Push it to a registry that your nodes reach. The minimal image works too.

@@ -10,12 +10,28 @@ use super::pod_writer::PodWriter;
 use super::scenarios::{install, is_whole, pod_uid, service, upgrade};
 use crate::rigs::kubernetes::{Cluster, chart, eventually};
 
-/// `helm template` with these flags and values, and `kubectl apply`.
-fn apply(cluster: &Cluster, flags: &str, values: &str) -> String {
-    let template = Cluster::helm(&format!("template --kube-version 1.34.3 {flags}"), values);
-    let objects = cluster.command(&template).output().unwrap();
-    fs::write(cluster.dir.join("objects.yaml"), objects.stdout).unwrap();
-    cluster.run("kubectl apply -f objects.yaml").stdout
+/// Writes the output of `helm template` with these flags and values to objects.yaml.
+fn render(cluster: &Cluster, flags: &str, values: &str) {
+    let objects = cluster.ask(&Cluster::helm(&format!("template {flags}"), values));
+    fs::write(cluster.dir.join("objects.yaml"), objects).unwrap();
+}
+
+fn apply(cluster: &Cluster, flags: &str, values: &str) {
+    render(cluster, flags, values);
+    cluster.run("kubectl apply -f objects.yaml");
+}
+
+/// Replaces the StatefulSet of three pods, as the manual does.
+fn replace_stateful_set(cluster: &Cluster, values: &str) {
+    render(cluster, "-s templates/statefulset.yaml", values);
+    let patch =
+        r#"kubectl patch --local -f objects.yaml --type merge -p '{"spec": {"replicas": 3}}' -o yaml"#;
+    fs::write(cluster.dir.join("objects.yaml"), cluster.ask(patch)).unwrap();
+    cluster.run("kubectl replace --force --cascade=orphan -f objects.yaml");
+}
+
+fn pod_uids(cluster: &Cluster) -> String {
+    cluster.run("kubectl get pods zk-0 zk-1 zk-2 -o jsonpath={.items[*].metadata.uid}").stdout
 }
 
 /// Waits until so many pods serve without a vote, by the sum in the chart's alert.
@@ -62,7 +78,7 @@ fn wrong_values_are_named_and_can_be_corrected_on_the_minimal_image() {
         ("persistence.size=9Gi", "persistence.size would change"),
         ("persistence.logClaimName=log", "persistence.logClaimName would change"),
         ("podLabels.team=a/b", "zk-check"),
-        ("hooks=false", "would reset this running StatefulSet"),
+        ("hooks=false", "only for `helm template`"),
     ] {
         cluster.try_to(&Cluster::helm("upgrade", &format!("replicas=1,{values}"))).expect(1).says(reason);
         cluster.await_voters(3);
@@ -106,13 +122,13 @@ fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
     cluster.await_log("zk-2", "set the value hooks=false");
     await_pods_without_vote(&cluster, 2.0);
     let first_pod = pod_uid(&cluster);
-    // As the manual switches a running release.
-    let all_pods = || cluster.ask("kubectl get pods zk-0 zk-1 zk-2 -o jsonpath={.items[*].metadata.uid}");
-    let before = all_pods();
-    cluster.run("kubectl annotate statefulset zk kubectl.kubernetes.io/last-applied-configuration-");
+    let before = pod_uids(&cluster);
+    render(&cluster, "", "hooks=false,metrics.enabled=true,replicas=3");
+    cluster.try_to("kubectl apply -f objects.yaml").expect(1).says("updates to statefulset spec");
+    replace_stateful_set(&cluster, "hooks=false,metrics.enabled=true,replicas=3");
     control(3);
     is_whole(&cluster, 3, &writer);
-    assert_eq!(all_pods(), before);
+    assert_eq!(pod_uids(&cluster), before);
     for replicas in [1, 3] {
         control(replicas);
         is_whole(&cluster, replicas, &writer);
@@ -132,6 +148,54 @@ fn without_hooks_pods_warn_until_the_controller_gives_them_votes() {
     PodWriter::at(service()).goes_on();
     let phases = cluster.ask("kubectl get pods -o jsonpath={..phase}");
     assert!(!phases.contains("Failed"), "{phases}");
+}
+
+#[test]
+#[ignore = "needs Kubernetes: make soak-kubernetes"]
+fn hooks_are_switched_only_by_replacing_the_stateful_set() {
+    let cluster = Cluster::start("switch", None);
+    for verb in ["install", "install -n new --create-namespace"] {
+        cluster.try_to(&Cluster::helm(verb, "hooks=false")).expect(1).says("only for `helm template`");
+    }
+    let writer = install(&cluster, "replicas=3");
+    let before = pod_uids(&cluster);
+    let is_undisturbed = || {
+        is_whole(&cluster, 3, &writer);
+        assert_eq!(pod_uids(&cluster), before);
+    };
+    let is_refused = |values| {
+        render(&cluster, "-s templates/statefulset.yaml", values);
+        for flags in ["", "--server-side --force-conflicts"] {
+            let applied = cluster.try_to(&format!("kubectl apply {flags} -f objects.yaml"));
+            applied.expect(1).says("updates to statefulset spec");
+        }
+    };
+    is_refused("hooks=false");
+    // The second replacement is that for larger volumes.
+    for values in ["hooks=false", "hooks=false,persistence.size=7Gi"] {
+        replace_stateful_set(&cluster, values);
+        apply(&cluster, "", values);
+        cluster.run("kubectl rollout status deployment/zk-controller --timeout 200s");
+        is_undisturbed();
+    }
+    cluster.run("kubectl delete secret -l owner=helm,name=zk");
+    is_refused("persistence.size=7Gi");
+
+    cluster.run("kubectl delete deployment zk-controller");
+    cluster.run("kubectl delete statefulset zk --cascade=orphan");
+    cluster.run(&Cluster::helm("install --take-ownership --force-conflicts --wait", "replicas=3"));
+    is_undisturbed();
+    cluster.run("helm test zk --logs").says("voters: 3");
+
+    // As the manual removes a release.
+    writer.writer.abandon();
+    cluster.run("helm uninstall zk");
+    let kinds = "pod,job,statefulset,serviceaccount,role,rolebinding,pvc";
+    cluster.run(&format!("kubectl delete {kinds} -l app.kubernetes.io/instance=zk"));
+    cluster.run("kubectl delete configmap zk-ensemble");
+    eventually("nothing is left", || {
+        !cluster.run(&format!("kubectl get {kinds},all,configmap,secret,pdb -o name")).stdout.contains("zk")
+    });
 }
 
 #[test]

@@ -8,6 +8,10 @@
   selector:
     matchLabels:
       {{- include "zkctl.selector" . | nindent 6 }}
+    {{- if not (include "zkctl.hasHooks" .) }}
+    # It selects the same pods, but Kubernetes refuses to add or remove it. A switch of `hooks` would reset replicas to 1.
+    matchExpressions: [{key: zkctl/hooks, operator: DoesNotExist}]
+    {{- end }}
   # Nothing in it depends on replicas, generation or restoreFrom: changing these restarts no server.
   template:
     metadata:

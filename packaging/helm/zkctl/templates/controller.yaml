@@ -1,9 +1,7 @@
 {{- if not (include "zkctl.hasHooks" .) }}
-{{- /* Helm would remove `replicas` from the StatefulSet, and Kubernetes would then set it to 1. */}}
-{{- $name := include "zkctl.fullname" . }}
-{{- $pods := ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).replicas }}
-{{- if and (gt (int $pods) 1) (not (lookup "apps/v1" "Deployment" .Release.Namespace (print $name "-controller"))) }}
-  {{- fail "hooks=false: with it, Helm would reset this running StatefulSet to one pod. Keep the hooks, or apply the output of `helm template` from now on, or uninstall and install again, which keeps the data" }}
+{{- /* Only `helm template` gets no list from lookup, not even an empty one. */}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+  {{- fail "hooks=false is only for `helm template`: under helm install and upgrade, the hooks change the members. Remove the value" }}
 {{- end }}
 {{- $args := printf "control, %s" (include "zkctl.goal" .) }}
 apiVersion: apps/v1

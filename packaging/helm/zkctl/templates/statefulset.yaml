@@ -1,13 +1,5 @@
+{{- /* The manual renders this file alone, to replace the StatefulSet. */ -}}
 {{- $name := include "zkctl.fullname" . -}}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-config
-  {{- include "zkctl.metadata" . | nindent 2 }}
-data:
-  zoo.cfg: |
-    {{- include "zkctl.zooCfg" . | trim | nindent 4 }}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,16 +10,3 @@ spec:
   replicas: {{ int .Values.replicas }}
   {{- end }}
   {{- include "zkctl.servers" . }}
-{{- if .Values.podDisruptionBudget.enabled }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  {{- include "zkctl.metadata" . | nindent 2 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      {{- include "zkctl.selector" . | nindent 6 }}
-{{- end }}
