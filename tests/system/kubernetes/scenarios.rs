@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use harness::certificates;
-use harness::client::{Client, get_body};
+use harness::client::{Client, create_body, get_body};
 use harness::command::must;
 use harness::run_dir::fresh_dir;
 use zkctl::wire::errcode::ErrorCode;
@@ -153,6 +153,35 @@ fn each_change_of_replicas_survives_an_interruption() {
         upgrade(&cluster, &values);
         is_whole(&cluster, to, &writer);
     }
+}
+
+#[test]
+#[ignore = "needs Kubernetes: make soak-kubernetes"]
+fn a_reinstall_admits_a_leader_that_logged_a_write_without_its_followers() {
+    let cluster = Cluster::start("reinstall", None);
+    let writer = install(&cluster, "replicas=3,config.syncLimit=30");
+    is_whole(&cluster, 3, &writer);
+    writer.writer.abandon();
+    let leader = cluster.ready()[&cluster.leader()];
+    let mut client = Client::of(leader);
+    let followers = Vec::from_iter(cluster.ready().into_values().filter(|pod| *pod != leader));
+    let idle = Instant::now();
+    eventually("the pause is longer than a follower may lag", || {
+        idle.elapsed() > Duration::from_millis(1500)
+    });
+    // No reply comes, since the followers are cut off.
+    let cut = |verb| followers.iter().for_each(|pod| firewall(verb, &format!("-d {}", pod.ip())));
+    cut("-A");
+    thread::spawn(move || client.call(OpCode::Create, create_body("/alone", b"")).map(drop));
+    let volume = format!("kubectl get pvc data-{} -o jsonpath={{.spec.volumeName}}", cluster.leader());
+    let logs = cluster.dir.join(format!("volumes/{}/data/version-2", cluster.run(&volume).stdout));
+    eventually("the leader has logged it", || {
+        harness::command::run("grep", &["-rq", "/alone", logs.to_str().unwrap()]).status.success()
+    });
+    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cut("-D");
+    cluster.run(&Cluster::helm("install --wait", "replicas=3"));
+    cluster.await_voters(3).values().for_each(|pod| writer.check(*pod, writer.count()));
 }
 
 fn pods_and_volumes_fail(dns_cache: Option<u32>) {
