@@ -220,7 +220,7 @@ fn an_upgrade_from_the_first_release_of_the_chart_keeps_all_data() {
     cluster.run("helm test zk --logs").says("voters: 3");
     cluster.run("helm rollback zk 1 --wait");
     is_whole(&cluster, 3, &writer);
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     install(&cluster, "replicas=3");
     is_whole(&cluster, 3, &writer);
 }

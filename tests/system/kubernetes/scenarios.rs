@@ -79,7 +79,7 @@ pub(super) fn pod_uid(cluster: &Cluster) -> String {
 }
 
 /// Drops or admits packets that the node receives or forwards.
-fn firewall(verb: &str, rule: &str) {
+pub(super) fn firewall(verb: &str, rule: &str) {
     must("iptables", &format!("-t raw {verb} PREROUTING {rule} -j DROP").split(' ').collect::<Vec<_>>());
 }
 
@@ -178,7 +178,7 @@ fn a_reinstall_admits_a_leader_that_logged_a_write_without_its_followers() {
     eventually("the leader has logged it", || {
         harness::command::run("grep", &["-rq", "/alone", logs.to_str().unwrap()]).status.success()
     });
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     cut("-D");
     cluster.run(&Cluster::helm("install --wait", "replicas=3"));
     cluster.await_voters(3).values().for_each(|pod| writer.check(*pod, writer.count()));
@@ -218,7 +218,7 @@ fn pods_and_volumes_fail(dns_cache: Option<u32>) {
     [dns, &cut].iter().for_each(|rule| firewall("-D", rule));
     is_whole(&cluster, 3, &writer);
 
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     cluster.run(&Cluster::helm("install --wait", "replicas=3"));
     is_whole(&cluster, 3, &writer);
 }
@@ -268,7 +268,7 @@ fn an_empty_pod_waits_until_a_new_generation_restores_a_backup() {
     is_whole(&cluster, 3, &PodWriter::at(service()));
 
     // Nothing but the record tells this from a first install.
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     cluster.run("kubectl delete pvc data-zk-0 data-zk-1 data-zk-2");
     cluster.try_to(&Cluster::helm("install", "replicas=1")).expect(1).says("generation=3");
     upgrade(&cluster, "generation=3");

@@ -13,7 +13,7 @@ use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
 
 use super::pod_writer::PodWriter;
-use super::scenarios::{install, is_whole, service, upgrade};
+use super::scenarios::{firewall, install, is_whole, service, upgrade};
 use crate::rigs::kubernetes::Cluster;
 
 /// The znodes that the server writes after it is left alone, in thousands.
@@ -104,6 +104,34 @@ fn has_superseded_files(volume: &Path) -> bool {
 
 #[test]
 #[ignore = "needs Kubernetes: make soak-kubernetes"]
+fn an_interrupted_takeover_is_compared_again_by_the_next_install() {
+    let (mut apache, earlier, count) = apache_with_writes();
+    let alone = &mut apache.servers[0];
+    make_standalone(alone);
+    alone.start();
+    alone.wait_serving();
+    Client::of(alone.address()).create("/alone", b"newest");
+    alone.kill();
+    let cluster = Cluster::start("resumed", None);
+    claim(&cluster, 0, &Vec::from_iter(apache.servers.iter().map(Server::data)));
+    // The other pods do not find the leader, so they keep their databases.
+    let clients = "-p tcp --dport 2181";
+    firewall("-A", clients);
+    cluster.run(&Cluster::helm("install --no-hooks", "uid=1001,replicas=3"));
+    cluster.await_log("-l zkctl/founds=zk", "generation 1 is founded");
+    cluster.await_log("zk-0", "leading epoch");
+    cluster.uninstall();
+    firewall("-D", clients);
+    cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=3"));
+    cluster.await_log("-l zkctl/founds=zk", "the volumes are compared again");
+    for pod in cluster.await_voters(3).into_values() {
+        earlier.check(pod, count);
+        assert_eq!(Client::of(pod).get("/alone").0, b"newest");
+    }
+}
+
+#[test]
+#[ignore = "needs Kubernetes: make soak-kubernetes"]
 fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     let (mut apache, earlier, count) = apache_with_writes();
     let data = Vec::from_iter(apache.servers.iter().map(Server::data));
@@ -137,7 +165,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     cluster.run(&format!("{install} --wait"));
     has_every_write(0);
 
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     cluster.run("kubectl delete pvc/data-zk-0 pvc/data-zk-1 pvc/data-zk-2 configmap/zk-ensemble");
     claim(&cluster, 3, &data);
     let refused = cluster.try_to(&install).expect(1);
@@ -154,7 +182,7 @@ fn stale_claims_never_outvote_the_server_that_went_on_alone() {
     has_every_write(3);
     cluster.run("helm test zk --logs").says("voters: 3");
 
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     returns_and_is_taken_over(&cluster, &mut apache.servers[0], &cluster.dir.join("volumes/v3/data"));
 }
 
@@ -165,7 +193,7 @@ fn nor_do_the_chart_s_own_members_after_zkctl_went_on_alone() {
     let writer = install(&cluster, "uid=1001,replicas=3");
     is_whole(&cluster, 3, &writer);
     writer.writer.abandon();
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     let volume = cluster.run("kubectl get pvc data-zk-0 -o jsonpath={.spec.volumeName}").stdout;
     let mut alone = three_servers(&fresh_dir("standalone"), "").remove(0);
     make_standalone(&mut alone);
@@ -192,7 +220,7 @@ fn returns_and_is_taken_over(cluster: &Cluster, alone: &mut Server, volume: &Pat
     for pod in ["zk-0", "zk-1"] {
         cluster.run(&format!("kubectl exec {pod} -- zkctl backup --to /tmp"));
     }
-    cluster.run("helm uninstall zk --wait --cascade foreground");
+    cluster.uninstall();
     cluster.run("kubectl delete pvc data-zk-1 data-zk-2");
     cluster.run(&Cluster::helm("install --wait", "uid=1001,replicas=1,generation=2"));
     upgrade(cluster, "replicas=3");

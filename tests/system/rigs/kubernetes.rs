@@ -109,6 +109,13 @@ impl Cluster {
         format!("helm {verb} zk {} {flags} --set {fixed},{values}", chart().display())
     }
 
+    /// Uninstalls the release, and waits until its pods are gone. Helm 4's default way to wait can miss a deletion in the
+    /// foreground, and then fails (helm/helm#31766); `legacy` polls.
+    #[track_caller]
+    pub(crate) fn uninstall(&self) {
+        self.run("helm uninstall zk --wait=legacy --cascade foreground");
+    }
+
     /// The addresses of the ready servers, by pod.
     pub(crate) fn ready(&self) -> BTreeMap<String, SocketAddr> {
         let row = "{.metadata.name} {.status.podIP} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp};";
