@@ -126,19 +126,22 @@ impl WritePath {
                     );
                 }
             }
-            Message::Ping { touched: Some(touched), .. } => {
-                let space = session_pairs(&touched).find(|(session, _)| *session == DISK_SPACE_KEY);
-                if let Some(room) = space.and_then(|(_, value)| DiskSpace::from_wire(value)) {
-                    ctx.replica.input(ctx.now, Input::LearnerDiskSpace { link, room });
-                }
-                if self.leader.is_some() {
-                    let limit = session_pairs(&touched).find(|(session, _)| *session == TREE_LIMIT_KEY);
-                    let limit = limit.and_then(|(_, kb)| Some(u64::try_from(kb).ok()? << 10));
-                    ctx.db.on_follower_limit(sid, limit, ctx.replica.zab().members().quorum().voters());
-                    touch_all(ctx, &touched);
-                }
-            }
+            Message::Ping { touched: Some(touched), .. } => self.on_pong(ctx, link, sid, &touched),
             _ => {}
+        }
+    }
+
+    /// Handles the disk space, the limit of the tree and the active sessions that the learner `sid` has reported.
+    fn on_pong(&self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, touched: &[u8]) {
+        let space = session_pairs(touched).find(|(session, _)| *session == DISK_SPACE_KEY);
+        if let Some(room) = space.and_then(|(_, value)| DiskSpace::from_wire(value)) {
+            ctx.replica.input(ctx.now, Input::LearnerDiskSpace { link, room });
+        }
+        if self.leader.is_some() {
+            let limit = session_pairs(touched).find(|(session, _)| *session == TREE_LIMIT_KEY);
+            let limit = limit.and_then(|(_, kb)| Some(u64::try_from(kb).ok()? << 10));
+            ctx.db.on_follower_limit(sid, limit, ctx.replica.zab().members().quorum().voters());
+            touch_all(ctx, touched);
         }
     }
 

@@ -9,7 +9,9 @@ pub(crate) const TARGET: Target = Target { name: "export", run, sample, memory: 
 
 pub(crate) fn run(data: &[u8]) {
     match reformat_export(data) {
-        Ok(text) => assert_eq!(reformat_export(text.as_bytes()).map_err(|e| e.what).as_ref(), Ok(&text)),
+        Ok(text) => {
+            assert_eq!(reformat_export(text.as_bytes()).map_err(|e| e.what.clone()).as_ref(), Ok(&text))
+        }
         Err(failure) => assert!(failure.what.contains(", line "), "{}", failure.what),
     }
 }
