@@ -100,6 +100,9 @@ impl Kubernetes {
                 let options =
                     ServeOptions { config: Some(files.zoo_cfg.clone()), run_dir, ..ServeOptions::default() };
                 let served = serve(&options, Arc::new(PodRecord { files, exits_on_signal }));
+                if let Err(e) = kubernetes::record_stop(release) {
+                    warn(&format!("the last txn was not noted for the next install: {e}"));
+                }
                 served.map_err(|failure| Failure::new(failure.code, failure.message))
             }
             Kubernetes::Agent => kubernetes::answer(release, &mut std::io::stdin().lock())

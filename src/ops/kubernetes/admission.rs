@@ -1,7 +1,8 @@
 //! Holds the members back after an install, until their volumes are compared.
 //!
 //! Another chart may have used some of the claims while this one was uninstalled. The others would then elect a leader, serve
-//! stale data, and truncate the newest history. No server leaves a reliable trace of who ran it, so the txns decide.
+//! stale data, and truncate the newest history. The chart's server notes its last txn when it stops. Where a volume ends
+//! with another one, the times of the txns decide.
 
 use super::agent::{PodRequest, PodStatus};
 use super::cluster::{Cluster, Pods, Record};
@@ -142,7 +143,7 @@ fn written_apart(cluster: &dyn Cluster, pods: &Pods) -> Result<Vec<usize>, Halt>
         let end = pod.is_held.then(|| ask::<HistoryEnd>(cluster, ordinal, &PodRequest::HistoryEnd));
         ends.push(end.transpose()?.and_then(Result::ok));
     }
-    let is_apart = |own: &HistoryEnd| could_be_outvoted(release, &list, own, &ends);
+    let is_apart = |own: &HistoryEnd| !own.is_own && could_be_outvoted(release, &list, own, &ends);
     Ok((0..ends.len()).filter(|ordinal| ends[*ordinal].as_ref().is_some_and(is_apart)).collect())
 }
 
@@ -156,7 +157,9 @@ fn could_be_outvoted(
 ) -> bool {
     let Some(last) = logged_end(own) else { return false };
     let is_behind = |other: &HistoryEnd| {
-        logged_end(other).map_or(other.zxid != own.zxid, |txn| txn.time.saturating_add(LAG_MS) < last.time)
+        let has_same_snapshot = logged_end(other).is_none() && other.zxid == own.zxid;
+        !has_same_snapshot
+            && other.last_txn.as_ref().is_none_or(|txn| txn.time.saturating_add(LAG_MS) < last.time)
     };
     let would_win = |other: &HistoryEnd| {
         is_behind(other) && logged_end(other).is_some() && (other.zxid >= own.zxid || other.epoch > own.epoch)

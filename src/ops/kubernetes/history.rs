@@ -10,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::release::Release;
 use super::volume::{DATABASE, EPOCH_FILES, LAST_SEGMENT, is_tree, names_in};
 use crate::agent::read_config;
+use crate::durable::{self, Access};
 use crate::files::kind::tail;
 use crate::files::txn_log_file::damage;
 use zkctl_proto::format::files::{SnapshotName, UNTRUSTED, all, log_name, parse};
@@ -20,6 +21,8 @@ use zkctl_proto::zxid::Zxid;
 
 /// Bytes of a log that are read at once.
 const CHUNK: usize = 1 << 20;
+/// In the data directory: the `TxnMark` with which this chart's server last stopped.
+const STOPPED: &str = "zkctl.stopped";
 
 /// Identifies a txn. A zxid does not: a server that goes on alone uses the same ones as the ensemble that it has left.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +41,9 @@ pub(super) struct HistoryEnd {
     pub(super) last_txn: Option<TxnMark>,
     /// The last epoch that the server has accepted.
     pub(super) epoch: u32,
+    /// The last txn is the one with which this chart's server stopped, so no other server has written here since.
+    #[serde(default)]
+    pub(super) is_own: bool,
 }
 
 /// The last txn of a log that is not after `limit`. The log may end with a torn record.
@@ -100,6 +106,12 @@ pub(super) fn is_continued_by_apache(release: &Release) -> io::Result<bool> {
     Ok(read_header(&header) == Ok(0))
 }
 
+/// Notes the last txn of a server that has stopped. The next install then knows that no other chart wrote it.
+pub fn record_stop(release: &Release) -> io::Result<()> {
+    let last = serde_json::to_vec(&txn_up_to(release, Zxid(u64::MAX))?)?;
+    durable::replace(&release.data_dir.join(STOPPED), &last, Access::Default)
+}
+
 pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {
     let dir = release.data_dir.join(DATABASE);
     let names = names_in(&dir)?;
@@ -117,5 +129,7 @@ pub(super) fn end(release: &Release) -> io::Result<HistoryEnd> {
         }
     }
     let stored = EPOCH_FILES.iter().filter_map(|name| read_config(dir.join(name)).ok()?.trim().parse().ok());
-    Ok(HistoryEnd { zxid: zxid.0, last_txn, epoch: stored.fold(zxid.epoch().0, u32::max) })
+    let stopped = read_config(release.data_dir.join(STOPPED)).unwrap_or_default();
+    let is_own = serde_json::from_str::<TxnMark>(&stopped).is_ok_and(|txn| Some(txn) == last_txn);
+    Ok(HistoryEnd { zxid: zxid.0, last_txn, epoch: stored.fold(zxid.epoch().0, u32::max), is_own })
 }

@@ -33,6 +33,7 @@ pub use agent::answer;
 pub use backups::back_up;
 pub use controller::control;
 pub use founding::{Restore, found};
+pub use history::record_stop;
 pub use release::Release;
 pub use scaling::{Hook, scale};
 pub use startup::{ServerFiles, prepare_server, test_service};

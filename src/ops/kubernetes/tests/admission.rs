@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use super::super::record_stop;
 use super::takeover::{with_volumes, write};
 use super::{Hook, Simulated, with_every_kill};
 
@@ -25,12 +26,13 @@ fn members(volumes: &[&str], voters: usize) -> Simulated {
 
 #[test]
 fn the_members_of_one_ensemble_start_again() {
-    let rows: [(&[&str], usize); 9] = [
+    let rows: [(&[&str], usize); 10] = [
         (&["1-5@1 6-9@2"], 1),
         (&["1-5@1 6-9@2", "1-5@1 6-9@2", "1-5@1"], 3),
         (&["1-9@1", "1-7@1", "1-5@1"], 3),
         (&["1-6@1", "1-5@1 200000001-200000002@2", "1-5@1 200000001-200000002@2"], 3),
         (&["1-5@1 6-9@2", "snapshot.9", "snapshot.9"], 3),
+        (&["1-9@1", "1-9@1 snapshot.200000000", "1-9@1 snapshot.200000000"], 3),
         (&["1-5@1 6-9@2", "", "1-5@1"], 3),
         (&["1-5@1 6-9@2", "1-5@1", "1-5@1"], 1),
         (&["1-5@1 6-9@2", "1-5@1"], 2),
@@ -92,4 +94,18 @@ fn members_wait_for_every_pod_wherever_the_job_is_killed() {
         }
         is_complete
     });
+}
+
+#[test]
+fn a_leader_that_logged_a_txn_while_its_followers_stopped_starts_again() {
+    for others in ["1-5@1", "1-5@1 acceptedEpoch"] {
+        let cluster = members(&["1-5@1 6-6@2", others, others], 3);
+        cluster.pods[..3].iter().for_each(|pod| record_stop(pod).unwrap());
+        assert_eq!(cluster.found(1, None), Ok(()), "{others}");
+        assert_eq!(cluster.started(), [0, 1, 2]);
+        // The note covers no later txn.
+        cluster.reinstall();
+        write(&cluster, 0, "7-7@3");
+        assert!(cluster.found(1, None).unwrap_err().contains("volumes of zk-0 were written"));
+    }
 }
