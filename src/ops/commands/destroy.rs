@@ -35,7 +35,7 @@ impl Operation for Destroy<'_> {
     }
 
     fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        let kept = if self.data { " and all its data" } else { "; its data stays on the hosts" };
+        let kept = if self.data { " and all its data" } else { "; the hosts keep its data" };
         let text = format!("This removes cluster {}{kept}.", self.cluster);
         (!plan.is_empty()).then(|| Question::certain(text, self.cluster))
     }

@@ -172,7 +172,7 @@ fn a_leader_that_hears_no_quorum_closes_a_client_before_its_session_can_expire()
     stage.pass(3000);
     connect(&mut stage, 3, 1);
     // Its session lasts for 8 s.
-    for (follower, seconds, is_closed) in [(1, 10, false), (2, 4, false), (0, 3, true)] {
+    for (follower, seconds, is_closed) in [(1, 10, false), (2, 2, false), (0, 1, true)] {
         if follower > 0 {
             stage.take_disk(follower);
         }

@@ -189,7 +189,7 @@ fn an_interrupted_restore_is_completed_and_nothing_serves_before() {
     let backup = project.json("backup --to .");
     let line = format!("restore {} --confirm local", backup["file"].as_str().unwrap());
     project.expect("shell create /later", 0);
-    for step in ["stop zk1", "put it in the place"] {
+    for step in ["stop zk1", "replace the databases"] {
         let mut child = project.command(&line).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         let mut said = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
         let begun = said.find(|line| line.starts_with('[') && line.contains(step));

@@ -321,6 +321,7 @@ fn check_dry_run_and_deploy_show_the_same_findings() {
                 "{finding:?}: {shown}"
             );
         }
-        assert!(!dry_run || shown.lines().count() == found.len() + of_inventory, "{shown}");
+        let of_build = usize::from(cfg!(debug_assertions));
+        assert!(!dry_run || shown.lines().count() == found.len() + of_inventory + of_build, "{shown}");
     }
 }

@@ -181,7 +181,7 @@ fn mappings_are_merged() {
     assert_eq!(Vec::from_iter(nodes[2].config.values()), ["1.50", "2"]);
     assert!(warnings(&format!("{text}x-c: &first\n  a: 1\n")).contains("12:6: this anchor is defined twice"));
     refused(&text.replace("<<: *c", "<<: 5"), "11:", "only mappings can be merged");
-    refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is not a port");
+    refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is no port");
 }
 
 #[test]
