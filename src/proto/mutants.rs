@@ -126,6 +126,18 @@ mutants! {
     TruncatedWithoutCopy = "truncated_without_copy" from "truncation, the only copy",
     /// A candidate whose quorum port is unreachable is elected again and again.
     UnreachableCandidateStays = "unreachable_candidate_stays" from "failover, a connected majority serves",
+    /// The createSession of a session answers a client that has resumed that session since.
+    LateCreationAnswersResume = "late_creation_answers_resume" from "sessions, one connection",
+    /// A resumption is confirmed although its session has expired meanwhile.
+    ExpiredResumeConfirmed = "expired_resume_confirmed" from "sessions, one holder",
+    /// A write that an observer master passes on is applied after its session was resumed on another route.
+    StaleRouteAccepted = "stale_route_accepted" from "sessions, one connection",
+    /// A server keeps its clients although their leader has announced unrecorded moves.
+    AnnouncedMovesIgnored = "announced_moves_ignored" from "sessions, one connection",
+    /// A session whose client a paused leader has closed keeps its old deadline.
+    CutOffSessionNotRenewed = "cut_off_session_not_renewed" from "sessions, a whole timeout",
+    /// A client stays connected although the leader has refused to make its session global.
+    RefusedUpgradeStays = "refused_upgrade_stays" from "limit of the tree",
 
     // --- memory ---
     /// A write is admitted if it fits beside the tree, whatever has been proposed before it.

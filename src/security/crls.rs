@@ -129,7 +129,8 @@ pub(super) fn revoked(certificate: &Certificate<'_>, file: &str) -> Refusal {
 
 impl Crl {
     fn parse(file: &str, der: &[u8]) -> Result<Crl, &'static str> {
-        let (_, list) = CertificateRevocationList::from_der(der).or(Err("it is no CRL, or it is corrupt"))?;
+        let (_, list) =
+            CertificateRevocationList::from_der(der).or(Err("it is not a CRL, or it is corrupt"))?;
         let ids: BTreeSet<_> = list.extensions().iter().map(|raw| raw.oid.as_bytes()).collect();
         if list.tbs_cert_list.signature != list.signature_algorithm
             || list.version().is_some_and(|version| version != X509Version::V2)

@@ -118,8 +118,8 @@ impl Zab {
     }
 
     /// Whether sessions may have moved without a txn under the leader before the present one.
-    pub(crate) fn has_missed_moves(&self) -> bool {
-        self.shared.failover.missed_moves
+    pub(crate) fn last_leader_missed_moves(&self) -> bool {
+        self.shared.failover.last_leader_missed_moves
     }
 
     /// Whether the leader before this one may still run, even if its host refuses connections, as a firewall does.

@@ -91,7 +91,7 @@ pub(super) struct FailoverState {
     /// This leader does not record every move of a session any more.
     pub(super) misses_moves: bool,
     /// The leader before the present one has announced that of itself.
-    pub(super) missed_moves: bool,
+    pub(super) last_leader_missed_moves: bool,
     /// This server, or one of its learners, has left the last leader because of a silence.
     pub(super) after_silence: bool,
     /// Until then a server that is not in the member list may serve clients: one that is about to be added, or was removed.
@@ -125,7 +125,7 @@ impl FailoverState {
     /// This server has begun to serve. A learner has no agreement until its leader announces one.
     pub(super) fn on_broadcast(&mut self, leader: Sid, leads: bool) {
         self.leaders = [Some(leader), self.leaders[0]];
-        self.missed_moves = self.agreed.has(Features::MISSES_MOVES);
+        self.last_leader_missed_moves = self.agreed.has(Features::MISSES_MOVES);
         (self.agreed, self.misses_moves, self.times_unreachable) = (Features::NONE, false, 0);
         self.after_silence &= leads;
     }

@@ -559,7 +559,7 @@ fn read_apache(at: Option<&At<'_>>, keys: &[&str], base: &Path, otherwise: &Apac
         let is_sum = |text: &String| text.len() == 128 && text.chars().all(|c| c.is_ascii_hexdigit());
         let sum = found.text();
         if !sum.as_ref().is_some_and(is_sum) {
-            found.problem("this is no SHA-512", Some("128 hexadecimal digits".into()));
+            found.problem("this is not a SHA-512 checksum", Some("128 hexadecimal digits".into()));
         }
         apache.sha512 = sum.map(|sum| sum.to_lowercase());
     }

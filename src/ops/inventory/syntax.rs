@@ -170,5 +170,5 @@ fn of_structure(text: &str, at: usize, message: &str) -> Cause {
         let first = line_start(text, at) + line.len() - line.trim_start().len();
         return cause(first, "this line is not indented like the lines that it belongs to", INDENT);
     }
-    cause(at, "this is no YAML", "check the quotes, brackets and indentation here")
+    cause(at, "this is not valid YAML", "check the quotes, brackets and indentation here")
 }

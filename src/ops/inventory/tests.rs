@@ -103,7 +103,7 @@ fn every_problem_comes_at_once_with_its_place() {
         "did you mean `connection`?",
         "inv.yaml:4:35: unknown key `clientport`",
         "did you mean `client_port`?",
-        "inv.yaml:5:22: `300` is no id",
+        "inv.yaml:5:22: `300` is not a valid id",
         "inv.yaml:6:5: this node has no id",
         "inv.yaml:6:24: `-oProxy` is not a valid host",
         "inv.yaml:6:39: `votre` is not known here",
@@ -153,7 +153,7 @@ fn what_is_used_twice_is_refused() {
             "- {name: c, id: 3, host: h3, paths: {dir: \"/o'brien\"}}",
             "`/o'brien` cannot be a node's directory",
         ),
-        ("- {name: c, id: 3, host: h3, ssh: {port: 0}}", "`0` is no port"),
+        ("- {name: c, id: 3, host: h3, ssh: {port: 0}}", "`0` is not a valid port"),
         ("cluster: again", "inv.yaml:5:1: `cluster` is said twice here, first in line 1"),
     ] {
         let found = problems(&format!("{base}{line}\n")).join("\n");

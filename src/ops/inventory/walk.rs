@@ -225,7 +225,10 @@ impl<'a> At<'a> {
         let number = self.integer().filter(|n| range.contains(n));
         if number.is_none() {
             let help = format!("{what} is a number from {} to {}", range.start(), range.end());
-            self.problem(format!("`{}` is no {what}", self.value.text().unwrap_or("this")), Some(help));
+            self.problem(
+                format!("`{}` is not a valid {what}", self.value.text().unwrap_or("this")),
+                Some(help),
+            );
         }
         number
     }

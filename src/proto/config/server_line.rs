@@ -208,7 +208,9 @@ fn host_name(text: &str) -> Result<String, Refused> {
 fn port(text: &str, what: &str) -> Result<u16, Refused> {
     match text.parse::<u16>() {
         Ok(port) if port > 0 => Ok(port),
-        _ => refused(format!("`{text}` is no {what} port"), "a port is a number between 1 and 65535"),
+        _ => {
+            refused(format!("`{text}` is not a valid {what} port"), "a port is a number between 1 and 65535")
+        }
     }
 }
 

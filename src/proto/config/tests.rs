@@ -463,9 +463,9 @@ fn what_is_not_supported_is_refused_with_a_way_out() {
         ("server.4=::1:2182:2183", "stands in brackets"),
         ("server.4=[::1:2182:2183", "never closes"),
         ("server.4=a:1:2:voter", "`voter` is not a role"),
-        ("server.4=a:1:70000", "no election port"),
+        ("server.4=a:1:70000", "not a valid election port"),
         ("server.4=a:1:2;b:c:3", "not [address:]clientPort"),
-        ("a=\\u12", "no \\u escape"),
+        ("a=\\u12", "not a valid \\u escape"),
     ] {
         let errors = bad(&format!("{ARTICLE}{line}\n"), "1");
         assert!(errors.iter().any(|e| e.contains(part) && e.contains("zoo.cfg:10: ")), "{line}: {errors:?}");

@@ -25,7 +25,6 @@ mod pauses;
 mod reconnects;
 mod refused_writes;
 mod repair;
-mod resumed_sessions;
 mod scale;
 mod snapshots;
 mod unread_answers;

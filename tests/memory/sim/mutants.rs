@@ -6,7 +6,7 @@
 
 use crate::options::{Newcomer, STEPS_MAX};
 use crate::world::World;
-use crate::{run_in, scripts};
+use crate::{resumed_sessions as resumed, run_in, scripts};
 use harness::ledger;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,7 +81,22 @@ const OF_FAILOVER: [Mutant; 15] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 9] = [
+const SCRIPTS: [(Mutant, fn()); 15] = [
+    (Mutant::LateCreationAnswersResume, resumed::a_late_create_session_does_not_answer_a_resumption),
+    (Mutant::ExpiredResumeConfirmed, resumed::a_session_that_expires_during_its_resumption_is_not_confirmed),
+    (
+        Mutant::StaleRouteAccepted,
+        resumed::a_write_that_was_left_at_an_observer_master_fails_after_a_resumption,
+    ),
+    (
+        Mutant::AnnouncedMovesIgnored,
+        resumed::clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept,
+    ),
+    (Mutant::CutOffSessionNotRenewed, resumed::a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout),
+    (
+        Mutant::RefusedUpgradeStays,
+        resumed::a_client_is_closed_if_the_leader_refuses_to_make_its_session_global,
+    ),
     (Mutant::HeldWithoutAgreement, scripts::no_client_is_held_unless_the_leader_has_announced_it),
     (Mutant::HeldBytesUnbounded, scripts::held_requests_are_bounded_in_bytes),
     (Mutant::OvertakenWriteResubmitted, scripts::a_write_is_not_resubmitted_behind_a_later_one),

@@ -22,6 +22,7 @@ mod mutants;
 mod network;
 mod options;
 mod ranges;
+mod resumed_sessions;
 mod scripts;
 mod unauthenticated_peers;
 mod votes;

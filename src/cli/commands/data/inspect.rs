@@ -91,7 +91,7 @@ pub(super) fn export(
     if cli.screen.json && to.is_none() {
         return Err(Failure::new(
             exit::USAGE,
-            "an export is no JSON; leave out `-o json`, or name a file with --to",
+            "an export is not JSON; leave out `-o json`, or name a file with --to",
         ));
     }
     Ok(Sides::new(cli, common, &[source], &[])?.run(cli, EVERYTHING, async |opener| {

@@ -142,7 +142,8 @@ impl Connections {
             return;
         }
         // A server that joined by a snapshot has not seen the txn that says so, but the leader's announcement.
-        let knows_moves = last.unrecorded_moves < Some(last.epoch) && !ctx.replica.zab().has_missed_moves();
+        let announced = mutant!(ctx.replica.zab().last_leader_missed_moves(), AnnouncedMovesIgnored => false);
+        let knows_moves = last.unrecorded_moves < Some(last.epoch) && !announced;
         let knows_moves = mutant!(knows_moves, UnrecordedMovesIgnored => true);
         let is_certain = knows_moves && (!was_held || leads || ctx.replica.zab().leader_is_zkctl());
         // The same leader may still propose or commit what it was sent.
@@ -205,7 +206,10 @@ impl Connections {
         let mut over = Vec::new();
         for (conn, client) in self.range(..).filter(|(_, client)| is_over(client)) {
             // This server may only have been paused, and go on leading. The client needs time to return.
-            ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
+            mutant!(
+                ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono),
+                CutOffSessionNotRenewed => ()
+            );
             over.push(*conn);
         }
         self.close_each(ctx, over, "no quorum has answered for a third of its timeout");

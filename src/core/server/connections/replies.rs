@@ -13,11 +13,11 @@ use crate::server::writes::{Answer, Ctx, SessionMove, WritePath};
 use crate::tree::Outcome;
 use bytes::Bytes;
 use zkctl_proto::ids::ConnId;
-use zkctl_proto::limits;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
+use zkctl_proto::{limits, mutant};
 
 /// The number of a createSession. A client may have a write with this number, too.
 const CREATE_SESSION_CXID: i32 = 0;
@@ -42,7 +42,8 @@ impl Connections {
                 client.scope = SessionScope::Global;
                 // It may also be a local session that becomes global. A client that resumes its session waits for the
                 // leader's answer: this txn is older than its request, and the session may have moved or expired since.
-                if client.stage == ClientStage::OpeningSession && !client.resumes {
+                let resumes = mutant!(client.resumes, LateCreationAnswersResume => false);
+                if client.stage == ClientStage::OpeningSession && !resumes {
                     let (zxid, since) = (Some(record.header.zxid), client.handshake_at);
                     client.on_completed(ctx, OpCode::CreateSession, zxid, since);
                     self.finish_handshake(ctx, conn, true);
@@ -137,7 +138,8 @@ impl Connections {
                 self.close(ctx, conn);
                 continue;
             };
-            if cxid == CREATE_SESSION_CXID && client.scope == SessionScope::Upgrading {
+            let is_upgrade = cxid == CREATE_SESSION_CXID && client.scope == SessionScope::Upgrading;
+            if mutant!(is_upgrade, RefusedUpgradeStays => false) {
                 // The leader may have room again for the ephemeral that follows, and would refuse it as a local session's.
                 client.cancel_upgrade(ctx);
                 self.close(ctx, conn);

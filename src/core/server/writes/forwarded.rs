@@ -99,6 +99,7 @@ impl WritePath {
                 }
                 // An observer master that the observer has left may still pass on writes of an earlier connection.
                 let is_stale = ctx.sessions.global().is_some_and(|all| all.has_other_route(session, sid));
+                let is_stale = is_stale && !mutants::on(Mutant::StaleRouteAccepted);
                 let owner = if is_stale && op != OpCode::CreateSession { NO_SERVER } else { owner };
                 let (last, mut identities) = std::mem::take(&mut self.last_identities);
                 if last != auth {

@@ -23,6 +23,7 @@ use bytes::Bytes;
 use expiry::Expiry;
 use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::ids::{ConnId, LinkId, SessionId, Sid};
+use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::AuthInfo;
@@ -301,7 +302,8 @@ impl WritePath {
             }
             PendingReply::Resumed { requester, session } => {
                 let timeout_ms = ctx.db.sessions().timeout_ms(session);
-                if timeout_ms.is_some() && ctx.sessions.global().is_some_and(|all| !all.is_alive(session)) {
+                let is_closing = ctx.sessions.global().is_some_and(|all| !all.is_alive(session));
+                if timeout_ms.is_some() && mutant!(is_closing, ExpiredResumeConfirmed => false) {
                     // It has expired meanwhile. That is certain only when its closeSession is committed.
                     self.check_leadership(ctx, PendingReply::Resumed { requester, session });
                     return None;

@@ -223,7 +223,8 @@ fn read_tree(top: &Value, groups: &mut Groups) -> Result<(), String> {
     }
     if !matches!(top, Value::Map(_) | Value::Null(_)) {
         return Err(
-            "it is no Ansible inventory, which maps groups to their `hosts`, `children` and `vars`".into()
+            "it is not an Ansible inventory, which maps groups to their `hosts`, `children` and `vars`"
+                .into(),
         );
     }
     let listed = top.get("_meta").and_then(|meta| meta.get("hostvars"));
@@ -257,7 +258,7 @@ fn read_tree_group(
             }
             _ => {
                 return Err(format!(
-                    "`{name}` is no Ansible group, which has only `hosts`, `children` and `vars`"
+                    "`{name}` is not an Ansible group, which has only `hosts`, `children` and `vars`"
                 ));
             }
         }

@@ -40,8 +40,8 @@ fn a_fault_is_named_with_its_place_and_without_the_secrets_of_its_line() {
         ),
         ("all:\n  hosts:\n\ta:\n", "hosts:3: "),
         ("plugin: aws_ec2\n", "hosts: it configures an inventory plugin; save the output"),
-        ("cluster: prod\nnodes: []\n", "hosts: `cluster` is no Ansible group"),
-        ("---\n- hosts: all\n", "hosts: it is no Ansible inventory"),
+        ("cluster: prod\nnodes: []\n", "hosts: `cluster` is not an Ansible group"),
+        ("---\n- hosts: all\n", "hosts: it is not an Ansible inventory"),
         ("$ANSIBLE_VAULT;1.1;AES256\n00\n", "hosts is encrypted or a program"),
     ] {
         let why = read("hosts", text.as_bytes()).unwrap_err();

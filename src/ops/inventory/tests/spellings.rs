@@ -181,7 +181,7 @@ fn mappings_are_merged() {
     assert_eq!(Vec::from_iter(nodes[2].config.values()), ["1.50", "2"]);
     assert!(warnings(&format!("{text}x-c: &first\n  a: 1\n")).contains("12:6: this anchor is defined twice"));
     refused(&text.replace("<<: *c", "<<: 5"), "11:", "only mappings can be merged");
-    refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is no port");
+    refused(&text.replace("quorum_port: 5", "quorum_port: x"), "7:3:", "`x` is not a valid port");
 }
 
 #[test]
@@ -328,7 +328,7 @@ fn a_yaml_error_names_its_cause() {
         ("tulip: x", "contains `: `"),
         ("'tulip's'", "follows a closing quote"),
         ("\"tulip\\q\"", "a backslash"),
-        ("!!int tulip", "this is no YAML"),
+        ("!!int tulip", "this is not valid YAML"),
     ] {
         let text = format!("{THREE}config:\n  ssl.keyStore.password: {value}\n");
         refused(&text, "13:", part);

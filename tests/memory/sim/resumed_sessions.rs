@@ -1,22 +1,22 @@
 //! A session is in use on one connection at a time, and only while it cannot have expired.
 
-use crate::client::{connect, connect_to_learner, hello_of, request, take};
-use crate::scripted_leader::{LEARNER, Leader};
+use harness::memory::client::{connect, connect_to_learner, hello_of, request, take};
 use harness::memory::cluster::MemoryCluster;
+use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
-use zkctl::ids::{ConnId, SessionId, Sid};
-use zkctl::jute;
-use zkctl::server::{Event, PeerPort, Server, ServerParts};
-use zkctl::session::password::Passwords;
-use zkctl::wire::acl::AclList;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::quorum::LearnerInfo;
-use zkctl::wire::request::CreateRequest;
-use zkctl::wire::txn::Txn;
-use zkctl::zab::{Message, Service};
-use zkctl::zxid::{Epoch, Zxid};
 use zkctl_core::server::with_failover;
+use zkctl_core::server::{Event, PeerPort, Server, ServerParts};
+use zkctl_core::session::password::Passwords;
 use zkctl_core::zab::Failover;
+use zkctl_core::zab::{Message, Service};
+use zkctl_proto::ids::{ConnId, SessionId, Sid};
+use zkctl_proto::jute;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::quorum::LearnerInfo;
+use zkctl_proto::wire::request::CreateRequest;
+use zkctl_proto::wire::txn::Txn;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// A server whose sessions last `TIMEOUT` milliseconds.
 fn holding<const TIMEOUT: i32>(mut parts: ServerParts) -> Server {
@@ -56,7 +56,7 @@ fn says_expired(response: &[u8]) -> bool {
 }
 
 #[test]
-fn a_late_create_session_does_not_answer_a_resumption() {
+pub(crate) fn a_late_create_session_does_not_answer_a_resumption() {
     let (mut stage, mut leader) = Leader::of(Server::new);
     stage.open_client(LEARNER, 1);
     stage.client_says(LEARNER, 1, &hello_of(SessionId(0), &[0; 16]));
@@ -74,7 +74,7 @@ fn a_late_create_session_does_not_answer_a_resumption() {
 }
 
 #[test]
-fn a_session_that_expires_during_its_resumption_is_not_confirmed() {
+pub(crate) fn a_session_that_expires_during_its_resumption_is_not_confirmed() {
     let mut stage = two_servers(holding::<400>);
     connect(&mut stage, 2, 1);
     let session = only_session(&stage);
@@ -87,13 +87,13 @@ fn a_session_that_expires_during_its_resumption_is_not_confirmed() {
     }
     stage.give(2, Event::Tick);
     assert!(stage.server(2).sessions().is_empty());
-    let response = take(&mut stage, 2, 2);
-    assert!(stage.clients[&(2, 2)].closed && (response.is_empty() || says_expired(&response)));
+    assert!(stage.clients[&(2, 2)].closed);
+    assert!(says_expired(&take(&mut stage, 2, 2)));
 }
 
 /// The test is server 3. It passes on a write in the name of server 1, as that one's former observer master would.
 #[test]
-fn a_write_that_was_left_at_an_observer_master_fails_after_a_resumption() {
+pub(crate) fn a_write_that_was_left_at_an_observer_master_fails_after_a_resumption() {
     let mut stage = two_servers(holding::<8000>);
     let link = stage.open_peer(2, PeerPort::Quorum);
     let say = |stage: &mut MemoryCluster, message: Message| {
@@ -123,7 +123,7 @@ fn a_write_that_was_left_at_an_observer_master_fails_after_a_resumption() {
 }
 
 #[test]
-fn clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept() {
+pub(crate) fn clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept() {
     let (announcement, holds, misses_moves) = (i64::MIN + 16, 3, 32);
     for (features, is_closed) in [(holds, false), (holds | misses_moves, true)] {
         let (mut stage, mut leader) = Leader::of(holding::<8000>);
@@ -136,7 +136,7 @@ fn clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept() {
 }
 
 #[test]
-fn a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout() {
+pub(crate) fn a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout() {
     let mut stage = two_servers(holding::<1200>);
     connect(&mut stage, 2, 1);
     stage.pass(600);
@@ -150,7 +150,7 @@ fn a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout() {
 }
 
 #[test]
-fn a_client_is_closed_if_the_leader_refuses_to_make_its_session_global() {
+pub(crate) fn a_client_is_closed_if_the_leader_refuses_to_make_its_session_global() {
     let (mut stage, leader) = Leader::of(|mut parts| {
         (parts.settings.local_sessions, parts.settings.upgrade_local_sessions) = (true, true);
         Server::new(parts)
