@@ -66,6 +66,7 @@ pub(crate) struct SimClient {
     auth: bool,
     /// It makes containers and TTL znodes.
     expiring: bool,
+    reconfig_enabled: bool,
     /// It sets quotas.
     quotas: bool,
     /// It asked for an identity that nobody can prove: the server closes the connection, and as in the original
@@ -110,6 +111,7 @@ impl SimClient {
             reads_only,
             auth: options.auth,
             expiring: options.expiring,
+            reconfig_enabled: options.reconfig_enabled,
             quotas: options.quotas,
             turned_away: false,
             login: options.kerberos.then(ClientLogin::default),
@@ -417,7 +419,8 @@ impl SimClient {
 
     fn draw_not_offered(&mut self) -> Op {
         let ttl = if self.expiring { NotOffered::Check } else { NotOffered::Ttl };
-        let all = [NotOffered::Check, ttl, ttl, NotOffered::Reconfig];
+        let reconfig = if self.reconfig_enabled { NotOffered::Check } else { NotOffered::Reconfig };
+        let all = [NotOffered::Check, ttl, ttl, reconfig];
         Op::NotOffered { what: all[self.prng.below(4) as usize], path: self.path() }
     }
 

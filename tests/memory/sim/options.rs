@@ -121,6 +121,10 @@ pub(crate) struct Options {
     pub(crate) expiring: bool,
     /// Clients and servers authenticate by Kerberos. Never drawn: `kerberos.rs` sets it.
     pub(crate) kerberos: bool,
+    /// `reconfigEnabled`: leaders number the member list. Never drawn: `World::new` sets it.
+    pub(crate) reconfig_enabled: bool,
+    /// The one of two voters that its oracle always lets decide alone. Never drawn: `with_oracle` sets it.
+    pub(crate) oracle: Option<u64>,
 }
 
 /// A server that is about to join: new, and named by its own list only.
@@ -184,6 +188,8 @@ impl Options {
             slow_disk: one_of(prng, &[0, 0, 20, 4]),
             torn_snaps: false,
             kerberos: false,
+            reconfig_enabled: false,
+            oracle: None,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),
             intruders: prng.chance(1, 4),
@@ -263,6 +269,13 @@ impl Options {
             (self.slow_disk, self.fill_every, self.rolling, self.converted) = (0, 0, false, None);
         }
         self.failover.iter_mut().for_each(|failover| failover.hold_ms = failover.hold_ms.max(1000));
+    }
+
+    /// Two voters, whose members never change, and of which `favored` may decide alone. So it may have the only copy of a write.
+    pub(crate) fn with_oracle(&mut self, favored: u64) {
+        (self.voters, self.oracle) = (2, Some(favored));
+        (self.reconfig_every, self.groups, self.converted) = (0, None, None);
+        (self.wipes, self.rot, self.rot_small, self.deletes) = (false, false, false, false);
     }
 
     /// Whether learners may leave a leader before `syncLimit`.

@@ -229,6 +229,12 @@ impl World {
             if seed % FAILOVER_SEEDS == FAILOVER_SEEDS - 1 || seed >= 1 << 32 {
                 options.with_many_failovers();
             }
+            match seed % 50 {
+                7 => options.with_oracle(1 + seed / 50 % 2),
+                // With that setting, members do not change by edited files.
+                3 | 11 | 23 | 41 => (options.reconfig_enabled, options.converted) = (true, None),
+                _ => {}
+            }
         })
     }
 
@@ -469,6 +475,7 @@ impl World {
                 window: self.options.window,
                 observer_master_port: self.options.observer_masters.then_some(OBSERVERS),
                 counter_max: self.options.counter_max,
+                reconfig: self.options.reconfig_enabled,
                 init_limit: self.options.limits.0,
                 sync_limit: self.options.limits.1,
                 leader_silence_ms: self.options.impatient.then_some(TICK_MS * 3 / 4),
@@ -542,6 +549,7 @@ impl World {
         let in_tree = recovered.tree.config_version();
         let stored = recovered.members.as_deref();
         let members = zab::Members::recovered(Sid(sid as i64), configured, stored, in_tree).unwrap();
+        let members = members.with_oracle(self.options.oracle.is_some());
         let trust = recovered.zab.trust;
         let last = recovered.zab.last;
         let notes = recovered.notes.join("; ");
@@ -610,6 +618,7 @@ impl World {
             contacts: &self.contacts,
             acknowledged: self.acknowledged,
             tree_limit: self.options.tree_limit,
+            oracle: self.options.oracle,
         };
         self.invariants.after_step(&seen)?;
         self.observe_step(sid);
@@ -626,6 +635,9 @@ impl World {
             return Ok(());
         }
         node.tick_at = None;
+        if let Some(favored) = self.options.oracle {
+            self.give(sid, Event::Oracle(sid == favored))?;
+        }
         self.give(sid, Event::Tick)?;
         self.check_hold_ends(sid)
     }

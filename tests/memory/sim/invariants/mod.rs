@@ -21,6 +21,7 @@ pub(crate) mod no_false_alarm;
 pub(crate) mod no_growth;
 pub(crate) mod nothing_lost;
 mod quorum_durability;
+mod reports;
 mod sequence;
 mod sessions;
 mod tree_limit;
@@ -54,6 +55,8 @@ pub(crate) struct Seen<'a> {
     /// The last zxid of a write that any client was told of.
     pub(crate) acknowledged: i64,
     pub(crate) tree_limit: Option<u64>,
+    /// The voter that an oracle lets decide alone.
+    pub(crate) oracle: Option<u64>,
 }
 
 /// When a leader last heard of a session whose client is connected to itself.
@@ -99,6 +102,7 @@ impl Invariants {
             Box::<ephemerals::Ephemerals>::default(),
             Box::<digests::Digests>::default(),
             Box::<initial_history::InitialHistory>::default(),
+            Box::<reports::Reports>::default(),
             Box::<tree_limit::TreeLimit>::default(),
         ];
         Invariants {

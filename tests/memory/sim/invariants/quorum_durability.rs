@@ -73,7 +73,7 @@ impl Invariant for QuorumDurability {
         }
         for (zxid, list) in self.due(seen, committed) {
             let holds = |voter: u64| self.durable.get(&voter).is_some_and(|d| *d >= zxid);
-            if !votes::decide(&list, holds) {
+            if !votes::decide(&list, holds) && !seen.oracle.is_some_and(holds) {
                 let (members, disks) = (list.to_dynamic_text(), &self.durable);
                 return Err(format!(
                     "{} leads epoch {epoch} and has decided {zxid}; disks reach {disks:?}, members are\n{members}",
