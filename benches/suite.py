@@ -3,7 +3,7 @@
 
     benches/suite.py [--binary ZKCTL] [--before COMMIT] [--parts tmpfs,disk]
 
-Without --binary it builds the `dist` profile, on x86-64 with profile-guided optimization unless PGO=0 is set. Without ZK_CLASSPATH it
+Without --binary it builds the `dist` profile, as releases do; with PGO=1, with profile-guided optimization. Without ZK_CLASSPATH it
 fetches Apache ZooKeeper 3.9 with Maven. Each part's raw figures are saved in target/bench; the pages are written when every part has
 some of the same binary, and the failover table when the part `clients` has. With any option of benches/versus.py, such as
 --only, that program runs instead, and no page is written.
@@ -29,17 +29,10 @@ from parts import FULL, PARTS, SMOKE, Parts
 from results import Results, Setup, save
 from versus import ROOT
 
-# The exit code of packaging/pgo on a machine that cannot make such a build.
-NO_PGO = 69
-
 
 def build() -> str:
-    if os.environ.get("PGO") != "0":
-        done = subprocess.run([ROOT / "packaging/pgo"], stdout=subprocess.PIPE, text=True, check=False)
-        if done.returncode != NO_PGO or os.environ.get("PGO") == "1":
-            done.check_returncode()
-            return done.stdout.strip()
-        print("building without profile-guided optimization", flush=True)
+    if os.environ.get("PGO") == "1":
+        return subprocess.check_output([ROOT / "packaging/pgo"], text=True).strip()
     subprocess.run(["cargo", "build", "--profile", "dist", "--locked", "--bin", "zkctl"], cwd=ROOT, check=True)
     return str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/zkctl")
 
