@@ -218,8 +218,7 @@ pub(crate) fn unoptimized(program: &Program) -> Option<String> {
             && !release_archive::is_archive(&fs::File::open(&program.file).ok()?)
             && long_version(&program.file)?.contains("\nunoptimized build")
     };
-    let text =
-        "the servers get an unoptimized build, which is several times slower; use `cargo build --release`";
+    let text = "the servers get an unoptimized build, which is slow; use `cargo build --release`";
     is_unoptimized.then(|| text.to_owned())
 }
 
