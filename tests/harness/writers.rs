@@ -137,7 +137,8 @@ impl Load for Batches {
             return Attempt::Idle;
         }
         if written.znodes.is_multiple_of(SHARD) {
-            client.create(&format!("/load/w{writer}/{}", written.znodes / SHARD), b"");
+            let shard = create_body(&format!("/load/w{writer}/{}", written.znodes / SHARD), b"");
+            acknowledge(client, &[(OpCode::Create, shard)], &mut written.reconnects);
         }
         // A batch ends at its shard's border.
         let end = (written.znodes + PIPELINE - 1).min(written.znodes / SHARD * SHARD + SHARD);

@@ -9,10 +9,17 @@ use std::path::{Path, PathBuf};
 pub(crate) fn fill(place: &Path, leave: u64) -> PathBuf {
     let path = place.join("ballast");
     let file = File::options().create(true).truncate(false).write(true).open(&path).unwrap();
-    let stat = rustix::fs::statvfs(place).unwrap();
-    let free = stat.f_bavail * stat.f_frsize;
-    let len = file.metadata().unwrap().len() + free.saturating_sub(leave);
-    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, len).unwrap();
+    // A server may take some of the space meanwhile.
+    harness::wait::until("the ballast fits", || {
+        let stat = rustix::fs::statvfs(place).unwrap();
+        let free = stat.f_bavail * stat.f_frsize;
+        let len = file.metadata().unwrap().len() + free.saturating_sub(leave);
+        match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, len) {
+            Err(rustix::io::Errno::NOSPC) => file.set_len(0).err().map(Err),
+            other => Some(other.map_err(std::io::Error::from)),
+        }
+    })
+    .unwrap();
     file.sync_all().unwrap();
     path
 }
