@@ -11,7 +11,7 @@ use zkctl_proto::zxid::Zxid;
 
 /// Stands for a fingerprint among the (session, number) pairs of a leader's PING. No session has this id.
 const KEY: i64 = i64::MIN + 17;
-/// In place of a fingerprint: the leader no longer has that txn in memory, and has logged it as the only voter.
+/// In place of a fingerprint: the leader does not have that txn in memory, and has been the only voter at that zxid or later.
 const OF_SOLE_VOTER: i32 = 0;
 
 /// The fingerprint of the leader's txn with this zxid.
@@ -31,6 +31,13 @@ impl CommonTxn {
     pub(super) fn of_leader(shared: &Shared, zxid: Zxid) -> Option<CommonTxn> {
         let was_alone = shared.ran_alone.as_ref().is_some_and(|all| all.contains(&zxid));
         CommonTxn::in_memory(shared, zxid).or(was_alone.then_some(CommonTxn(zxid, OF_SOLE_VOTER)))
+    }
+
+    /// For a learner whose last txn this leader may lack. If the leader has begun a later epoch alone, that txn may be committed.
+    pub(super) fn before_sole_voter(shared: &Shared, last: Zxid) -> Option<CommonTxn> {
+        let is_later = shared.ran_alone.as_ref().is_some_and(|all| all.start().epoch() > last.epoch());
+        let is_known = last == Zxid::ZERO || shared.history.remembered(last).is_some();
+        (is_later && !is_known).then_some(CommonTxn(last, OF_SOLE_VOTER))
     }
 
     pub(super) fn message(self) -> Message {

@@ -254,7 +254,10 @@ impl Learners {
         let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
         let common = if let SyncPlan::Trunc(to) = chosen { Some(to) } else { learner.last };
         let common = common.and_then(|zxid| CommonTxn::of_leader(ctx.shared, zxid)).or(learner.logged_txn);
-        let common = common.filter(|_| learner.features.has(Features::ANNOUNCES));
+        let may_lose = matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) && learner.logged_txn.is_none();
+        let lost =
+            learner.last.filter(|_| may_lose).and_then(|last| CommonTxn::before_sole_voter(ctx.shared, last));
+        let common = lost.or(common).filter(|_| learner.features.has(Features::ANNOUNCES));
         let observer = learner.kind == Kind::Observer;
         learner.stage = Stage::Synchronizing;
         learner.gets_snap = chosen == SyncPlan::Snap;

@@ -26,7 +26,11 @@ fn run_alone_with(kept: &str, more: usize) -> Ensemble {
     for server in &mut ensemble.servers {
         server.stop();
     }
+    write_alone(&mut ensemble, kept, more);
+    ensemble
+}
 
+fn write_alone(ensemble: &mut Ensemble, kept: &str, more: usize) {
     let one = &mut ensemble.servers[0];
     let configured = one.configuration();
     let alone: Vec<_> =
@@ -39,7 +43,6 @@ fn run_alone_with(kept: &str, more: usize) -> Ensemble {
     client.close();
     one.stop();
     one.configure(&configured);
-    ensemble
 }
 
 /// Starts the other two servers, and writes so many values of so many bytes.
@@ -130,6 +133,24 @@ fn a_sole_voter_that_is_elected_has_the_others_keep_their_writes() {
             assert_eq!([client.get("/app").0, client.get("/app/alone").0], [&b"of all"[..], b"acknowledged"]);
             assert!(server.database().join("zkctl.truncated.1").is_dir(), "{}", server.log());
         }
+    }
+}
+
+#[test]
+fn a_sole_voter_of_a_later_epoch_has_the_others_keep_the_writes_that_it_has_missed() {
+    for more in [0, 600] {
+        let mut ensemble = Ensemble::three("missed", "");
+        let mut client = Client::of(ensemble.servers[1].address());
+        client.create("/app", b"of all");
+        Client::of(ensemble.servers[0].address()).sync();
+        ensemble.servers[0].stop();
+        client.set_many("/app", b"of the majority", 5);
+        ensemble.servers[1..].iter_mut().for_each(|server| server.kill());
+        write_alone(&mut ensemble, "server.1", more);
+        ensemble.servers[..2].iter_mut().for_each(|server| server.start());
+        ensemble.wait_serving();
+        let second = &ensemble.servers[1];
+        assert!(second.database().join("zkctl.truncated.1").is_dir(), "{}", second.log());
     }
 }
 
