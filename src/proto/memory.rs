@@ -7,7 +7,7 @@ use std::path::Path;
 const OVERHEAD_PART: u64 = 8;
 const OVERHEAD_BYTES: u64 = 48 << 20;
 /// An rlimit also counts what is reserved and not used: the stacks of threads, and the allocator's arenas.
-const RESERVED_BYTES: u64 = 112 << 20;
+const RESERVED_BYTES: u64 = 128 << 20;
 
 /// The lowest limit of the cgroup and its parents, in bytes. A container may see its own cgroup as the root, or under its path.
 pub fn cgroup_limit(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
@@ -87,7 +87,7 @@ mod tests {
         };
         assert_eq!(mb("unlimited", "max"), Some(1744));
         assert_eq!(mb("unlimited", "536870912"), Some(400));
-        assert_eq!(mb("402653184", "536870912"), Some(190));
+        assert_eq!(mb("402653184", "536870912"), Some(176));
         assert_eq!(mb("unlimited", "33554432"), Some(8));
     }
 }

@@ -146,6 +146,8 @@ mutants! {
     RequestBytesUnbounded = "request_bytes_unbounded" from "bounded memory",
     /// A snapshot keeps the old values of changed znodes without a limit.
     BeforeImagesUnbounded = "before_images_unbounded" from "bounded memory",
+    /// Other servers are read however much waits for the disk.
+    PeersReadAheadOfDisk = "peers_read_ahead_of_disk" from "bounded memory",
 
     // --- reconfig ---
     /// During a reconfig, a majority of the new voters is enough to elect a leader and to commit txns.

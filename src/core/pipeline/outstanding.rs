@@ -6,9 +6,11 @@
 //! (`prepare`).
 
 use crate::auth::SharedAcl;
+use crate::tree::path::watched_parent;
 use crate::tree::{self, ExtendedTypes, OwnerKind, Tree};
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::BuildHasher;
 use zkctl_proto::format::snapshot::StoredStat;
@@ -32,6 +34,12 @@ impl NodeState {
     pub(super) fn refresh(&mut self, hidden: bool) {
         self.digest = if hidden { 0 } else { tree::node_digest(self.content_crc, &self.stat) };
     }
+
+    fn lose_children(&mut self, path: &str, count: usize, zxid: Zxid) {
+        self.children = self.children.saturating_sub(count);
+        self.stat.pzxid = self.stat.pzxid.max(zxid.wire());
+        self.refresh(tree::is_outside_digest(path));
+    }
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +58,15 @@ struct Undo {
     before: Option<(Zxid, Option<NodeState>)>,
 }
 
+/// A proposed closeSession. A record for each of its ephemerals and their parents could take more memory than the tree.
+#[derive(Debug)]
+struct Close {
+    zxid: Zxid,
+    session: SessionId,
+    /// Its part of `OutstandingChanges::lost_children`.
+    parents: Vec<(u32, usize)>,
+}
+
 #[derive(Default)]
 pub(super) struct OutstandingChanges {
     records: Vec<Record>,
@@ -60,6 +77,11 @@ pub(super) struct OutstandingChanges {
     queue: VecDeque<(Zxid, u32)>,
     /// By session: the records of znodes that will be its ephemerals.
     by_owner: BTreeMap<SessionId, BTreeSet<u32>>,
+    closes: VecDeque<Close>,
+    /// The sessions whose ephemerals in the tree will be deleted, and the zxid with which they will.
+    closing: BTreeMap<SessionId, Zxid>,
+    /// By the index of a znode that had no record then: how many children `closes` take from it, and the last one's zxid.
+    lost_children: BTreeMap<u32, (usize, Zxid)>,
     /// The predicted digest of the tree; `None` if no change is outstanding.
     digest: Option<u64>,
     extended_types: ExtendedTypes,
@@ -83,7 +105,7 @@ impl OutstandingChanges {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.queue.len()
+        self.queue.len() + self.closes.len()
     }
 
     fn slot(&self, path: &str) -> Option<u32> {
@@ -101,14 +123,24 @@ impl OutstandingChanges {
             return self.records[slot as usize].state.clone();
         }
         let node = tree.find(path)?;
-        Some(NodeState {
+        let mut state = NodeState {
             stat: node.stored(),
             children: node.child_count(),
             data_len: node.data().map_or(0, <[u8]>::len),
             acl: node.shared_acl().filter(|acl| !acl.is_open()).cloned(),
             content_crc: node.content_crc(),
             digest: node.digest(),
-        })
+        };
+        if self.closes.is_empty() {
+            return Some(state);
+        }
+        if let Some(&(count, zxid)) = self.lost_children.get(&node.index()) {
+            state.lose_children(path, count, zxid);
+        }
+        match OwnerKind::of(state.stat.owner, self.extended_types) {
+            OwnerKind::Ephemeral(session) if self.closing.contains_key(&session) => None,
+            _ => Some(state),
+        }
     }
 
     /// The digest that the tree will have once all proposals are applied.
@@ -116,22 +148,60 @@ impl OutstandingChanges {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// The paths and digests of the session's ephemerals once all proposals are applied.
-    pub(super) fn ephemerals(&self, tree: &Tree, session: SessionId) -> Vec<(String, u32)> {
-        let unchanged = tree.ephemeral_znodes(session).filter(|(path, _)| self.slot(path).is_none());
+    /// Deletes all ephemerals that the session will have, and shows their paths to `list`. It cannot be rolled back.
+    pub(super) fn close_session(
+        &mut self,
+        tree: &Tree,
+        session: SessionId,
+        zxid: Zxid,
+        mut list: impl FnMut(&str),
+    ) {
         let changed = self.by_owner.get(&session).into_iter().flatten().filter_map(|&slot| {
             let record = &self.records[slot as usize];
-            Some((record.path.to_string(), record.state.as_ref()?.digest))
+            Some((record.path.to_string(), record.state.as_ref()?.digest, true))
         });
-        unchanged.map(|(path, znode)| (path, znode.digest())).chain(changed).collect()
+        let changed = Vec::from_iter(changed);
+        let is_first = !self.closing.contains_key(&session);
+        let in_tree = tree.ephemeral_znodes(session).take_while(|_| is_first);
+        let in_tree = in_tree.map(|(path, znode)| (path, znode.digest(), false));
+        self.closing.entry(session).or_insert(zxid);
+        self.closes.push_back(Close { zxid, session, parents: Vec::new() });
+        // Most have the same parent as the one before. Its state and digest are computed once for all of them.
+        let (mut parent, mut siblings) = (String::new(), 0);
+        for (path, digest, has_record) in in_tree.chain(changed) {
+            if has_record {
+                self.put(tree, &path, zxid, None, digest);
+            } else if self.slot(&path).is_none() {
+                self.change_digest(tree, digest, 0);
+            } else {
+                continue;
+            }
+            list(&path);
+            if watched_parent(&path) != parent {
+                self.lose_children(tree, &parent, std::mem::take(&mut siblings), zxid);
+                watched_parent(&path).clone_into(&mut parent);
+            }
+            siblings += 1;
+        }
+        self.lose_children(tree, &parent, siblings, zxid);
     }
 
-    /// Makes room for `more` changes at once. A growing index hashes every path again.
-    pub(super) fn reserve(&mut self, more: usize) {
-        let (hasher, records) = (&self.hasher, &self.records);
-        self.by_path.reserve(more, |&i| hasher.hash_one(&*records[i as usize].path));
-        self.records.reserve(more.saturating_sub(self.free.len()));
-        self.undo.reserve(more);
+    /// The last of `closes` deletes so many children of a znode.
+    fn lose_children(&mut self, tree: &Tree, path: &str, count: usize, zxid: Zxid) {
+        let Some(mut state) = self.get(tree, path).filter(|_| count > 0) else { return };
+        let before = state.digest;
+        state.lose_children(path, count, zxid);
+        let Some(node) = tree.find(key(path)).filter(|_| self.slot(key(path)).is_none()) else {
+            return self.put(tree, path, zxid, Some(state), before);
+        };
+        self.change_digest(tree, before, state.digest);
+        let lost = self.lost_children.entry(node.index()).or_default();
+        *lost = (lost.0 + count, zxid);
+        self.closes.back_mut().into_iter().for_each(|close| close.parents.push((node.index(), count)));
+    }
+
+    fn change_digest(&mut self, tree: &Tree, before: u32, after: u32) {
+        self.digest = Some(self.tree_digest(tree).wrapping_sub(before.into()).wrapping_add(after.into()));
     }
 
     /// Begins a proposal: `roll_back` undoes the changes made from here on.
@@ -164,10 +234,7 @@ impl OutstandingChanges {
         state: Option<NodeState>,
         digest_before: u32,
     ) {
-        let digest_after = state.as_ref().map_or(0, |s| s.digest);
-        let total = self.tree_digest(tree);
-        self.digest = Some(total.wrapping_sub(digest_before.into()).wrapping_add(digest_after.into()));
-
+        self.change_digest(tree, digest_before, state.as_ref().map_or(0, |s| s.digest));
         let path = key(path);
         let (slot, is_new) = match self.slot(path) {
             Some(slot) => (slot, false),
@@ -252,7 +319,22 @@ impl OutstandingChanges {
                 self.forget(slot);
             }
         }
-        if self.queue.is_empty() {
+        while self.closes.front().is_some_and(|close| close.zxid <= zxid)
+            && let Some(close) = self.closes.pop_front()
+        {
+            if self.closing.get(&close.session) == Some(&close.zxid) {
+                self.closing.remove(&close.session);
+            }
+            for (index, count) in close.parents {
+                if let Entry::Occupied(mut lost) = self.lost_children.entry(index) {
+                    lost.get_mut().0 -= count;
+                    if lost.get().0 == 0 {
+                        lost.remove();
+                    }
+                }
+            }
+        }
+        if self.len() == 0 {
             self.digest = None;
         }
     }
@@ -263,6 +345,9 @@ impl OutstandingChanges {
         self.by_path.clear();
         self.queue.clear();
         self.by_owner.clear();
+        self.closes.clear();
+        self.closing.clear();
+        self.lost_children.clear();
         self.undo.clear();
         self.digest = None;
     }

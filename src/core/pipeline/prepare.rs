@@ -473,16 +473,12 @@ impl Job<'_> {
     }
 
     /// Proposes the deletion of a znode. `parent` is the state of its parent.
-    fn remove(&mut self, parent_path: &str, parent: NodeState, path: &str, node: &NodeState) {
+    fn remove(&mut self, parent_path: &str, mut parent: NodeState, path: &str, node: &NodeState) {
         self.growth.add(-tree::memory_of_znode(path, node.data_len), false);
-        self.lose_children(parent_path, parent, 1);
-        self.outstanding.put(self.tree, path, self.zxid, None, node.digest);
-    }
-
-    fn lose_children(&mut self, path: &str, mut parent: NodeState, count: usize) {
-        parent.children = parent.children.saturating_sub(count);
+        parent.children = parent.children.saturating_sub(1);
         parent.stat.pzxid = parent.stat.pzxid.max(self.zxid.wire());
-        self.update(path, parent);
+        self.update(parent_path, parent);
+        self.outstanding.put(self.tree, path, self.zxid, None, node.digest);
     }
 
     fn set_data(&mut self, out: &mut Vec<u8>, set: &SetDataRequest<'_>) -> Checked {
@@ -606,24 +602,12 @@ impl Job<'_> {
     /// sessions, and closing twice does no harm.
     fn close_session(&mut self, out: &mut Vec<u8>) -> Checked {
         let session = self.request.session;
-        let paths = self.outstanding.ephemerals(self.tree, session);
-        let mut bytes = 0;
-        let fits = |(path, _): &&(String, u32)| -> bool {
+        let (mut bytes, mut listed) = (CLOSE_BYTES_BESIDE, Vec::new());
+        self.outstanding.close_session(self.tree, session, self.zxid, |path| {
             bytes += path.len() + 4;
-            bytes + CLOSE_BYTES_BESIDE <= self.txn_max
-        };
-        let listed = paths.iter().take_while(fits).count();
-        jute::put_strings(out, paths[..listed].iter().map(|(path, _)| path.as_str()));
-        self.outstanding.reserve(paths.len());
-        // Most have the same parent as the one before. Its state and digest are computed once for all of them.
-        for siblings in paths.chunk_by(|a, b| path::watched_parent(&a.0) == path::watched_parent(&b.0)) {
-            let parent_path = path::watched_parent(&siblings[0].0);
-            let Ok(parent) = self.node(parent_path) else { continue };
-            self.lose_children(parent_path, parent, siblings.len());
-            for (path, digest) in siblings {
-                self.outstanding.put(self.tree, path, self.zxid, None, *digest);
-            }
-        }
+            listed.extend((bytes <= self.txn_max).then(|| path.to_owned()));
+        });
+        jute::put_strings(out, listed.iter().map(String::as_str));
         self.sessions.set_closing(session);
         Ok(())
     }

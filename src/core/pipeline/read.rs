@@ -67,7 +67,7 @@ pub struct Reads<'a, W> {
     pub visited: usize,
     /// How many bytes were copied for multiReads that failed afterwards.
     pub discarded: usize,
-    /// A multiRead fails when its answer has grown beyond so many bytes.
+    /// A multiRead or getEphemerals fails when its answer has grown beyond so many bytes.
     pub multi_max: usize,
     /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
     pub acl_cost: Cell<usize>,
@@ -185,7 +185,13 @@ impl Reads<'_, WatchTable> {
         let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
         let all = matches!(prefix.trim(), "" | "/");
         let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
-        let paths: Vec<String> = owned.filter(|path| all || path.starts_with(prefix)).collect();
+        // Whole paths can take far more memory than their znodes.
+        let mut room = Some(self.multi_max);
+        let fitting = owned.filter(|path| all || path.starts_with(prefix)).map(|path| {
+            room = room?.checked_sub(path.len() + 4);
+            room.map(|_| path)
+        });
+        let paths: Vec<String> = fitting.collect::<Option<_>>().ok_or(ErrorCode::MARSHALLINGERROR)?;
         jute::put_strings(out, paths.iter().map(String::as_str));
         Ok(())
     }
@@ -335,6 +341,28 @@ impl<W: AddWatch> Reads<'_, W> {
             self.watches.add(request.conn, get.path, WatchMode::Child);
         }
         Ok(())
+    }
+
+    /// Answers with MARSHALLINGERROR if the request lists children whose names take more than `max` bytes. False otherwise.
+    pub(crate) fn refuse_long_list(&self, request: &ReadRequest<'_>, max: usize, out: &mut Vec<u8>) -> bool {
+        if !matches!(request.op, OpCode::GetChildren | OpCode::GetChildren2)
+            || self.tree.memory_bytes() <= max as u64
+        {
+            return false;
+        }
+        let job = ReadJob::new(request, self.rules);
+        let node =
+            WatchedRequest::decode(request.body).ok().and_then(|get| self.readable(&job, get.path).ok());
+        let is_long =
+            node.is_some_and(|node| node.children().map(|name| name.len() + 4).sum::<usize>() > max);
+        if is_long {
+            ReplyFrame::begin(out, request.xid).end(
+                out,
+                self.tree.last_zxid().wire(),
+                ErrorCode::MARSHALLINGERROR,
+            );
+        }
+        is_long
     }
 
     fn get_acl(&self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {

@@ -90,8 +90,8 @@ use replica::Replica;
 use sessions::Sessions;
 use writes::WritePath;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
-use zkctl_proto::limits;
 use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::{limits, mutant};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
 const PAUSE_MS: u64 = 500;
@@ -127,6 +127,12 @@ pub fn peer_output_max(server: &Server) -> usize {
         .db
         .copy_bytes_max()
         .clamp(limits::COMMITTED_WINDOW_BYTES + limits::SNAP_AHEAD_BYTES, limits::PEER_OUT_BYTES_MAX)
+}
+
+/// Whether the runtime should read from a link to another server now. The others can send faster than this one's disk writes.
+pub fn takes_peer_bytes(server: &Server, link: LinkId) -> bool {
+    mutant!(!server.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
+        || !server.peers.is_quorum_link(link)
 }
 
 /// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given

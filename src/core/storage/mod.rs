@@ -151,7 +151,8 @@ enum BulkWork {
     Snapshot,
     /// Write the last part and give the snapshot its name.
     SnapshotEnd(Zxid),
-    Incoming,
+    /// Write so many bytes of the snapshot from a leader.
+    Incoming(usize),
     /// Write its last part. Holds the number of the SNAP stream.
     IncomingEnd(u64),
     Mark,
@@ -193,6 +194,9 @@ pub struct Storage {
     old_files: OldFiles,
     /// Number of SNAP streams so far. Tells the end of an abandoned stream from the end of the current one.
     incoming_count: u64,
+    /// The bytes of txns in `queue`, and of the received snapshot in `bulk_queue`.
+    queued_txn_bytes: usize,
+    queued_incoming_bytes: usize,
     /// The log since the newest snapshot was begun, in earlier runs of the server too.
     since_snapshot: LogAmount,
     is_snapshot_ordered: bool,
@@ -248,6 +252,8 @@ impl Storage {
             incoming_ready: false,
             old_files: OldFiles::Delete,
             incoming_count: 0,
+            queued_txn_bytes: 0,
+            queued_incoming_bytes: 0,
             since_snapshot: replayed,
             is_snapshot_ordered: false,
             snapshot_share,
@@ -264,11 +270,17 @@ impl Storage {
     pub fn submit(&mut self, ticket: Ticket, item: LogItem) {
         if let LogItem::Append(proposal) = &item {
             self.since_snapshot.add(proposal.bytes.len());
+            self.queued_txn_bytes += proposal.bytes.len();
             if let Some(gauge) = &mut self.gauge {
                 gauge.count_log_bytes(proposal.bytes.len() as u64);
             }
         }
         self.queue.push_back((ticket, item));
+    }
+
+    /// The bytes of txns and of a leader's snapshot that wait in memory for the disk.
+    pub(crate) fn backlog(&self) -> usize {
+        self.queued_txn_bytes + self.queued_incoming_bytes
     }
 
     pub fn is_idle(&self) -> bool {
@@ -301,10 +313,14 @@ impl Storage {
     fn flush_bulk(&mut self, out: &mut Vec<Batch>) {
         if self.stopping {
             self.bulk_queue.retain(|(work, _)| *work == BulkWork::Mark);
+            self.queued_incoming_bytes = 0;
         }
         // Two batches keep the disk busy. More would only take memory.
         while self.bulk_in_flight.len() < 2 {
             let Some((work, ops)) = self.bulk_queue.pop_front() else { break };
+            if let BulkWork::Incoming(bytes) = work {
+                self.queued_incoming_bytes -= bytes;
+            }
             let id = self.next_bulk_id;
             self.next_bulk_id += 1;
             self.bulk_in_flight.push_back((id, work));
@@ -340,6 +356,7 @@ impl Storage {
             self.push_ops(item, &mut ops);
         }
         let Some(ticket) = last else { return };
+        self.queued_txn_bytes -= bytes;
         self.log.write_pending(&mut ops);
         if self.log.segment.map(|s| s.first) != segment_before
             && let Some(gauge) = &mut self.gauge
@@ -572,7 +589,7 @@ impl Storage {
                     events.push(StorageEvent::LogRead { link, part });
                 }
             }
-            BulkWork::Snapshot | BulkWork::Incoming | BulkWork::Mark | BulkWork::Purge => {}
+            BulkWork::Snapshot | BulkWork::Incoming(_) | BulkWork::Mark | BulkWork::Purge => {}
         }
     }
 
@@ -600,16 +617,10 @@ impl Storage {
     }
 
     fn measure(&mut self, now: Millis) {
-        let unwritten = || {
-            let bytes = |item: &LogItem| match item {
-                LogItem::Append(proposal) => proposal.bytes.len() as u64,
-                _ => 0,
-            };
-            let in_flight = self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
-            self.queue.iter().map(|(_, item)| bytes(item)).sum::<u64>() + in_flight
-        };
+        let unwritten =
+            self.queued_txn_bytes as u64 + self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
         if let Some(gauge) = self.gauge.as_mut().filter(|g| g.is_due(now)) {
-            gauge.begin_measuring(now, unwritten(), self.log.preallocated());
+            gauge.begin_measuring(now, unwritten, self.log.preallocated());
             self.bulk_queue.push_back((BulkWork::Measure, vec![DiskOp::Measure]));
         }
     }
@@ -734,8 +745,9 @@ impl Storage {
         self.incoming_ready = false;
         self.old_files = OldFiles::Delete;
         self.incoming_count += 1;
-        self.bulk_queue.retain(|(work, _)| !matches!(work, BulkWork::Incoming | BulkWork::IncomingEnd(_)));
-        self.bulk_queue.push_back((BulkWork::Incoming, ops));
+        self.bulk_queue.retain(|(work, _)| !matches!(work, BulkWork::Incoming(_) | BulkWork::IncomingEnd(_)));
+        self.queued_incoming_bytes = 0;
+        self.bulk_queue.push_back((BulkWork::Incoming(0), ops));
     }
 
     /// The database that the received snapshot will replace belongs to another ensemble: its files are set aside.
@@ -746,9 +758,13 @@ impl Storage {
     /// Writes more of the received snapshot's body. `end` is the tree's digest and marks the last part.
     pub fn incoming_bytes(&mut self, body: Vec<u8>, end: Option<u64>) {
         let Some(sink) = &mut self.incoming else { return };
+        let bytes = body.len();
         let mut ops = sink.body(body);
         let work = match end {
-            None => BulkWork::Incoming,
+            None => {
+                self.queued_incoming_bytes += bytes;
+                BulkWork::Incoming(bytes)
+            }
             Some(digest) => {
                 ops.extend(sink.end(digest));
                 BulkWork::IncomingEnd(self.incoming_count)

@@ -376,8 +376,9 @@ impl Tree {
             // NONODE is no error here: the path may be deleted already. The parent's pzxid is set all the same.
             let _ = self.apply_delete(path, zxid, Hint::of_path(&self.arena.hasher, path), events);
         }
-        let left: Vec<String> = self.ephemerals(session).collect();
-        for path in left {
+        // One path at a time: all of them can be longer than the tree.
+        for index in Vec::from_iter(self.owners.get(&session).into_iter().flatten().copied()) {
+            let path = self.path_of(index);
             let _ = self.apply_delete(&path, zxid, Hint::of_path(&self.arena.hasher, &path), events);
         }
     }

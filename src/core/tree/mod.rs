@@ -382,6 +382,11 @@ pub struct Znode<'a> {
 }
 
 impl<'a> Znode<'a> {
+    /// Identifies it for as long as it exists.
+    pub(crate) fn index(self) -> u32 {
+        self.index
+    }
+
     /// The data; `None` if it was set to null.
     pub fn data(self) -> Option<&'a [u8]> {
         self.node.data()

@@ -62,6 +62,11 @@ impl ExtraFacts {
         Some((what, "`zkctl data du` shows the largest subtrees, and zkctl.treeLimitMb sets the limit"))
     }
 
+    /// The facts that a server's `mntr` has, which `metric` reads.
+    pub(crate) fn reported(metric: impl Fn(&str) -> Option<u64>) -> ExtraFacts {
+        ExtraFacts { full_tree: reported_tree(metric).filter(is_near_limit), ..ExtraFacts::default() }
+    }
+
     pub(crate) fn remarks(&self) -> impl Iterator<Item = String> {
         let see = "see docs/operating/disaster-recovery.md";
         let copies =
@@ -78,6 +83,14 @@ pub(super) fn add_copies(facts: &mut NodeFacts, node: &NodeSpec) {
     ExtraFacts::change(facts, |all| all.truncated = names.map(|name| format!("{dir}/{name}")).collect());
 }
 
+fn reported_tree(metric: impl Fn(&str) -> Option<u64>) -> Option<(u64, u64)> {
+    metric("zk_tree_bytes").zip(metric("zk_tree_limit_bytes"))
+}
+
+fn is_near_limit(&(bytes, limit): &(u64, u64)) -> bool {
+    bytes >= limit / 5 * 4
+}
+
 /// `metric` reads the server's `mntr`. For an earlier release of zkctl, the limit is the one that it gets by an upgrade.
 pub(super) fn add_tree(facts: &mut NodeFacts, metric: impl Fn(&str) -> Option<u64>) {
     let estimated = || {
@@ -87,8 +100,8 @@ pub(super) fn add_tree(facts: &mut NodeFacts, metric: impl Fn(&str) -> Option<u6
         let limit = memory::tree_limit(&configuration(facts.zoo_cfg.as_deref())?, capacity)?;
         Some((metric("zk_approximate_data_size")? + metric("zk_znode_count")? * ZNODE_BYTES, limit))
     };
-    let reported = metric("zk_tree_bytes").zip(metric("zk_tree_limit_bytes"));
-    if let Some(tree) = reported.or_else(estimated).filter(|(bytes, limit)| *bytes >= limit / 5 * 4) {
+    let reported = reported_tree(&metric);
+    if let Some(tree) = reported.or_else(estimated).filter(is_near_limit) {
         ExtraFacts::change(facts, |all| (all.full_tree, all.is_unlimited) = (Some(tree), reported.is_none()));
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct Probe {
     pub(super) refuses_sessions: bool,
     pub(super) refuses_mntr: bool,
     pub(super) uptime_ms: Option<u64>,
+    /// What its metrics say that an operator must know.
+    pub(super) remarks: Vec<String>,
 }
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
@@ -43,7 +45,11 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
             let (mntr, session) = tokio::join!(word(Word::Mntr), session(&mut probe, server, login, writes));
             let mntr = mntr.unwrap_or_default();
             probe.refuses_mntr = mntr == refusal(Word::Mntr);
-            probe.uptime_ms = mntr.lines().find_map(|line| line.strip_prefix("zk_uptime\t")?.parse().ok());
+            let metric = |name: &str| {
+                mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
+            };
+            probe.uptime_ms = metric("zk_uptime");
+            probe.remarks = crate::agent::ExtraFacts::reported(metric).remarks().collect();
             probe.write = session.transpose();
         }
         Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {

@@ -25,7 +25,8 @@ pub(crate) struct Backstop {
     usages: Vec<(&'static str, u64, u64)>,
     tree: u64,
     was_large: bool,
-    is_lowered: bool,
+    /// The lowered limit that was last logged.
+    lowered: Option<u64>,
 }
 
 impl Backstop {
@@ -36,7 +37,7 @@ impl Backstop {
         let resident = cgroup_limit("self", read).into_iter().chain(machine).min();
         let limits = [("VmData:", data), ("VmSize:", all), ("RssAnon:", resident)];
         let usages = limits.into_iter().filter_map(|(key, max)| Some((key, max?, 0))).collect();
-        Some(Backstop { limit, usages, tree: 0, was_large: false, is_lowered: false })
+        Some(Backstop { limit, usages, tree: 0, was_large: false, lowered: None })
     }
 
     pub(crate) fn review(&mut self, server: &mut Server) {
@@ -60,10 +61,12 @@ impl Backstop {
                 (MARGIN_BYTES.clamp(*max / 16, *max / 8), used.saturating_sub(std::mem::replace(last, used)));
             // A larger rise is an arena that the allocator has reserved, and has yet to fill.
             is_closing_in |= used + margin > *max && (1..=MARGIN_BYTES).contains(&rise);
-            has_room &= used + 2 * margin <= *max;
+            // What a process has reserved hardly shrinks, but much of it is free again after many deletes.
+            has_room &= used + if self.lowered > Some(2 * tree) { margin / 2 } else { 2 * margin } <= *max;
         }
         if has_grown && is_closing_in && tree < self.limit.tree {
-            if !std::mem::replace(&mut self.is_lowered, true) {
+            if self.lowered.is_none_or(|before| tree < before / 2) {
+                self.lowered = Some(tree);
                 let mb = tree >> 20;
                 logging::warn(&format!(
                     "memory is fragmented, so the tree is limited to {mb} MB; a restart may lift that"
@@ -71,7 +74,7 @@ impl Backstop {
             }
             return Some(tree);
         }
-        (has_room && std::mem::take(&mut self.is_lowered)).then_some(self.limit.tree)
+        (has_room && self.lowered.take().is_some()).then_some(self.limit.tree)
     }
 }
 
@@ -79,7 +82,7 @@ impl Backstop {
 fn the_limit_is_lowered_only_while_a_growing_tree_takes_the_last_memory() {
     let limit = MemoryLimit { tree: 200 << 20, capacity: 200 << 20 };
     let usages = vec![("VmData:", 400 << 20, 0)];
-    let mut backstop = Backstop { limit, usages, tree: 0, was_large: false, is_lowered: false };
+    let mut backstop = Backstop { limit, usages, tree: 0, was_large: false, lowered: None };
     // An arena is reserved and filled; deletes; gaps are filled; memory runs out; it is returned.
     for (tree, used, lowered) in [
         (60, 370, None),
@@ -88,7 +91,11 @@ fn the_limit_is_lowered_only_while_a_growing_tree_takes_the_last_memory() {
         (40, 372, None),
         (42, 374, Some(42)),
         (30, 374, None),
-        (20, 300, Some(200)),
+        (25, 300, Some(200)),
+        (60, 300, None),
+        (62, 374, None),
+        (64, 376, Some(64)),
+        (30, 376, Some(200)),
     ] {
         let new = backstop.new_limit(tree << 20, &format!("VmData: {} kB", used << 10));
         assert_eq!(new.map(|bytes| bytes >> 20), lowered, "a tree of {tree} MB");

@@ -14,7 +14,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use zkctl_core::server::{Event, Intake, Permit, Server};
+use zkctl_core::server::{Event, Intake, Permit, Server, takes_peer_bytes};
 use zkctl_proto::ids::ConnId;
 
 /// Streams read in one turn, and as many by I/O threads, before the disk is looked at again.
@@ -39,7 +39,7 @@ struct HeldRequests {
 
 pub(super) struct Clients {
     sockets: HashMap<ConnId, Socket, FixedState>,
-    /// Clients paused while too many requests are in flight, and whether each was read in its last turn.
+    /// Clients paused while too many requests are in flight, or peers while the disk lags, and whether each was read in its last turn.
     waiting: Vec<(usize, bool)>,
     load: Load,
     io_threads: IoThreads,
@@ -55,6 +55,7 @@ pub(super) struct Clients {
 fn is_admitted(ctx: &Ctx, token: usize) -> bool {
     match ctx.streams.get(token) {
         Some((StreamOwner::Client(conn), _)) => ctx.server.intake(*conn) != Intake::Throttled,
+        Some((StreamOwner::Peer(link), _)) => takes_peer_bytes(&ctx.server, *link),
         _ => true,
     }
 }
@@ -125,14 +126,16 @@ impl Clients {
         ctx.streams.are_ready(unserved.into_iter().chain(served).map(|(token, _)| token));
     }
 
-    /// Whether a stream may be read now; that of a peer always may. `has_read`: something was read from it in this turn.
+    /// Whether a stream may be read now. `has_read`: something was read from it in this turn.
     pub(super) fn may_read(&mut self, ctx: &mut Ctx, token: usize, has_read: bool) -> bool {
         let Some((owner, stream)) = ctx.streams.get_mut(token) else { return false };
-        let StreamOwner::Client(conn) = *owner else { return true };
-        if stream.closing {
-            return true;
-        }
-        match ctx.server.intake(conn) {
+        let intake = match *owner {
+            _ if stream.closing => return true,
+            StreamOwner::Client(conn) => ctx.server.intake(conn),
+            StreamOwner::Peer(link) if !takes_peer_bytes(&ctx.server, link) => Intake::Throttled,
+            StreamOwner::Peer(_) | StreamOwner::Dialling(_) => return true,
+        };
+        match intake {
             Intake::Open if !stream.has_too_much_unread() => return true,
             // It stays queued, though not among those that are ready.
             Intake::Throttled => {

@@ -8,6 +8,7 @@ use harness::ports::free_port;
 use harness::project::Project;
 use harness::run_dir::{freeze, signal};
 use harness::server::Server;
+use harness::strace::Strace;
 use harness::wait::until;
 use rustix::process::Signal;
 use std::io::Write;
@@ -142,6 +143,36 @@ fn a_full_tree_is_overwritten_in_bursts_and_beside_a_paused_follower() {
 }
 
 #[test]
+#[ignore = "writes gigabytes, and needs strace: make soak-slow"]
+fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
+    for (name, slow_leads, needs_snapshot) in
+        [("log", false, false), ("lead", true, false), ("snap", false, true)]
+    {
+        let ensemble =
+            three_with_data_limit(name, 384, "initLimit=600\nsyncLimit=100\nsnapshotSizeFactor=-1\n");
+        let slow = if slow_leads { ensemble.leader() } else { ensemble.follower() };
+        let other = (0..3).find(|n| ![slow, ensemble.leader()].contains(n)).unwrap();
+        let (slow, mut client) = (&ensemble.servers[slow], Client::of(ensemble.servers[other].address()));
+        let created = fill(&mut client, 10);
+        let log = slow.data().with_file_name("strace");
+        if needs_snapshot {
+            freeze(slow.pid());
+        }
+        let slowed = Strace::of_process(slow.pid(), "fdatasync", "delay_enter=200000", &log);
+        let set = |n: usize| (OpCode::SetData, set_body(&format!("/n{}", n % created), &VALUE));
+        let replies = client.pipeline(&Vec::from_iter((0..2500).map(set))).unwrap();
+        assert!(replies.iter().all(|reply| reply.err.is_ok()), "{name}");
+        if needs_snapshot {
+            signal(slow.pid(), Signal::CONT);
+            slow.wait_for_log("looking for a leader: the connection");
+            ensemble.wait_serving();
+        }
+        drop(slowed);
+        ensemble.wait_serving();
+    }
+}
+
+#[test]
 #[ignore = "writes gigabytes: make soak-slow"]
 fn gaps_of_another_size_do_not_abort_a_server() {
     let ensemble = with_data_limit("gaps", 384);
@@ -214,12 +245,54 @@ fn a_client_whose_watches_exhaust_the_memory_is_disconnected() {
 }
 
 #[test]
+fn a_session_closes_although_the_paths_of_its_ephemerals_exceed_the_memory() {
+    let ensemble = with_data_limit("ephemerals", 384);
+    let server = &ensemble.servers[0];
+    let (mut owner, parent) = (Client::of(server.address()), format!("/{}", "p".repeat(100_000)));
+    owner.create(&parent, b"");
+    for batch in 0..20 {
+        let create = |n| (OpCode::Create, ephemeral_body(&format!("{parent}/{batch}-{n}")));
+        assert!(
+            owner
+                .pipeline(&Vec::from_iter((0..100).map(create)))
+                .unwrap()
+                .iter()
+                .all(|reply| reply.err.is_ok())
+        );
+    }
+    let all = owner.call(OpCode::GetEphemerals, vec![0; 4]).unwrap();
+    assert_eq!(all.err, ErrorCode::MARSHALLINGERROR);
+    owner.close();
+    assert_eq!(Client::of(server.address()).get(&parent).1.num_children, 0);
+}
+
+#[test]
+fn large_requests_of_many_connections_fit_beside_a_full_tree() {
+    let ensemble = with_data_limit("large", 384);
+    let address = ensemble.servers[0].address();
+    fill(&mut Client::of(address), 50);
+    let body = create_body("/large", &vec![7; 1_000_000]);
+    let refused = || {
+        let mut client = Client::of(address);
+        assert_eq!(client.call(OpCode::Create, body.clone()).unwrap().err, ErrorCode::BADARGUMENTS);
+        client
+    };
+    // They send at once, and stay connected.
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..100).map(|_| scope.spawn(refused)));
+        assert_eq!(Vec::from_iter(threads.into_iter().map(|thread| thread.join().unwrap())).len(), 100);
+    });
+}
+
+#[test]
 fn status_and_upgrade_name_a_tree_near_its_limit() {
     let project = Project::new("tree-status");
     project.edit("nodes:", "config: { zkctl.treeLimitMb: 2 }\nnodes:");
     project.expect("deploy --yes", 0);
     fill(&mut Client::of(([127, 0, 0, 1], project.servers()[0].1).into()), 1);
-    for (line, code) in [("status", 10), ("upgrade --dry-run", 0)] {
+    let all =
+        Vec::from_iter(project.servers().iter().map(|server| format!("127.0.0.1:{}", server.1))).join(",");
+    for (line, code) in [("status", 10), (&format!("status --server {all}"), 10), ("upgrade --dry-run", 0)] {
         let said = project.expect(line, code);
         assert!(said.contains("its tree takes 1 MB, and cannot grow beyond 2 MB"), "{said}");
     }

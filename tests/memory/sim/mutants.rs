@@ -81,7 +81,8 @@ const OF_FAILOVER: [Mutant; 15] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 15] = [
+const SCRIPTS: [(Mutant, fn()); 16] = [
+    (Mutant::PeersReadAheadOfDisk, scripts::a_leader_is_not_read_while_its_txns_wait_for_the_disk),
     (Mutant::LateCreationAnswersResume, resumed::a_late_create_session_does_not_answer_a_resumption),
     (Mutant::ExpiredResumeConfirmed, resumed::a_session_that_expires_during_its_resumption_is_not_confirmed),
     (

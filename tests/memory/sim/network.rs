@@ -4,7 +4,7 @@ use crate::invariants::Check;
 use crate::world::{SimEvent, World};
 use harness::memory::settings::{ELECTION, QUORUM};
 use std::collections::VecDeque;
-use zkctl_core::server::{Event, PeerPort};
+use zkctl_core::server::{Event, PeerPort, takes_peer_bytes};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
@@ -149,6 +149,11 @@ impl World {
                     // As what else waited for it: in any order.
                     let late = self.prng.below(5);
                     self.at(asleep + late, SimEvent::Bytes(id));
+                    break;
+                }
+                let server = self.nodes[&to.0].server.as_ref().filter(|_| self.options.pauses_links);
+                if server.is_some_and(|server| !takes_peer_bytes(server, to.2)) {
+                    self.after(5, SimEvent::Bytes(id));
                     break;
                 }
                 let pipe = &mut wire.pipes[side];

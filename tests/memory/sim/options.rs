@@ -123,6 +123,8 @@ pub(crate) struct Options {
     pub(crate) kerberos: bool,
     /// `reconfigEnabled`: leaders number the member list. Never drawn: `World::new` sets it.
     pub(crate) reconfig_enabled: bool,
+    /// Links are not read while the server's disk lags, as in the runtime. Never drawn: `World::new` sets it.
+    pub(crate) pauses_links: bool,
     /// The one of two voters that its oracle always lets decide alone. Never drawn: `with_oracle` sets it.
     pub(crate) oracle: Option<u64>,
 }
@@ -189,6 +191,7 @@ impl Options {
             torn_snaps: false,
             kerberos: false,
             reconfig_enabled: false,
+            pauses_links: false,
             oracle: None,
             skew: prng.chance(1, 4),
             naps: prng.chance(1, 3),

@@ -6,14 +6,14 @@ use harness::memory::cluster::{MemoryCluster, hello};
 use harness::memory::scripted_leader::{LEARNER, Leader};
 use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, Intake, Server, ServerParts};
-use zkctl_core::server::{MemoryLimit, limit_memory, with_failover};
+use zkctl_core::server::{MemoryLimit, limit_memory, takes_peer_bytes, with_failover};
 use zkctl_core::zab::Failover;
-use zkctl_core::zab::{Message, Service};
+use zkctl_core::zab::{Message, Proposal, Service};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::SetDataRequest;
-use zkctl_proto::wire::txn::Txn;
+use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 const HOLD_MS: u64 = 1500;
@@ -240,4 +240,24 @@ pub(crate) fn a_snapshot_gives_way_when_old_values_exhaust_the_memory() {
     stage.holds_bulk = false;
     overwrite(&mut stage);
     assert!(stage.server(1).stats().snapshots > 0, "a disk that keeps up gets its snapshot");
+}
+
+#[test]
+pub(crate) fn a_leader_is_not_read_while_its_txns_wait_for_the_disk() {
+    let (mut stage, leader) = Leader::of(with_a_megabyte);
+    let takes = |stage: &MemoryCluster| takes_peer_bytes(stage.server(LEARNER), leader.link);
+    // The disk is still busy with the first one.
+    for n in 1..=4 {
+        assert!(takes(&stage));
+        let zxid = Zxid::new(Epoch(1), n);
+        let header = TxnHeader { session: SessionId(7), cxid: 1, zxid, time: 1, op: OpCode::Error };
+        let (mut txn, mut bytes) = (Vec::new(), Vec::new());
+        TxnRecord { header, txn: Txn::Error { err: ErrorCode::NOAUTH }, digest: None }.encode(&mut txn);
+        txn.resize(50_000, 0);
+        Message::Propose(Proposal { zxid, bytes: txn.into() }).encode(&mut bytes);
+        stage.hand(LEARNER, Event::PeerBytes { link: leader.link, bytes: &bytes });
+    }
+    assert!(!takes(&stage), "more than an eighth of the memory waits");
+    stage.give(LEARNER, Event::Tick);
+    assert!(takes(&stage));
 }

@@ -229,6 +229,7 @@ impl World {
             if seed % FAILOVER_SEEDS == FAILOVER_SEEDS - 1 || seed >= 1 << 32 {
                 options.with_many_failovers();
             }
+            options.pauses_links = matches!(seed % 10, 3 | 6) || seed >= 10_000_000;
             match seed % 50 {
                 7 => options.with_oracle(1 + seed / 50 % 2),
                 // With that setting, members do not change by edited files.

@@ -8,7 +8,7 @@ use crate::server::front::AtFront;
 use crate::server::metrics::{Operation, SampleSequence, Stats, Traffic};
 use crate::server::writes::Ctx;
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use zkctl_proto::ids::{ConnId, SessionId};
@@ -24,6 +24,9 @@ use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
 use zkctl_proto::wire::request::path_of;
 use zkctl_proto::wire::words::{ClientLine, SessionPart};
 use zkctl_proto::zxid::Zxid;
+
+/// A longer request is read only while there is memory for it, and its buffer is not kept.
+const LARGE_FRAME_BYTES: usize = 128 << 10;
 
 /// When more reads than this wait for a write to be committed, further writes of the connection are held back.
 const WAITING_READS_MAX: usize = 64;
@@ -320,10 +323,24 @@ impl Client {
     pub(super) fn keep_rest(&mut self, mut held: Vec<u8>, bytes: &[u8], used: usize) {
         if !held.is_empty() {
             held.drain(..used);
-            self.inbound = held;
+            let is_oversized = held.capacity() > LARGE_FRAME_BYTES.max(4 * held.len());
+            self.inbound = if is_oversized { held.as_slice().into() } else { held };
         } else if used < bytes.len() {
             self.inbound = bytes[used..].to_vec();
         }
+    }
+
+    /// The length of the next request, if it is large and has begun to arrive.
+    pub(super) fn large_frame(&self) -> Option<usize> {
+        Some(u32::from_be_bytes(*self.inbound.first_chunk()?) as usize).filter(|len| *len > LARGE_FRAME_BYTES)
+    }
+
+    /// Keeps this client among the `senders` for as long as a large request of its own takes memory.
+    pub(super) fn note_large_frame(&self, conn: ConnId, senders: &mut BTreeMap<ConnId, usize>) {
+        match self.large_frame().filter(|_| self.inbound.len() > LARGE_FRAME_BYTES) {
+            Some(len) => senders.insert(conn, len),
+            None => senders.remove(&conn),
+        };
     }
 
     /// Must be called when `identities` has changed.

@@ -62,6 +62,8 @@ pub(crate) struct Connections {
     outstanding_bytes: usize,
     /// Bytes of the large requests among them.
     large_bytes: usize,
+    /// The connections that have sent more than `LARGE_FRAME_BYTES` of their next request, and its length.
+    large_senders: BTreeMap<ConnId, usize>,
     /// Holds the bodies of writes that were forwarded to the leader.
     forwarded: TxnBlocks,
     watches: WatchTable,
@@ -101,6 +103,7 @@ impl Connections {
             outstanding: 0,
             outstanding_bytes: 0,
             large_bytes: 0,
+            large_senders: BTreeMap::new(),
             forwarded: TxnBlocks::default(),
             watches: WatchTable::new(seed),
             has_all_watches: true,
@@ -227,6 +230,7 @@ impl Connections {
         }
         self.outstanding -= client.counted;
         self.outstanding_bytes -= client.counted_bytes();
+        self.large_senders.remove(&conn);
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
         self.remove_watches(conn);
         self.kerberos.iter_mut().for_each(|kerberos| kerberos.on_closed(conn));
@@ -373,12 +377,22 @@ impl Connections {
             Intake::Paused
         } else if client.postponed || self.budget.is_spent() || self.has_held_enough(client, bytes_max) {
             Intake::Throttled
-        } else if is_full && !client.pending.is_empty() {
+        } else if (is_full && !client.pending.is_empty())
+            || self.lacks_room_for_frame(conn, client, bytes_max)
+        {
             // Other connections are still read: their pings keep sessions alive (`shouldThrottle` in Apache ZooKeeper).
             Intake::Throttled
         } else {
             Intake::Open
         }
+    }
+
+    /// Whether a client has begun a large request, which must wait for those that are arriving or unanswered.
+    fn lacks_room_for_frame(&self, conn: ConnId, client: &Client, bytes_max: usize) -> bool {
+        client.large_frame().is_some()
+            && !self.large_senders.contains_key(&conn)
+            && self.large_senders.values().sum::<usize>() + self.outstanding_bytes
+                >= bytes_max.saturating_mul(4)
     }
 
     /// Appends a piece of the answer to a four-letter word. After the last one the connection is closed.

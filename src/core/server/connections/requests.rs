@@ -112,6 +112,7 @@ impl Connections {
             AfterFrame::KeepOpen => {
                 let client = self.clients.get_mut(&conn)?;
                 client.keep_rest(held, bytes, used);
+                client.note_large_frame(conn, &mut self.large_senders);
                 // A write that was refused is answered now.
                 if client.is_reply_due() {
                     self.write_due_replies(ctx, writes, conn);
@@ -281,7 +282,11 @@ impl Connections {
         let request =
             ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
         let before = client.out.len();
-        let after = if only_short {
+        let answer_max = ctx.db.copy_bytes_max().max(limits::CLIENT_OUT_BYTES_MAX);
+        reads.multi_max = reads.multi_max.min(answer_max);
+        let after = if reads.refuse_long_list(&request, answer_max, &mut client.out) {
+            Some(After::Keep)
+        } else if only_short {
             reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
         } else {
             Some(reads.answer(&request, &mut client.out))

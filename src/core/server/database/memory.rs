@@ -99,6 +99,11 @@ impl Database {
         usize::try_from(half_of_the_rest.max(own.capacity / COPIES_PART)).unwrap_or(usize::MAX)
     }
 
+    /// Whether more waits for the disk than fits beside a full tree.
+    pub(crate) fn has_too_much_backlog(&self) -> bool {
+        self.memory.own.is_some_and(|own| self.storage.backlog() as u64 > own.capacity / COPIES_PART)
+    }
+
     pub(crate) fn lacks_room_for_two_trees(&self) -> bool {
         let is_large = |limit: MemoryLimit| self.tree.memory_bytes() > limit.capacity / SPARE_PART;
         self.memory.own.is_some_and(is_large) && self.tree.last_zxid().0 > 0

@@ -129,6 +129,10 @@ impl Links {
         self.links.get_mut(&link)
     }
 
+    pub(super) fn get(&self, link: LinkId) -> Option<&Link> {
+        self.links.get(&link)
+    }
+
     fn dial(&mut self, kind: LinkKind, places: Vec<HostPort>, out: &mut Vec<Action>) -> LinkId {
         // Links dialled by this server have odd ids, accepted ones even ids.
         self.next_dial += 1;

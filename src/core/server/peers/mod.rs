@@ -62,6 +62,10 @@ impl Peers {
         self.links.next_deadline()
     }
 
+    pub(crate) fn is_quorum_link(&self, link: LinkId) -> bool {
+        self.links.get(link).is_some_and(|entry| matches!(entry.kind, LinkKind::Quorum))
+    }
+
     pub(crate) fn on_tick(&mut self, now: Now, out: &mut Vec<Action>) {
         self.links.on_tick(now.mono, out);
     }
