@@ -398,7 +398,8 @@ impl Learners {
     /// list of a server that has not joined (ZOOKEEPER-1783).
     pub(super) fn members_version(&self, shared: &Shared) -> u64 {
         match shared.members.list().version {
-            0 if shared.cfg.reconfig => self.epoch.first_zxid().0,
+            // A version of this epoch would outrank a reconfig of an earlier one, and learners would drop that.
+            0 if shared.cfg.reconfig && shared.members.proposed().is_none() => self.epoch.first_zxid().0,
             known => known,
         }
     }

@@ -48,8 +48,8 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
             let metric = |name: &str| {
                 mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
             };
-            probe.uptime_ms = metric("zk_uptime");
             probe.remarks = crate::agent::ExtraFacts::reported(metric).remarks().collect();
+            probe.uptime_ms = metric("zk_uptime");
             probe.write = session.transpose();
         }
         Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {

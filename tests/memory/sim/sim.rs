@@ -209,3 +209,9 @@ fn the_wait_for_a_successor_ends_when_it_serves() {
         assert_eq!(run(seed).err().map(|(error, _)| error), None, "{seed}");
     }
 }
+
+/// With `reconfigEnabled`, a leader numbered the list from zoo.cfg although its log had a reconfig. Its learners kept the old voters.
+#[test]
+fn a_list_from_zoo_cfg_gets_no_version_above_a_proposed_reconfig() {
+    assert_eq!(run(20_011_341).err().map(|(error, _)| error), None);
+}
