@@ -345,16 +345,26 @@ impl<W: AddWatch> Reads<'_, W> {
 
     /// Answers with MARSHALLINGERROR if the request lists children whose names take more than `max` bytes. False otherwise.
     pub(crate) fn refuse_long_list(&self, request: &ReadRequest<'_>, max: usize, out: &mut Vec<u8>) -> bool {
-        if !matches!(request.op, OpCode::GetChildren | OpCode::GetChildren2)
-            || self.tree.memory_bytes() <= max as u64
-        {
+        let (single, multi) = match request.op {
+            OpCode::GetChildren | OpCode::GetChildren2 => (Some(request.body), None),
+            OpCode::MultiRead => (None, Some(request.body)),
+            _ => return false,
+        };
+        if self.tree.memory_bytes() <= max as u64 {
             return false;
         }
-        let job = ReadJob::new(request, self.rules);
-        let node =
-            WatchedRequest::decode(request.body).ok().and_then(|get| self.readable(&job, get.path).ok());
-        let is_long =
-            node.is_some_and(|node| node.children().map(|name| name.len() + 4).sum::<usize>() > max);
+        let ops = multi.into_iter().flat_map(|body| MultiOps::new(body).map_while(Result::ok));
+        let lists = ops.filter_map(|op| if let MultiOp::GetChildren(get) = op { Some(get) } else { None });
+        let lists = lists.chain(single.and_then(|body| WatchedRequest::decode(body).ok()));
+        let (job, acl_cost) = (ReadJob::new(request, self.rules), self.acl_cost.get());
+        let nodes = lists
+            .take_while(|_| !self.are_acls_too_costly())
+            .filter_map(|get| self.readable(&job, get.path).ok());
+        let is_long = nodes
+            .flat_map(Znode::children)
+            .try_fold(max, |room, name| room.checked_sub(name.len() + 4))
+            .is_none();
+        self.acl_cost.set(acl_cost);
         if is_long {
             ReplyFrame::begin(out, request.xid).end(
                 out,
