@@ -272,11 +272,19 @@ impl Members {
             return self.withdraw_after(Zxid(0));
         }
         let mut has_changed = std::mem::take(&mut self.is_outdated);
-        if lists.decided.version > self.lists.decided.version {
+        // A leader of 0.2.0 can give the list from zoo.cfg a version above a reconfig in its log, and a learner of 0.2.0
+        // stores that. Such a version must not outrank the reconfig.
+        let is_later = if lists.decided.is_from_reconfig() {
+            lists.decided.version > self.lists.order().0
+        } else {
+            lists.decided.version > self.lists.decided.version
+                && lists.decided.version < lists.newest().version
+        };
+        if is_later {
             self.replace_decided(lists.decided);
             has_changed = true;
         }
-        let proposed = lists.proposed.filter(|list| list.version > self.lists.decided.version);
+        let proposed = lists.proposed.filter(|list| list.version > self.lists.order().0);
         has_changed |= proposed != self.lists.proposed;
         self.lists.proposed = proposed;
         self.lists_changed();
@@ -471,6 +479,20 @@ mod tests {
         assert!(members.adopt(before.clone()));
         assert!(!members.decide(Zxid(R2)));
         assert_eq!(members.lists(), &before);
+    }
+
+    #[test]
+    fn no_version_of_the_list_from_zoo_cfg_outranks_a_leaders_reconfig() {
+        let (numbered, new) = (list("zk", &[1, 2, 3], 0x2_0000_0000), list("zk", &[1, 4, 5], R1));
+        for own in [list("zk", &[1, 2, 3], 0), numbered.clone()] {
+            for (decided, proposed) in [(numbered.clone(), Some(new.clone())), (new.clone(), None)] {
+                let mut members = Members::new(own.clone());
+                assert!(members.adopt(MemberLists { decided, proposed }));
+                assert!(!members.quorum().is_quorum([Sid(1), Sid(2)].into_iter()));
+                members.decide(Zxid(R1));
+                assert_eq!(members.list(), &new);
+            }
+        }
     }
 
     #[test]
