@@ -24,6 +24,8 @@ use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWat
 
 /// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
+/// Likewise for a list of children, which is then walked twice. Every server has the memory for a list of this size.
+pub(crate) const LIST_UNSIZED: usize = limits::CLIENT_OUT_BYTES_MAX;
 /// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
 const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
 /// Type, end flag and error of one result.
@@ -43,11 +45,13 @@ pub struct ReadRequest<'a> {
 struct ReadJob<'a> {
     request: &'a ReadRequest<'a>,
     access: Access<'a>,
+    /// The request fails if its lists of children or ephemerals take more bytes.
+    list_max: usize,
 }
 
 impl<'a> ReadJob<'a> {
-    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules) -> ReadJob<'a> {
-        ReadJob { request, access: Access::new(rules, request.identities) }
+    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules, list_max: usize) -> ReadJob<'a> {
+        ReadJob { request, access: Access::new(rules, request.identities), list_max }
     }
 }
 
@@ -65,9 +69,9 @@ pub struct Reads<'a, W> {
     pub rules: &'a AuthRules,
     /// How many znodes were visited for the answers and are not in them.
     pub visited: usize,
-    /// How many bytes were copied for multiReads that failed afterwards.
+    /// How many bytes were copied or measured for multiReads and lists that failed afterwards.
     pub discarded: usize,
-    /// A multiRead or getEphemerals fails when its answer has grown beyond so many bytes.
+    /// A multiRead fails when its answer has grown beyond so many bytes.
     pub multi_max: usize,
     /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
     pub acl_cost: Cell<usize>,
@@ -128,11 +132,21 @@ impl Reads<'_, WatchTable> {
     /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
     /// closeSession of a local session.
     pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
+        self.answer_within(request, usize::MAX, out)
+    }
+
+    /// Like `answer`, with MARSHALLINGERROR for lists of children or ephemerals that take more than `list_max` bytes.
+    pub(crate) fn answer_within(
+        &mut self,
+        request: &ReadRequest<'_>,
+        list_max: usize,
+        out: &mut Vec<u8>,
+    ) -> After {
         if is_plain_read(request.op) {
-            self.answer_plain(request, out);
+            self.answer_plain_within(request, list_max, out);
             return After::Keep;
         }
-        let request = &ReadJob::new(request, self.rules);
+        let request = &ReadJob::new(request, self.rules, list_max);
         if matches!(request.op, OpCode::SetWatches | OpCode::SetWatches2) {
             let result = self.set_watches(request, out);
             ReplyFrame::begin(out, request.xid).end(
@@ -186,12 +200,15 @@ impl Reads<'_, WatchTable> {
         let all = matches!(prefix.trim(), "" | "/");
         let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
         // Whole paths can take far more memory than their znodes.
-        let mut room = Some(self.multi_max);
+        let mut room = Some(request.list_max);
         let fitting = owned.filter(|path| all || path.starts_with(prefix)).map(|path| {
             room = room?.checked_sub(path.len() + 4);
             room.map(|_| path)
         });
-        let paths: Vec<String> = fitting.collect::<Option<_>>().ok_or(ErrorCode::MARSHALLINGERROR)?;
+        let Some(paths) = fitting.collect::<Option<Vec<String>>>() else {
+            self.discarded += request.list_max;
+            return Err(ErrorCode::MARSHALLINGERROR);
+        };
         jute::put_strings(out, paths.iter().map(String::as_str));
         Ok(())
     }
@@ -260,7 +277,16 @@ impl Reads<'_, WatchTable> {
 impl<W: AddWatch> Reads<'_, W> {
     /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
     pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
-        let request = &ReadJob::new(request, self.rules);
+        self.answer_plain_within(request, usize::MAX, out);
+    }
+
+    pub(crate) fn answer_plain_within(
+        &mut self,
+        request: &ReadRequest<'_>,
+        list_max: usize,
+        out: &mut Vec<u8>,
+    ) {
+        let request = &ReadJob::new(request, self.rules, list_max);
         let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
         let frame = ReplyFrame::begin(out, xid);
         let err = self.plain_body(request, out).err().unwrap_or_default();
@@ -333,7 +359,10 @@ impl<W: AddWatch> Reads<'_, W> {
         out: &mut Vec<u8>,
     ) -> Answered {
         let node = self.readable(request, get.path)?;
-        put_children(out, node);
+        if let Err(err) = put_children(out, node, request.list_max) {
+            self.discarded += request.list_max;
+            return Err(err);
+        }
         if with_stat {
             node.stat().write(out);
         }
@@ -341,38 +370,6 @@ impl<W: AddWatch> Reads<'_, W> {
             self.watches.add(request.conn, get.path, WatchMode::Child);
         }
         Ok(())
-    }
-
-    /// Answers with MARSHALLINGERROR if the request lists children whose names take more than `max` bytes. False otherwise.
-    pub(crate) fn refuse_long_list(&self, request: &ReadRequest<'_>, max: usize, out: &mut Vec<u8>) -> bool {
-        let (single, multi) = match request.op {
-            OpCode::GetChildren | OpCode::GetChildren2 => (Some(request.body), None),
-            OpCode::MultiRead => (None, Some(request.body)),
-            _ => return false,
-        };
-        if self.tree.memory_bytes() <= max as u64 {
-            return false;
-        }
-        let ops = multi.into_iter().flat_map(|body| MultiOps::new(body).map_while(Result::ok));
-        let lists = ops.filter_map(|op| if let MultiOp::GetChildren(get) = op { Some(get) } else { None });
-        let lists = lists.chain(single.and_then(|body| WatchedRequest::decode(body).ok()));
-        let (job, acl_cost) = (ReadJob::new(request, self.rules), self.acl_cost.get());
-        let nodes = lists
-            .take_while(|_| !self.are_acls_too_costly())
-            .filter_map(|get| self.readable(&job, get.path).ok());
-        let is_long = nodes
-            .flat_map(Znode::children)
-            .try_fold(max, |room, name| room.checked_sub(name.len() + 4))
-            .is_none();
-        self.acl_cost.set(acl_cost);
-        if is_long {
-            ReplyFrame::begin(out, request.xid).end(
-                out,
-                self.tree.last_zxid().wire(),
-                ErrorCode::MARSHALLINGERROR,
-            );
-        }
-        is_long
     }
 
     fn get_acl(&self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
@@ -394,10 +391,10 @@ impl<W: AddWatch> Reads<'_, W> {
     /// Like `answer_plain` for a multiRead, unless its answer is long: then nothing is appended, and the result is false.
     pub(crate) fn answer_short_multi_read(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> bool {
         let (from, most) = (out.len(), std::mem::replace(&mut self.multi_max, MULTI_READ_UNSIZED));
-        self.answer_plain(request, out);
+        self.answer_plain_within(request, LIST_UNSIZED, out);
         self.multi_max = most;
         let is_long = self.discarded > MULTI_READ_UNSIZED
-            && self.size_of_multi_read(&ReadJob::new(request, self.rules)).is_some();
+            && self.size_of_multi_read(&ReadJob::new(request, self.rules, LIST_UNSIZED)).is_some();
         if is_long {
             out.truncate(from);
             // Its whole answer counts later. If a few such attempts used up this turn, short requests would wait for those answers.
@@ -449,7 +446,7 @@ impl<W: AddWatch> Reads<'_, W> {
                         jute::put_buffer_or_null(out, node.data());
                         node.stat().write(out);
                     } else {
-                        put_children(out, node);
+                        put_children(out, node, request.list_max.saturating_sub(len))?;
                     }
                 }
                 Err(err) => {
@@ -463,9 +460,18 @@ impl<W: AddWatch> Reads<'_, W> {
     }
 }
 
-fn put_children(out: &mut Vec<u8>, node: Znode<'_>) {
+/// Fails if the names take more than `room` bytes.
+fn put_children(out: &mut Vec<u8>, node: Znode<'_>, room: usize) -> Answered {
     jute::put_vec_len(out, node.child_count());
+    let from = out.len();
+    let mut checked_upto = from + room.min(LIST_UNSIZED);
     for name in node.children() {
         jute::put_buffer(out, name);
+        if out.len() > checked_upto {
+            let left = node.children().try_fold(room, |left, name| left.checked_sub(name.len() + 4));
+            checked_upto = from + (room - left.ok_or(ErrorCode::MARSHALLINGERROR)?);
+            out.reserve(checked_upto - out.len() + Stat::LEN);
+        }
     }
+    Ok(())
 }

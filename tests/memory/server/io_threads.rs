@@ -158,3 +158,17 @@ fn reads_with_costly_acls_go_to_the_core_and_have_a_limit() {
     stage.pass(0);
     assert_eq!(take(&mut stage, 1, 1).len() / 20, 19);
 }
+
+/// Only the core knows whether there is memory for it.
+#[test]
+fn a_long_list_of_children_is_left_to_the_core() {
+    let (mut stage, front) = client_at_front();
+    let list = request(2, OpCode::GetChildren, &get_body());
+    assert!(ask(&mut stage, &front, &list).1.is_empty());
+    connect(&mut stage, 1, 2);
+    (0..100).for_each(|n| stage.client_says(1, 2, &create(1, &format!("/a/{n:050000}"), b"")));
+    let (output, forward) = ask(&mut stage, &front, &list);
+    assert_eq!((output.answers.capacity(), &forward), (0, &list));
+    stage.client_says(1, 1, &forward);
+    assert_eq!(take(&mut stage, 1, 1).len(), 24 + 100 * 50_004);
+}

@@ -1,6 +1,7 @@
 //! Scripts for the rules of failover and memory that random seeds seldom reach, or do not check. They kill the mutants of
 //! `mutants::SCRIPTS`.
 
+use harness::client::ephemeral_body;
 use harness::memory::client::{connect, connect_to_learner, create, exists, request, take};
 use harness::memory::cluster::{MemoryCluster, hello};
 use harness::memory::scripted_leader::{LEARNER, Leader};
@@ -279,8 +280,24 @@ fn a_list_of_children_that_does_not_fit_in_memory_is_refused() {
         for (op, body) in [(OpCode::GetChildren, &list[..]), (OpCode::MultiRead, &multi)] {
             take(&mut stage, 1, 1);
             stage.client_says(1, 1, &request(2, op, body));
+            // A long multiRead gets a turn of its own.
+            stage.pass(0);
             let answer = take(&mut stage, 1, 1);
             assert_eq!(answer.get(16..20), Some(&expected.0.to_be_bytes()[..]), "{op:?} {:?}", stage.log);
         }
     }
+}
+
+#[test]
+fn a_list_of_ephemerals_may_be_longer_than_a_multi_read() {
+    let mut stage = MemoryCluster::standalone();
+    connect(&mut stage, 1, 1);
+    let parent = format!("/{}", "p".repeat(60_000));
+    stage.client_says(1, 1, &create(1, &parent, b""));
+    for n in 0..1200 {
+        stage.client_says(1, 1, &request(1, OpCode::Create, &ephemeral_body(&format!("{parent}/{n:04}"))));
+        take(&mut stage, 1, 1);
+    }
+    stage.client_says(1, 1, &request(2, OpCode::GetEphemerals, &[0; 4]));
+    assert_eq!(take(&mut stage, 1, 1).len(), 24 + 1200 * 60_010);
 }

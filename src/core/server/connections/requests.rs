@@ -2,6 +2,7 @@
 
 use super::Connections;
 use super::client::{Client, ClientStage, PendingRequest, RequestState};
+use crate::pipeline::read::LIST_UNSIZED;
 use crate::pipeline::{After, ReadRequest, Reads, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope};
 use crate::server::metrics::Counter;
@@ -282,15 +283,17 @@ impl Connections {
         let request =
             ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
         let before = client.out.len();
-        let answer_max = ctx.db.copy_bytes_max().max(limits::CLIENT_OUT_BYTES_MAX);
+        let answer_max = ctx.db.copy_bytes_max().max(LIST_UNSIZED);
         reads.multi_max = reads.multi_max.min(answer_max);
-        let after = if reads.refuse_long_list(&request, answer_max, &mut client.out) {
-            Some(After::Keep)
-        } else if only_short {
+        let after = if only_short {
             reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
         } else {
-            Some(reads.answer(&request, &mut client.out))
+            Some(reads.answer_within(&request, answer_max, &mut client.out))
         };
+        if reads.discarded > 0 {
+            // The limits for unsent output count bytes, not the capacity of their buffers.
+            client.out.shrink_to_fit();
+        }
         let len = client.out.len() - before;
         self.budget.add_answer(len, &reads);
         if after.is_some() {

@@ -11,6 +11,7 @@ pub(crate) use permits::AtFront;
 pub use permits::FrontClient;
 
 use crate::auth::AuthRules;
+use crate::pipeline::read::LIST_UNSIZED;
 use crate::pipeline::{ReadRequest, Reads, is_plain_read};
 use crate::server::common::Settings;
 use crate::tree::shared::{Reader, Shared};
@@ -147,9 +148,10 @@ impl Front {
             let NextRead { xid, op, body, len } = read;
             let before = output.answers.len();
             let request = ReadRequest { xid, op, body, session, conn, identities };
-            reads.answer_plain(&request, &mut output.answers);
+            reads.answer_plain_within(&request, LIST_UNSIZED, &mut output.answers);
             if reads.discarded > 0 {
                 output.answers.truncate(before);
+                output.answers.shrink_to_fit();
                 return false;
             }
             activity.count(now, &read, tree.last_zxid(), output.answers.len() - before);
