@@ -155,6 +155,9 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
         let (slow, mut client) = (&ensemble.servers[slow], Client::of(ensemble.servers[other].address()));
         let created = fill(&mut client, 10);
         let log = slow.data().with_file_name("strace");
+        let snaps =
+            || ensemble.servers.iter().map(|s| s.log().matches("is sent a SNAP").count()).sum::<usize>();
+        let snaps_before = snaps();
         if needs_snapshot {
             freeze(slow.pid());
         }
@@ -166,6 +169,7 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
             signal(slow.pid(), Signal::CONT);
             slow.wait_for_log("looking for a leader: the connection");
             ensemble.wait_serving();
+            assert!(snaps() > snaps_before);
         }
         drop(slowed);
         ensemble.wait_serving();
@@ -245,7 +249,7 @@ fn a_client_whose_watches_exhaust_the_memory_is_disconnected() {
 }
 
 #[test]
-fn a_session_closes_although_the_paths_of_its_ephemerals_exceed_the_memory() {
+fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory() {
     let ensemble = with_data_limit("ephemerals", 384);
     let server = &ensemble.servers[0];
     let (mut owner, parent) = (Client::of(server.address()), format!("/{}", "p".repeat(100_000)));
@@ -280,7 +284,9 @@ fn large_requests_of_many_connections_fit_beside_a_full_tree() {
     // They send at once, and stay connected.
     std::thread::scope(|scope| {
         let threads = Vec::from_iter((0..100).map(|_| scope.spawn(refused)));
-        assert_eq!(Vec::from_iter(threads.into_iter().map(|thread| thread.join().unwrap())).len(), 100);
+        for client in &mut Vec::from_iter(threads.into_iter().map(|thread| thread.join().unwrap())) {
+            assert_eq!(client.call(OpCode::Exists, get_body("/large")).unwrap().err, ErrorCode::NONODE);
+        }
     });
 }
 

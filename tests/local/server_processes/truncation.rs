@@ -150,7 +150,12 @@ fn a_sole_voter_of_a_later_epoch_has_the_others_keep_the_writes_that_it_has_miss
         ensemble.servers[..2].iter_mut().for_each(|server| server.start());
         ensemble.wait_serving();
         let second = &ensemble.servers[1];
-        assert!(second.database().join("zkctl.truncated.1").is_dir(), "{}", second.log());
+        let copy = second.database().join("zkctl.truncated.1");
+        second.wait_for_log(copy.to_str().unwrap());
+        let mut diff = Command::new(env!("CARGO_BIN_EXE_zkctl"));
+        diff.args(["data", "diff", "--values"]).arg(&copy).arg(format!("zk://{}/app", second.address()));
+        let compared = diff.output().unwrap();
+        assert!(String::from_utf8_lossy(&compared.stdout).contains("    -of the majority\n"), "{compared:?}");
     }
 }
 

@@ -13,9 +13,10 @@ pub(crate) fn fill(place: &Path, leave: u64) -> PathBuf {
     harness::wait::until("the ballast fits", || {
         let stat = rustix::fs::statvfs(place).unwrap();
         let free = stat.f_bavail * stat.f_frsize;
-        let len = file.metadata().unwrap().len() + free.saturating_sub(leave);
+        let before = file.metadata().unwrap().len();
+        let len = before + free.saturating_sub(leave);
         match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, len) {
-            Err(rustix::io::Errno::NOSPC) => file.set_len(0).err().map(Err),
+            Err(rustix::io::Errno::NOSPC) => file.set_len(before).err().map(Err),
             other => Some(other.map_err(std::io::Error::from)),
         }
     })
