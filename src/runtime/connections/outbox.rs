@@ -10,6 +10,10 @@ use zkctl_core::server::SharedEvents;
 
 /// So many bytes are prepared for the socket at a time.
 const PIECE: usize = 256 << 10;
+/// A backlog of more than `LONG_BACKLOG` bytes grows in full blocks of this size. Buffers as they come would take up to twice
+/// their length, and the allocator reserves 4 MB at a time for each of their sizes.
+const BLOCK: usize = 64 << 10;
+const LONG_BACKLOG: usize = 2 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteResult {
@@ -93,6 +97,9 @@ impl Outbox {
         self.memory += bytes.len();
         self.events += events;
         match self.queue.back_mut() {
+            _ if self.bytes > LONG_BACKLOG && bytes.len() <= LONG_BACKLOG && self.shared == 0 => {
+                self.pack(&bytes, events)
+            }
             Some(Chunk::Bytes { bytes: last, events: before, .. }) if last.len() + bytes.len() <= PIECE => {
                 last.extend_from_slice(&bytes);
                 *before += events;
@@ -104,6 +111,24 @@ impl Outbox {
             _ => self.queue.push_back(Chunk::Bytes { bytes, from: 0, events }),
         }
         true
+    }
+
+    fn pack(&mut self, mut rest: &[u8], mut events_left: usize) {
+        while !rest.is_empty() {
+            match self.queue.back_mut() {
+                Some(Chunk::Bytes { bytes, events, .. }) if bytes.len() < bytes.capacity() => {
+                    let (part, more) = rest.split_at(rest.len().min(bytes.capacity() - bytes.len()));
+                    bytes.extend_from_slice(part);
+                    *events += events_left.min(part.len());
+                    (rest, events_left) = (more, events_left.saturating_sub(part.len()));
+                }
+                _ => self.queue.push_back(Chunk::Bytes {
+                    bytes: Vec::with_capacity(BLOCK),
+                    from: 0,
+                    events: 0,
+                }),
+            }
+        }
     }
 
     pub(crate) fn add_shared(&mut self, shared: SharedEvents) {
@@ -220,6 +245,19 @@ mod tests {
         fn flush(&mut self) -> std::io::Result<()> {
             Ok(())
         }
+    }
+
+    #[test]
+    fn a_long_backlog_takes_little_more_than_its_length() {
+        let mut outbox = Outbox::default();
+        for _ in 0..100 {
+            let mut bytes = Vec::with_capacity(2 * PIECE);
+            bytes.resize(300_000, 7);
+            assert!(outbox.add(bytes, 0, None));
+        }
+        let capacity =
+            |chunk: &Chunk| if let Chunk::Bytes { bytes, .. } = chunk { bytes.capacity() } else { 0 };
+        assert!(outbox.queue.iter().map(capacity).sum::<usize>() < outbox.len() + LONG_BACKLOG);
     }
 
     #[test]

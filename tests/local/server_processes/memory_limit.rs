@@ -107,8 +107,10 @@ fn a_server_under_an_rlimit_refuses_growth_instead_of_aborting() {
     let mut ensemble = with_data_limit("rlimit", 384);
     let server = &mut ensemble.servers[0];
     let created = fill(&mut Client::of(server.address()), 50);
-    assert!(created > 1600, "{created}");
-    server.wait_for_log("zkctl.clientOutputMb is 11");
+    assert_eq!(metric(server, "zk_tree_limit_bytes"), 148 << 20);
+    // A value takes 112 KB.
+    assert!(created > 147 * 1024 / 112, "{created}");
+    server.wait_for_log("zkctl.clientOutputMb is 9");
     server.kill();
     server.start();
     server.wait_serving();
