@@ -55,7 +55,7 @@ mutants:
 mutants-page:
 	MUTANT_PAGE=1 cargo test --locked --features mutants --test sim mutants::the_page
 
-# Drops the runs of other sources from tests/reliability.jsonl, and writes the rest into docs/reliability.md.
+# Drops the superseded runs from tests/reliability.jsonl, and writes the rest into docs/reliability.md.
 reliability:
 	./tests/reliability
 
