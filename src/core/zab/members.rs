@@ -148,7 +148,7 @@ impl Members {
         // The lists are stored before the reconfig is written to the log. It may never have got there.
         members.lists.proposed = proposed.filter(|list| list.version == in_tree);
         members.replaced = stored.replaced;
-        members.is_outdated = stored.is_outdated && in_tree > members.lists.newest().version;
+        members.is_outdated = stored.is_outdated && in_tree > members.newest_version();
         members.lists_changed();
         Ok(members)
     }
@@ -194,8 +194,9 @@ impl Members {
         &self.lists
     }
 
+    /// The zxid of the last reconfig that this server knows of, or 0.
     pub(super) fn newest_version(&self) -> u64 {
-        self.lists.newest().version
+        self.lists.order().1
     }
 
     /// Whether a reconfig has made, or is about to make, a list that this server goes by.
@@ -228,7 +229,7 @@ impl Members {
     /// A reconfig is about to enter the log. False if it is known already. An earlier one in the log is thereby known to be
     /// decided: no leader begins a reconfig before that.
     pub(super) fn propose(&mut self, list: MemberList) -> bool {
-        let is_new = list.version > self.lists.decided.version && self.lists.proposed.as_ref() != Some(&list);
+        let is_new = list.version > self.lists.order().0 && self.lists.proposed.as_ref() != Some(&list);
         if is_new {
             if let Some(earlier) = self.lists.proposed.replace(list) {
                 self.replace_decided(earlier);
@@ -493,6 +494,18 @@ mod tests {
                 assert_eq!(members.list(), &new);
             }
         }
+    }
+
+    /// A leader numbers the list and fails before it has a quorum. The next leader has a reconfig of an earlier epoch.
+    #[test]
+    fn no_version_of_the_list_from_zoo_cfg_hides_a_reconfig_in_a_log_or_a_snapshot() {
+        let numbered = list("zk", &[1, 2, 3], 0x2_0000_0000);
+        let mut by_log = Members::new(numbered.clone());
+        assert!(by_log.propose(list("zk", &[1, 4, 5], R1)));
+        assert!(!by_log.quorum().is_quorum([Sid(1), Sid(2)].into_iter()));
+        let mut by_snapshot = Members::new(numbered.clone());
+        assert!(by_snapshot.skip_to(R1));
+        assert!(start(&numbered, &by_snapshot, R1).unwrap().is_outdated());
     }
 
     #[test]

@@ -74,7 +74,7 @@ pub(super) struct LearnerProgress {
     pub(super) stage: Stage,
     pub(super) conflict: Option<SidConflict>,
     pub(super) accepted_epoch: Epoch,
-    /// As of when it joined.
+    /// The zxid of the last reconfig that it knew to be decided when it joined, or 0.
     pub(super) members_version: u64,
     /// Its history, from ACKEPOCH. `None` if that does not count towards the quorum that the new epoch needs: the server
     /// promised this epoch before, or its database is not trusted.

@@ -39,7 +39,8 @@ impl Learners {
     ) -> bool {
         // Counter 0: a leader numbered the list from zoo.cfg. Any other version is from a reconfig that we missed.
         let theirs = Zxid::from_wire(info.config_version).unwrap_or_default();
-        if theirs.counter() != 0 && theirs > Zxid(ctx.shared.members.newest_version()) {
+        let last_reconfig = if theirs.counter() == 0 { 0 } else { theirs.0 };
+        if last_reconfig > ctx.shared.members.newest_version() {
             self.drop(ctx, link, format!("learner {} has a newer member list", info.sid));
             return false;
         }
@@ -73,7 +74,7 @@ impl Learners {
         learner.zkctl = info.zkctl;
         learner.features = Features::of(info);
         learner.accepted_epoch = accepted_epoch;
-        learner.members_version = theirs.0;
+        learner.members_version = last_reconfig;
         learner.stage = Stage::Waiting;
         learner.deadline = ctx.now + limit;
         learner.conflict = conflict;
