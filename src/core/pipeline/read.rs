@@ -200,16 +200,17 @@ impl Reads<'_, WatchTable> {
         let all = matches!(prefix.trim(), "" | "/");
         let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
         // Whole paths can take far more memory than their znodes.
-        let mut room = Some(request.list_max);
-        let fitting = owned.filter(|path| all || path.starts_with(prefix)).map(|path| {
-            room = room?.checked_sub(path.len() + 4);
-            room.map(|_| path)
-        });
-        let Some(paths) = fitting.collect::<Option<Vec<String>>>() else {
-            self.discarded += request.list_max;
-            return Err(ErrorCode::MARSHALLINGERROR);
-        };
-        jute::put_strings(out, paths.iter().map(String::as_str));
+        jute::put_i32(out, 0);
+        let (from, mut count) = (out.len(), 0_i32);
+        for path in owned.filter(|path| all || path.starts_with(prefix)) {
+            if out.len() - from + path.len() + 4 > request.list_max {
+                self.discarded += request.list_max;
+                return Err(ErrorCode::MARSHALLINGERROR);
+            }
+            jute::put_string(out, &path);
+            count += 1;
+        }
+        out[from - 4..from].copy_from_slice(&count.to_be_bytes());
         Ok(())
     }
 
@@ -423,7 +424,7 @@ impl<W: AddWatch> Reads<'_, W> {
         Some(len + MULTI_HEADER_LEN)
     }
 
-    fn multi_read(&self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
+    fn multi_read(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
         let (from, mut is_sized) = (out.len(), false);
         for op in MultiOps::new(request.body) {
             let op = op.map_err(marshalling_error)?;
@@ -446,7 +447,8 @@ impl<W: AddWatch> Reads<'_, W> {
                         jute::put_buffer_or_null(out, node.data());
                         node.stat().write(out);
                     } else {
-                        put_children(out, node, request.list_max.saturating_sub(len))?;
+                        let room = request.list_max.saturating_sub(len);
+                        put_children(out, node, room).inspect_err(|_| self.discarded += room)?;
                     }
                 }
                 Err(err) => {

@@ -273,6 +273,26 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
 }
 
 #[test]
+#[ignore = "creates 250,000 znodes: make soak-slow"]
+fn a_session_with_250_000_ephemerals_closes_and_the_server_starts_again() {
+    let mut ensemble = with_data_limit("many-ephemerals", 384);
+    let server = &mut ensemble.servers[0];
+    let mut owner = Client::of(server.address());
+    owner.create("/e", b"");
+    for batch in 0..250 {
+        let create = |n| (OpCode::Create, ephemeral_body(&format!("/e/{batch:0>100}-{n}")));
+        let replies = owner.pipeline(&Vec::from_iter((0..1000).map(create))).unwrap();
+        assert!(replies.iter().all(|reply| reply.err.is_ok()));
+    }
+    owner.close();
+    assert_eq!(Client::of(server.address()).get("/e").1.num_children, 0);
+    server.kill();
+    server.start();
+    server.wait_serving();
+    assert_eq!(Client::of(server.address()).get("/e").1.num_children, 0);
+}
+
+#[test]
 fn large_requests_of_many_connections_fit_beside_a_full_tree() {
     let ensemble = with_data_limit("large", 384);
     let address = ensemble.servers[0].address();
