@@ -8,8 +8,8 @@ const OVERHEAD_PART: u64 = 8;
 const OVERHEAD_BYTES: u64 = 48 << 20;
 /// An rlimit also counts what is reserved and not used: the stacks of threads, and the allocator's arenas.
 const RESERVED_BYTES: u64 = 128 << 20;
-/// And this part of the rlimit: the allocator uses a full page again only when an eighth of it is free.
-const RESERVED_PART: u64 = 12;
+/// This part of every limit is left to the allocator, which uses a full page again only when an eighth of it is free.
+const ALLOCATOR_PART: u64 = 12;
 
 /// The lowest limit of the cgroup and its parents, in bytes. A container may see its own cgroup as the root, or under its path.
 pub fn cgroup_limit(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
@@ -37,14 +37,13 @@ pub fn number(text: Option<&str>, key: &str) -> Option<u64> {
 pub fn capacity(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let (limits, meminfo) =
         (read(Path::new(&format!("/proc/{process}/limits"))), read(Path::new("/proc/meminfo")));
-    let rlimit = |key| {
-        number(limits.as_deref(), key)
-            .map(|all| all.saturating_sub(RESERVED_BYTES + all / RESERVED_PART).max(all / 4))
-    };
+    let usable = |all: u64, reserved: u64| all.saturating_sub(reserved + all / ALLOCATOR_PART).max(all / 4);
+    let rlimit = |key| number(limits.as_deref(), key).map(|all| usable(all, RESERVED_BYTES));
     let kb = |key| number(meminfo.as_deref(), key);
     let machine = kb("MemTotal:").map(|memory| (memory + kb("SwapTotal:").unwrap_or(0)) << 10);
-    let all = [cgroup_limit(process, read), rlimit("Max data size"), rlimit("Max address space"), machine];
-    let memory = all.into_iter().flatten().min()?;
+    let resident = cgroup_limit(process, read).into_iter().chain(machine).min().map(|all| usable(all, 0));
+    let memory =
+        [resident, rlimit("Max data size"), rlimit("Max address space")].into_iter().flatten().min()?;
     Some((memory - memory / OVERHEAD_PART).saturating_sub(OVERHEAD_BYTES).max(memory / 4))
 }
 
@@ -89,9 +88,9 @@ mod tests {
             };
             capacity("7", read).map(|bytes| bytes >> 20)
         };
-        assert_eq!(mb("unlimited", "max"), Some(1744));
-        assert_eq!(mb("unlimited", "536870912"), Some(400));
+        assert_eq!(mb("unlimited", "max"), Some(1594));
+        assert_eq!(mb("unlimited", "536870912"), Some(362));
         assert_eq!(mb("402653184", "536870912"), Some(148));
-        assert_eq!(mb("unlimited", "33554432"), Some(8));
+        assert_eq!(mb("unlimited", "33554432"), Some(7));
     }
 }
