@@ -31,8 +31,8 @@ PATIENCE = 120
 # With less free space, old logs and snapshots are deleted between two runs.
 DISK_FREE = 16 << 30
 SHAPES = "1x1,1x16,64x1,64x16"
-SECTIONS = ("idle", "loads", "alone", "rates", "sessions", "changes", "beside", "failover", "frozen", "lag",
-            "restart", "million", "steady")
+SECTIONS = ("idle", "loads", "generator", "alone", "rates", "sessions", "changes", "beside", "failover", "frozen",
+            "lag", "restart", "million", "steady")
 # What else happens while one client reads: flags of `bench`, and whether it comes by TLS.
 NEIGHBOURS = {
     "changes that 5,000 watch": ("-m watch -c 5000", False),
@@ -305,6 +305,17 @@ class Versus:
             self.show("latency p99", "ms", found, "p99", False, 3)
             self.show("CPU of three servers, per 100k", "s", found, "cpu", False, 3)
             self.show("CPU of the generator, per 100k", "s", found, "own", None, 3)
+
+    def generator(self) -> None:
+        """With `--other`, the `bench` of each build loads the same servers."""
+        if not self.options.other:
+            return
+        for mix in self.options.loads.split(","):
+            self.header(f"{mix}, 1 KB, 64 connections x 16 in flight, from each build's own generator")
+            flags = ("-m", mix, "-c", 64, "-p", 16, "-t", self.options.time, "--warm-up", 1)
+            found = self.rounds(self.options.rounds, lambda e: self.figures(self.ensembles[0].bench(e.command[0], *flags)))
+            self.show("throughput", "ops/s", found, "rate", True, 0)
+            self.show("CPU of the generator, per 100k", "s", found, "own", False, 3)
 
     @staticmethod
     def figures(report):
