@@ -198,19 +198,20 @@ impl Reads<'_, WatchTable> {
     fn get_ephemerals(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
         let prefix = request::decode_path_or_null(request.body).map_err(marshalling_error)?.unwrap_or("");
         let all = matches!(prefix.trim(), "" | "/");
-        let owned = self.tree.ephemerals(request.session).inspect(|_| self.visited += 1);
-        // Whole paths can take far more memory than their znodes.
-        jute::put_i32(out, 0);
-        let (from, mut count) = (out.len(), 0_i32);
-        for path in owned.filter(|path| all || path.starts_with(prefix)) {
-            if out.len() - from + path.len() + 4 > request.list_max {
+        let (tree, is_asked) = (self.tree, |path: &String| all || path.starts_with(prefix));
+        // Whole paths can take far more memory than their znodes, so they are measured first. A buffer that grew as they are
+        // written would take up to twice their length.
+        let (mut count, mut len) = (0, 0);
+        for path in tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked) {
+            (count, len) = (count + 1, len + path.len() + 4);
+            if len > request.list_max {
                 self.discarded += request.list_max;
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
-            jute::put_string(out, &path);
-            count += 1;
         }
-        out[from - 4..from].copy_from_slice(&count.to_be_bytes());
+        out.reserve(len + 4);
+        jute::put_vec_len(out, count);
+        tree.ephemerals(request.session).filter(is_asked).for_each(|path| jute::put_string(out, &path));
         Ok(())
     }
 

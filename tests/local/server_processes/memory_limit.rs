@@ -268,6 +268,10 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
     }
     let all = owner.call(OpCode::GetEphemerals, vec![0; 4]).unwrap();
     assert_eq!(all.err, ErrorCode::MARSHALLINGERROR);
+    let mut prefix = Vec::new();
+    jute::put_string(&mut prefix, &format!("{parent}/7-1"));
+    let some = owner.call(OpCode::GetEphemerals, prefix).unwrap();
+    assert_eq!((some.err, &some.body[..4]), (ErrorCode::OK, &11_i32.to_be_bytes()[..]));
     owner.close();
     assert_eq!(Client::of(server.address()).get(&parent).1.num_children, 0);
 }
