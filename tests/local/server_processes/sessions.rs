@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use zkctl::ids::SessionId;
 use zkctl::session::password;
 use zkctl::wire::connect::ConnectRequest;
@@ -52,13 +52,23 @@ fn undecided(name: &str) -> (Ensemble, usize, Session) {
     let ensemble = Ensemble::three(name, LINES);
     let leader = ensemble.leader();
     let server = &ensemble.servers[leader];
-    let expired = |count: &str| server.metric("zk_stale_sessions_expired").is_some_and(|now| now == count);
+    let expired = || server.metric("zk_stale_sessions_expired").unwrap();
     // No session expires before each follower has said once which ones it serves.
     attach(server.address(), &NEW).unwrap();
-    until("a first session expires", || expired("1"));
-    let session = attach(server.address(), &NEW).unwrap();
-    followers(leader).for_each(|f| signal(ensemble.servers[f].pid(), Signal::STOP));
-    until("the session's end is proposed", || expired("2"));
+    until("a first session expires", || expired() == "1");
+    let session = until("a session's end is proposed", || {
+        let (before, session) = (expired(), attach(server.address(), &NEW).unwrap());
+        followers(leader).for_each(|f| signal(ensemble.servers[f].pid(), Signal::STOP));
+        let overdue = Instant::now() + Duration::from_secs(8);
+        until("the session expires or is overdue", || expired() != before || Instant::now() > overdue);
+        if expired() != before {
+            return Some(session);
+        }
+        // If the machine holds the leader up for half a tick, no session expires until the followers have reported again.
+        followers(leader).for_each(|f| signal(ensemble.servers[f].pid(), Signal::CONT));
+        until("the overdue session expires", || expired() != before);
+        None
+    });
     (ensemble, leader, session)
 }
 
