@@ -211,7 +211,11 @@ impl Reads<'_, WatchTable> {
         }
         out.reserve(len + 4);
         jute::put_vec_len(out, count);
-        tree.ephemerals(request.session).filter(is_asked).for_each(|path| jute::put_string(out, &path));
+        for path in
+            tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked).take(count)
+        {
+            jute::put_string(out, &path);
+        }
         Ok(())
     }
 
@@ -276,7 +280,7 @@ impl Reads<'_, WatchTable> {
     }
 }
 
-impl<W: AddWatch> Reads<'_, W> {
+impl<'a, W: AddWatch> Reads<'a, W> {
     /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
     pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
         self.answer_plain_within(request, usize::MAX, out);
@@ -313,7 +317,7 @@ impl<W: AddWatch> Reads<'_, W> {
     }
 
     /// The znode at `path`. Fails with NONODE if there is none, and with NOAUTH if the client may not READ it.
-    fn readable(&self, request: &ReadJob<'_>, path: &str) -> Result<Znode<'_>, ErrorCode> {
+    fn readable(&self, request: &ReadJob<'_>, path: &str) -> Result<Znode<'a>, ErrorCode> {
         let node = self.tree.find(path).ok_or(ErrorCode::NONODE)?;
         if !self.allows(request, node, perms::READ) {
             return Err(ErrorCode::NOAUTH);
@@ -361,10 +365,7 @@ impl<W: AddWatch> Reads<'_, W> {
         out: &mut Vec<u8>,
     ) -> Answered {
         let node = self.readable(request, get.path)?;
-        if let Err(err) = put_children(out, node, request.list_max) {
-            self.discarded += request.list_max;
-            return Err(err);
-        }
+        self.put_children(out, node, request.list_max)?;
         if with_stat {
             node.stat().write(out);
         }
@@ -396,7 +397,7 @@ impl<W: AddWatch> Reads<'_, W> {
         self.answer_plain_within(request, LIST_UNSIZED, out);
         self.multi_max = most;
         let is_long = self.discarded > MULTI_READ_UNSIZED
-            && self.size_of_multi_read(&ReadJob::new(request, self.rules, LIST_UNSIZED)).is_some();
+            && self.size_of_multi_read(&ReadJob::new(request, self.rules, LIST_UNSIZED), false).is_some();
         if is_long {
             out.truncate(from);
             // Its whole answer counts later. If a few such attempts used up this turn, short requests would wait for those answers.
@@ -405,14 +406,15 @@ impl<W: AddWatch> Reads<'_, W> {
         !is_long
     }
 
-    /// The bytes of a multiRead's answer without the names of children, found without copying anything. `None` if the
-    /// request is beyond a limit.
-    fn size_of_multi_read(&self, request: &ReadJob<'_>) -> Option<usize> {
+    /// The bytes of a multiRead's answer, found without copying anything. `None` if the request is beyond a limit. The
+    /// names of children take a walk, so they count only if `with_names`.
+    fn size_of_multi_read(&mut self, request: &ReadJob<'_>, with_names: bool) -> Option<usize> {
         let (mut len, mut children) = (0, 0);
         for op in MultiOps::new(request.body).map_while(Result::ok) {
             if len > self.multi_max || children > MULTI_READ_CHILDREN_MAX || self.are_acls_too_costly() {
                 return None;
             }
+            let room = request.list_max.saturating_sub(len);
             len += MULTI_HEADER_LEN + 4;
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else { break };
             let Ok(node) = self.readable(request, get.path) else { continue };
@@ -420,6 +422,10 @@ impl<W: AddWatch> Reads<'_, W> {
                 len += node.data().map_or(0, <[u8]>::len) + Stat::LEN;
             } else {
                 children += node.child_count();
+                if with_names {
+                    len += self.size_of_names(node, room)?;
+                    self.visited += node.child_count();
+                }
             }
         }
         Some(len + MULTI_HEADER_LEN)
@@ -434,9 +440,9 @@ impl<W: AddWatch> Reads<'_, W> {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
             if len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true) {
-                let size = self.size_of_multi_read(request).ok_or(ErrorCode::MARSHALLINGERROR)?;
+                let size = self.size_of_multi_read(request, true).ok_or(ErrorCode::MARSHALLINGERROR)?;
                 // Growing step by step would copy the answer twice, and touch twice its memory.
-                out.reserve(size.saturating_sub(len));
+                out.reserve_exact(size.saturating_sub(len) + Stat::LEN);
             }
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {
                 return Err(ErrorCode::MARSHALLINGERROR);
@@ -448,8 +454,7 @@ impl<W: AddWatch> Reads<'_, W> {
                         jute::put_buffer_or_null(out, node.data());
                         node.stat().write(out);
                     } else {
-                        let room = request.list_max.saturating_sub(len);
-                        put_children(out, node, room).inspect_err(|_| self.discarded += room)?;
+                        self.put_children(out, node, request.list_max.saturating_sub(len))?;
                     }
                 }
                 Err(err) => {
@@ -461,20 +466,28 @@ impl<W: AddWatch> Reads<'_, W> {
         reply::put_multi_end(out);
         Ok(())
     }
-}
 
-/// Fails if the names take more than `room` bytes.
-fn put_children(out: &mut Vec<u8>, node: Znode<'_>, room: usize) -> Answered {
-    jute::put_vec_len(out, node.child_count());
-    let from = out.len();
-    let mut checked_upto = from + room.min(LIST_UNSIZED);
-    for name in node.children() {
-        jute::put_buffer(out, name);
-        if out.len() > checked_upto {
-            let left = node.children().try_fold(room, |left, name| left.checked_sub(name.len() + 4));
-            checked_upto = from + (room - left.ok_or(ErrorCode::MARSHALLINGERROR)?);
-            out.reserve(checked_upto - out.len() + Stat::LEN);
+    /// The bytes that the names of the children take. `None` if they take more than `room`, which the turn is then charged.
+    fn size_of_names(&mut self, node: Znode<'_>, room: usize) -> Option<usize> {
+        let left = node.children().try_fold(room, |left, name| left.checked_sub(name.len() + 4));
+        if left.is_none() {
+            self.discarded += room;
         }
+        Some(room - left?)
     }
-    Ok(())
+
+    /// Fails if the names take more than `room` bytes.
+    fn put_children(&mut self, out: &mut Vec<u8>, node: Znode<'_>, room: usize) -> Answered {
+        jute::put_vec_len(out, node.child_count());
+        let from = out.len();
+        let mut checked_upto = from + room.min(LIST_UNSIZED);
+        for name in node.children() {
+            jute::put_buffer(out, name);
+            if out.len() > checked_upto {
+                checked_upto = from + self.size_of_names(node, room).ok_or(ErrorCode::MARSHALLINGERROR)?;
+                out.reserve(checked_upto - out.len() + Stat::LEN);
+            }
+        }
+        Ok(())
+    }
 }
