@@ -27,7 +27,7 @@ impl MemberLists {
 
     /// Later lists compare as greater. All lists from zoo.cfg are equal.
     fn order(&self) -> (u64, u64) {
-        let version = |list: &MemberList| if list.is_from_reconfig() { list.version } else { 0 };
+        let version = |list: &MemberList| MemberList::reconfig_of(list.version);
         (version(&self.decided), version(self.newest()))
     }
 
@@ -258,7 +258,7 @@ impl Members {
 
     /// A snapshot replaces the database. Its tree has a member list with this version. Returns whether anything changed.
     pub(super) fn skip_to(&mut self, in_tree: u64) -> bool {
-        let is_later = Zxid(in_tree).counter() != 0 && in_tree > self.newest_version();
+        let is_later = MemberList::reconfig_of(in_tree) > self.newest_version();
         let has_changed = is_later && !self.is_outdated;
         self.is_outdated |= is_later;
         has_changed

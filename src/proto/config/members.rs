@@ -22,10 +22,15 @@ pub struct MemberList {
 }
 
 impl MemberList {
-    /// Whether a reconfig has made this list. All others come from zoo.cfg: they have no version, or one with counter 0, which
-    /// a leader has given them.
+    /// Whether a reconfig has made this list.
     pub fn is_from_reconfig(&self) -> bool {
-        Zxid(self.version).counter() != 0
+        MemberList::reconfig_of(self.version) != 0
+    }
+
+    /// The zxid of the reconfig that made the list with this version, or 0 for a list from zoo.cfg. Such a list has no version,
+    /// or one with counter 0, which a leader has given it and which may be above the zxid of a later reconfig.
+    pub fn reconfig_of(version: u64) -> u64 {
+        if Zxid(version).counter() == 0 { 0 } else { version }
     }
 
     /// Parses the text of a dynamic file, or one received from a peer: lines `server.N=...`, and optionally `group.G=...`,

@@ -4,6 +4,7 @@ use super::Admin;
 use crate::server::common::{Action, OrderId};
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
+use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::wire::order::{self, Order, Outcome};
 use zkctl_proto::zxid::Zxid;
@@ -64,7 +65,7 @@ impl Admin {
     /// will be.
     pub(crate) fn review_reconfig(&mut self, ctx: &mut Ctx<'_>) {
         let Some((id, version)) = self.reconfig else { return };
-        let outcome = if ctx.replica.zab().members().list().version >= version.0 {
+        let outcome = if MemberList::reconfig_of(ctx.replica.zab().members().list().version) >= version.0 {
             Ok(order::members_changed(version.0))
         } else if !ctx.replica.leads() {
             Err("this server lost its leadership meanwhile, and the change may or may not be decided".into())

@@ -10,6 +10,7 @@ use crate::zab::features::Features;
 use crate::zab::message::Message;
 use crate::zab::progress::{Kind, LearnerProgress, SidConflict, Stage};
 use crate::zab::shared::Ctx;
+use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
 use zkctl_proto::wire::quorum::LearnerInfo;
@@ -37,9 +38,8 @@ impl Learners {
         info: &LearnerInfo,
         observer: bool,
     ) -> bool {
-        // Counter 0: a leader numbered the list from zoo.cfg. Any other version is from a reconfig that we missed.
-        let theirs = Zxid::from_wire(info.config_version).unwrap_or_default();
-        let last_reconfig = if theirs.counter() == 0 { 0 } else { theirs.0 };
+        let last_reconfig =
+            MemberList::reconfig_of(Zxid::from_wire(info.config_version).unwrap_or_default().0);
         if last_reconfig > ctx.shared.members.newest_version() {
             self.drop(ctx, link, format!("learner {} has a newer member list", info.sid));
             return false;
