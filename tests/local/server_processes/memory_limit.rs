@@ -257,7 +257,8 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
     let (mut owner, parent) = (Client::of(server.address()), format!("/{}", "p".repeat(100_000)));
     owner.create(&parent, b"");
     for batch in 0..20 {
-        let create = |n| (OpCode::Create, ephemeral_body(&format!("{parent}/{batch}-{n}")));
+        let create =
+            |n| (OpCode::Create, ephemeral_body(&format!("{parent}/{}-{n}", (batch * 100 + n) / 80)));
         assert!(
             owner
                 .pipeline(&Vec::from_iter((0..100).map(create)))
@@ -269,9 +270,10 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
     let all = owner.call(OpCode::GetEphemerals, vec![0; 4]).unwrap();
     assert_eq!(all.err, ErrorCode::MARSHALLINGERROR);
     let mut prefix = Vec::new();
-    jute::put_string(&mut prefix, &format!("{parent}/7-1"));
+    // These paths take 8 MB, and this server keeps 9 MB of unsent output.
+    jute::put_string(&mut prefix, &format!("{parent}/1-"));
     let some = owner.call(OpCode::GetEphemerals, prefix).unwrap();
-    assert_eq!((some.err, &some.body[..4]), (ErrorCode::OK, &11_i32.to_be_bytes()[..]));
+    assert_eq!((some.err, &some.body[..4]), (ErrorCode::OK, &80_i32.to_be_bytes()[..]));
     owner.close();
     assert_eq!(Client::of(server.address()).get(&parent).1.num_children, 0);
 }

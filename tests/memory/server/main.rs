@@ -19,6 +19,7 @@ mod full_disk;
 mod io_threads;
 mod kerberos;
 mod long_answers;
+mod long_lists;
 mod lost_leader;
 mod one_voter;
 mod pauses;
