@@ -310,9 +310,10 @@ class Versus:
         """With `--other`, the `bench` of each build loads the same servers."""
         if not self.options.other:
             return
-        for mix in self.options.loads.split(","):
-            self.header(f"{mix}, 1 KB, 64 connections x 16 in flight, from each build's own generator")
-            flags = ("-m", mix, "-c", 64, "-p", 16, "-t", self.options.time, "--warm-up", 1)
+        shapes = [shape.split("x") for shape in self.options.shapes.split(",")]
+        for mix, (conns, depth) in itertools.product(self.options.loads.split(","), shapes):
+            self.header(f"{mix}, 1 KB, {conns} connections x {depth} in flight, from each build's own generator")
+            flags = ("-m", mix, "-c", conns, "-p", depth, "-t", self.options.time, "--warm-up", 1)
             found = self.rounds(self.options.rounds, lambda e: self.figures(self.ensembles[0].bench(e.command[0], *flags)))
             self.show("throughput", "ops/s", found, "rate", True, 0)
             self.show("CPU of the generator, per 100k", "s", found, "own", False, 3)
@@ -574,6 +575,8 @@ def main():
     unknown = set(options.only.split(",")) - set(SECTIONS)
     if unknown:
         raise SystemExit(f"no such section: {', '.join(sorted(unknown))}; there are {', '.join(SECTIONS)}")
+    if "generator" in options.only and options.only != ",".join(SECTIONS) and not options.other:
+        raise SystemExit("the section generator compares two builds of zkctl; name the second with --other")
     if "sessions" in options.only and options.idle_time < 9:
         raise SystemExit("idle sessions ping every 8 s: --idle-time must be 9 or more")
     base = ROOT / "target/versus" / str(os.getpid())
