@@ -11,16 +11,28 @@ const CONFIG: &str = "/zookeeper/config";
 /// The most bytes of paths in one transaction of `deleteall`, so that it stays below `jute.maxbuffer`.
 const BATCH_BYTES: usize = 512 << 10;
 
+/// How far a command for a whole subtree has come.
+#[derive(Default)]
+pub(super) struct Walk {
+    /// The request for one znode that has failed.
+    pub(super) failed: Option<Request>,
+    /// How many znodes were changed or deleted.
+    pub(super) changed: usize,
+}
+
 /// Runs a request and passes each answer to `emit`, which returns false when the output is closed.
 pub(super) async fn execute(
     client: &Client,
     request: &Request,
+    walk: &mut Walk,
     emit: &mut impl FnMut(Reply) -> bool,
 ) -> Result<(), ClientError> {
     let replies = match request {
-        Request::LsAll { path, watch } => return list_all(client, path, *watch, emit).await,
-        Request::DeleteAll { path, batch } => return delete_all(client, path, *batch).await,
-        Request::SetAclAll { path, acl, version } => return set_acl_all(client, path, acl, *version).await,
+        Request::LsAll { path, watch } => return list_all(client, path, *watch, walk, emit).await,
+        Request::DeleteAll { path, batch } => return delete_all(client, path, *batch, walk).await,
+        Request::SetAclAll { path, acl, version } => {
+            return set_acl_all(client, path, acl, *version, walk).await;
+        }
         Request::Du { path, depth, skips_unreadable } => du(client, path, *depth, *skips_unreadable).await?,
         Request::ListQuota { path } => quota::list(client, path).await?,
         Request::Reconfig { list, version, stat: show } => {
@@ -117,14 +129,22 @@ fn child(parent: &str, name: &str) -> String {
 }
 
 /// Paths of the children, sorted; none if the znode has been deleted meanwhile.
-async fn children(client: &Client, path: &str, watch: bool) -> Result<Vec<String>, ClientError> {
+async fn children(
+    client: &Client,
+    path: &str,
+    watch: bool,
+    walk: &mut Walk,
+) -> Result<Vec<String>, ClientError> {
     match client.children_watched(path, watch).await {
         Ok((mut names, _)) => {
             names.sort_unstable();
             Ok(names.iter().map(|name| child(path, name)).collect())
         }
         Err(ClientError::Server(ErrorCode::NONODE)) => Ok(Vec::new()),
-        Err(error) => Err(error),
+        Err(error) => {
+            walk.failed = Some(Request::Ls { path: path.to_owned(), stat: false, watch });
+            Err(error)
+        }
     }
 }
 
@@ -133,13 +153,14 @@ async fn list_all(
     client: &Client,
     path: &str,
     watch: bool,
+    walk: &mut Walk,
     emit: &mut impl FnMut(Reply) -> bool,
 ) -> Result<(), ClientError> {
     client.get_data(path, watch).await?;
     let mut read = emit(Reply::Path(path.to_owned()));
     let mut open = vec![path.to_owned()];
     while let Some(at) = open.pop().filter(|_| read) {
-        let below = children(client, &at, watch).await?;
+        let below = children(client, &at, watch, walk).await?;
         read = below.iter().all(|path| emit(Reply::Path(path.clone())));
         open.extend(below.into_iter().rev());
     }
@@ -147,13 +168,13 @@ async fn list_all(
 }
 
 /// Every path of a subtree, parents first.
-async fn subtree(client: &Client, path: &str) -> Result<Vec<String>, ClientError> {
+async fn subtree(client: &Client, path: &str, walk: &mut Walk) -> Result<Vec<String>, ClientError> {
     // Fails if the znode does not exist.
     client.children(path).await?;
     let mut tree = vec![path.to_owned()];
     let mut next = 0;
     while let Some(at) = tree.get(next) {
-        let below = children(client, at, false).await?;
+        let below = children(client, at, false, walk).await?;
         tree.extend(below);
         next += 1;
     }
@@ -161,8 +182,8 @@ async fn subtree(client: &Client, path: &str) -> Result<Vec<String>, ClientError
 }
 
 /// Deletes a subtree, leaves first, many znodes in one transaction.
-async fn delete_all(client: &Client, path: &str, batch: usize) -> Result<(), ClientError> {
-    let mut tree = subtree(client, path).await?;
+async fn delete_all(client: &Client, path: &str, batch: usize, walk: &mut Walk) -> Result<(), ClientError> {
+    let mut tree = subtree(client, path, walk).await?;
     while !tree.is_empty() {
         let (mut bytes, mut paths) = (0, Vec::new());
         while let Some(path) =
@@ -172,15 +193,26 @@ async fn delete_all(client: &Client, path: &str, batch: usize) -> Result<(), Cli
             paths.push(path);
         }
         client.delete_together(&paths).await?;
+        walk.changed += paths.len();
     }
     Ok(())
 }
 
-async fn set_acl_all(client: &Client, path: &str, acl: &[AclItem], version: i32) -> Result<(), ClientError> {
-    for path in subtree(client, path).await? {
+async fn set_acl_all(
+    client: &Client,
+    path: &str,
+    acl: &[AclItem],
+    version: i32,
+    walk: &mut Walk,
+) -> Result<(), ClientError> {
+    for path in subtree(client, path, walk).await? {
         match client.set_acl(&path, acl, version).await {
-            Ok(_) | Err(ClientError::Server(ErrorCode::NONODE)) => {}
-            Err(error) => return Err(error),
+            Ok(_) => walk.changed += 1,
+            Err(ClientError::Server(ErrorCode::NONODE)) => {}
+            Err(error) => {
+                walk.failed = Some(Request::SetAcl { path, acl: acl.to_vec(), version, stat: false });
+                return Err(error);
+            }
         }
     }
     Ok(())

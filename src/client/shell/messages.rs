@@ -60,6 +60,12 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
     }
 }
 
+/// The state after a command for a subtree has failed that had changed so many znodes.
+pub(super) fn partly_done(request: &Request, changed: usize) -> String {
+    let verb = if matches!(request, Request::DeleteAll { .. }) { "deleted" } else { "changed the ACL of" };
+    format!("before the error, the command {verb} {changed} znode{}", if changed == 1 { "" } else { "s" })
+}
+
 /// These servers run, and too few others do.
 pub(super) fn no_quorum(servers: &[String]) -> Failure {
     let (servers, run) =
@@ -142,11 +148,15 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
         (ErrorCode::NOAUTH, Request::Reconfig { .. }) => failure.next(
             "`addauth` with the super user's password, or give yourself `w` by `setAcl /zookeeper/config`",
         ),
+        (ErrorCode::NOAUTH, Request::DeleteAll { .. }) => failure.next(
+            "deleting a znode needs `d` in its parent's ACL, and this applies to each znode of the subtree; \
+             `addauth digest USER:PASSWORD` adds an identity",
+        ),
         (ErrorCode::NOAUTH, _) => {
             // The parent's ACL decides who may create and delete.
             let of_parent = matches!(
                 request,
-                Request::Create { .. } | Request::Delete { .. } | Request::DeleteAll { .. }
+                Request::Create { .. } | Request::Delete { .. }
             );
             let parent =
                 path.rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::command::{Command, Request, Wrong, parse};
-use super::execute::execute;
+use super::execute::{Walk, execute};
 use super::failure::{Failure, exit};
 use super::reply::{Reply, as_json};
 use super::{messages, words};
@@ -330,8 +330,8 @@ impl Shell {
             let seconds = self.options.open.as_secs();
             self.err(&format!("{why}; waiting {seconds} s, Ctrl-C gives up\n"));
         }
-        let mut replies = Vec::new();
-        let result = execute(&client, request, &mut |reply| {
+        let (mut replies, mut walk) = (Vec::new(), Walk::default());
+        let result = execute(&client, request, &mut walk, &mut |reply| {
             self.print_events();
             if self.style != OutputStyle::Json {
                 return self.print_reply(&reply);
@@ -349,10 +349,13 @@ impl Shell {
                 0
             }
             Err(error) => {
-                let mut failure = messages::failure(&error, request);
+                let mut failure = messages::failure(&error, walk.failed.as_ref().unwrap_or(request));
                 if matches!(error, ClientError::TimedOut { .. }) {
                     let idle = self.without_quorum().await;
                     failure = if idle.is_empty() { failure } else { messages::no_quorum(&idle) };
+                }
+                if walk.changed > 0 {
+                    failure = failure.state(&messages::partly_done(request, walk.changed));
                 }
                 self.failed(&failure)
             }

@@ -174,6 +174,28 @@ fn the_root_of_a_server_list_is_in_front_of_every_path() {
 }
 
 #[test]
+fn a_command_for_a_subtree_names_the_znode_that_refused_and_what_it_has_changed() {
+    let ensemble = Ensemble::standalone("shell-subtree", "");
+    let server = ensemble.servers[0].address().to_string();
+    let run = |line: &str| shell(&server, &Vec::from_iter(line.split(' ')));
+    for line in ["create /a", "create /a/b", "create /a/b/c", "create /a/d", "create /a/d/e"] {
+        assert!(run(line).status.success());
+    }
+    let refused = |line: &str, wanted: &[&str]| {
+        let output = run(line);
+        let said = text(&output.stderr);
+        assert!(output.status.code() == Some(1) && wanted.iter().all(|part| said.contains(part)), "{said}");
+    };
+    assert!(run("setAcl /a/b world:anyone:r").status.success());
+    refused("setAcl -R /a world:anyone:cdrwa", &["permission : /a/b\n", "changed the ACL of 1 znode\n"]);
+    refused("deleteall /a -b 1", &["permission : /a\n", "deleted 1 znode\n", "each znode of the subtree"]);
+    assert!(run("setAcl /a/d world:anyone:a").status.success());
+    for line in ["ls -R /a", "deleteall /a", "setAcl -R /a world:anyone:cdrwa"] {
+        refused(line, &["permission : /a/d\n", "`getAcl /a/d` shows"]);
+    }
+}
+
+#[test]
 fn a_server_that_cannot_be_reached_is_named() {
     let port = harness::ports::free_port();
     let output = shell(&format!("127.0.0.1:{port}"), &["ls", "/"]);
