@@ -62,8 +62,10 @@ impl<T: Send + 'static> Requests<T> {
         }
         for (server, (sent, lag)) in &mut self.open {
             *lag = SUSPECT;
-            let why =
-                format!("it has not answered for {:.1} s, while others have", sent.elapsed().as_secs_f64());
+            let why = format!(
+                "no answer after {:.1} s, although other servers have answered",
+                sent.elapsed().as_secs_f64()
+            );
             results.insert(*server, Err(why));
         }
         results

@@ -76,7 +76,7 @@ pub(super) fn set_level(level: &str) -> Result<String, String> {
     let filter = Targets::new().with_default(level);
     let handle = FILTER.get().ok_or("this server does not log")?;
     handle.reload(filter).map_err(|e| e.to_string())?;
-    Ok(format!("lines from level {} on are logged", level.to_string().to_lowercase()))
+    Ok(format!("the log level is now {}", level.to_string().to_lowercase()))
 }
 
 /// The filter of `ZKCTL_LOG`, or level `info` if that is invalid. Targets may use the library's path of this crate.

@@ -142,7 +142,7 @@ fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
         .unwrap_or_default();
     format!(
         "cluster {}, from {} at {}\n{znodes} znodes with {bytes} bytes, {ephemerals} of them ephemeral; {sessions} sessions\n\
-         up to zxid {last_zxid}{time}; can be restored as of each zxid since {first_zxid}{older}{note}\n",
+         up to zxid {last_zxid}{time}; can be restored to any zxid since {first_zxid}{older}{note}\n",
         manifest.cluster, manifest.node, manifest.taken
     )
 }

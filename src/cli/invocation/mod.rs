@@ -226,7 +226,7 @@ async fn interrupt(context: &Context) {
         if !context.changes.load(Ordering::Relaxed) || context.interrupted.swap(true, Ordering::Relaxed) {
             return;
         }
-        err("\nfinishing the step under way; press Ctrl-C again to leave it\n");
+        err("\nfinishing the current step; press Ctrl-C again to quit now\n");
     }
 }
 

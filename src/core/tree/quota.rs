@@ -43,7 +43,11 @@ impl fmt::Display for ExceededLimit {
         let unit = if self.limit.counts_znodes() { "znodes" } else { "bytes" };
         let result = if self.limit.is_hard() { "refused" } else { "allowed" };
         let ExceededLimit { path, limit, max, usage } = self;
-        write!(f, "quota of {path}: a write was {result} that makes it {usage} {unit}; {}={max}", limit.key())
+        write!(
+            f,
+            "quota of {path}: a write was {result}. With it, the subtree has {usage} {unit}; {}={max}",
+            limit.key()
+        )
     }
 }
 

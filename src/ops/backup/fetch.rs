@@ -90,7 +90,7 @@ pub async fn fetch(
             stage.display()
         )));
     }
-    tell(format!("copying {} files of {} MB", wanted.len(), bytes.div_ceil(1_000_000)));
+    tell(format!("copying {} files, {} MB in total", wanted.len(), bytes.div_ceil(1_000_000)));
     for file in &wanted {
         let to = dir.join(file.name());
         if !to.exists()

@@ -20,7 +20,7 @@ pub(super) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     if let Some(view) = here {
         let state = if view.is_running() { "its server runs" } else { "its server can be started" };
         let what = format!("{} is not gone: {} answers, and {state}", gone.name, gone.host);
-        let next = "leave out --gone: a server that can be reached leaves without it";
+        let next = "run the command without --gone, which is only for a host that cannot be reached";
         return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
     }
     let others = views.iter().filter(|view| view.facts.is_ok() && view.node.sid != gone.sid);

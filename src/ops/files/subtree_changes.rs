@@ -186,7 +186,7 @@ impl SubtreeChanges {
         let mut text = format!("{txns} {}; the zxid before the first is {}\n", self.top, before(first));
         if let Some(Removal { last, .. }) = self.removal {
             text +=
-                &format!("{} itself was last deleted by txn {last} at the end of this deletion:\n", self.top);
+                &format!("{} itself was last deleted by txn {last}, as part of this deletion:\n", self.top);
         }
         if let Some(largest) = self.largest {
             let shown = self.removal.map_or(largest, |removal| removal.deletion);

@@ -162,8 +162,8 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     let refuse = |what: &str, fix: &str| Some(Obstacle::new(&view.node.name, what.to_owned(), fix));
     if facts.retired && facts.process.is_none() {
         return refuse(
-            "it was moved, replaced or removed: it has left the ensemble, and its data is of that time",
-            "`zkctl deploy` lets it join again, if this inventory is the ensemble's present one",
+            "this node was moved, replaced or removed, so its data is out of date",
+            "`zkctl deploy` lets it join again, if this is the ensemble's current inventory",
         );
     }
     let is_there = match view.node.installation() {

@@ -699,8 +699,8 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
         plan.notes.push(format!("after:  {}", arithmetic(members)));
         if members.tolerated_failures() == 0 && old.tolerated_failures() > 0 {
             plan.notes.push(
-                "if any voter stops then, writes stop: adding a new node as an observer and keeping the voters is nearly \
-                 always better"
+                "after this change, writes stop if any voter stops. Consider keeping the voters, and adding a new node \
+                 as an observer"
                     .into(),
             );
         }

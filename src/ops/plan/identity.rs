@@ -66,8 +66,8 @@ fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     };
     let obstacle = |view: &NodeView| {
         let name = &view.node.name;
-        let what = "it was moved or removed, and its data is of that time. The ensemble that it left may go on without it";
-        let fix = "use that ensemble's inventory; if nothing else is left of it, deploy with --allow-move for each of these nodes";
+        let what = "this node was moved or removed, so its data is out of date. Its ensemble may still run elsewhere";
+        let fix = "use that ensemble's current inventory; if that ensemble is lost, deploy with --allow-move for each of these nodes";
         Obstacle::new(name, what.into(), fix)
     };
     views.iter().filter(has_left).map(obstacle).collect()

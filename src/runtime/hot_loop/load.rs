@@ -71,7 +71,7 @@ impl Load {
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let source = if self.is_fixed { "as configured" } else { "by the number of cores" };
+        let source = if self.is_fixed { "as configured" } else { "the default for this number of cores" };
         let effect = match (self.fronts, self.is_fixed) {
             (0, _) => "the main loop serves all clients",
             (_, true) => "these threads serve all clients",

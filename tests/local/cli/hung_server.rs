@@ -18,7 +18,7 @@ fn a_paused_follower_hides_no_other_server() {
     let mut top = Top::start(project.command("top"));
     freeze(pid);
     // This message, unlike that of a timeout, shows that the command has not waited.
-    let late = "it has not answered for";
+    let late = "no answer after";
     top.until("the others are shown", |view| {
         view["nodes"][0]["error"].to_string().contains(late) && counts(view, 1) && counts(view, 2)
     });

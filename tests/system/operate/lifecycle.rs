@@ -53,7 +53,7 @@ fn a_backup_brings_the_ensemble_back_and_clients_go_on() {
     let file = PathBuf::from(said.lines().find_map(|line| line.strip_prefix("zk2: ")).unwrap());
     let backup = project.path.join(file.file_name().unwrap());
     fs::copy(&file, &backup).unwrap();
-    assert!(project.expect("log-level debug zk3", 0).contains("zk3: lines from level debug on are logged"));
+    assert!(project.expect("log-level debug zk3", 0).contains("zk3: the log level is now debug"));
     project.expect("restart", 0);
     project.expect("restart", 0);
     runtime.block_on(client.set("/kept", b"two", -1)).unwrap();

@@ -80,7 +80,7 @@ fn an_inventory_from_before_a_move_begins_no_second_ensemble() {
     project.expect("shell create /a", 0);
     project.expect("move inventories/new.yaml --from inventories/local.yaml --yes", 0);
     let said = project.expect("deploy inventories/local.yaml --yes", 1);
-    assert!(said.contains("zk1: it was moved or removed, and its data is of that time"), "{said}");
+    assert!(said.contains("zk1: this node was moved or removed, so its data is out of date"), "{said}");
     project.expect("deploy inventories/local.yaml --allow-move zk1 --yes", 0);
     let said = project.expect("deploy inventories/new.yaml --yes", 0);
     assert!(said.contains("nothing to change"), "{said}");
