@@ -332,7 +332,7 @@ fn prune(node: &NodeSpec, in_use: &str) {
         .filter_map(|entry| Some((entry.metadata().ok()?.modified().ok()?, entry.path())))
         .collect();
     old.sort();
-    let surplus = (old.len() + 2).saturating_sub(RELEASES_KEPT);
+    let surplus = (old.len() + 1 + usize::from(before.file_name().is_some())).saturating_sub(RELEASES_KEPT);
     for (_, path) in old.into_iter().take(surplus) {
         let _ = fs::remove_dir_all(path);
     }
@@ -444,6 +444,21 @@ fn link(node: &NodeSpec, name: &str, release: &str, changed: &mut Vec<String>) -
 mod tests {
     use super::*;
     use crate::engine::Engine;
+
+    #[test]
+    fn a_node_keeps_three_releases_with_and_without_a_previous_one() {
+        let place = crate::scratch::dir("prune");
+        let node = NodeSpec { dir: place.display().to_string(), ..NodeSpec::default() };
+        let install = |name: &str| fs::create_dir_all(place.join("releases").join(name)).unwrap();
+        let kept = || ["a", "b", "c", "d"].map(|name| place.join("releases").join(name).exists());
+        ["a", "b", "c"].into_iter().for_each(install);
+        prune(&node, "b");
+        assert_eq!(kept(), [true, true, true, false], "after a rollback");
+        install("d");
+        std::os::unix::fs::symlink("releases/b", place.join("previous")).unwrap();
+        prune(&node, "d");
+        assert_eq!(kept(), [false, true, true, true]);
+    }
 
     /// Voters that joined Apache ZooKeeper by `zkctl add` must keep their vote after `migrate --to zkctl`.
     #[test]
