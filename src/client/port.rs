@@ -30,12 +30,12 @@ pub async fn takes_only_tls(host: &str, port: u16) -> Option<bool> {
 pub async fn mismatch((host, port): &(String, u16), uses_tls: bool) -> Option<&'static str> {
     if uses_tls {
         let takes_none = takes_plain(host, *port).await? && !speaks_tls(host, *port).await?;
-        return takes_none.then_some("the server does not use TLS there: connect without a certificate");
+        return takes_none.then_some("this port does not use TLS: connect without a certificate");
     }
     takes_only_tls(host, *port).await?.then_some(zkctl_proto::container::advice(
-        "the server takes only connections with TLS there: name the files for it, as in `--ca ca.pem --cert anna.pem`. \
+        "this port requires TLS: pass your certificates, as in `--ca ca.pem --cert anna.pem`. \
          `zkctl tls client anna` makes them",
-        "the server takes only connections with TLS there: name the files for it, as in `--ca ca.pem --cert anna.pem`",
+        "this port requires TLS: pass your certificates, as in `--ca ca.pem --cert anna.pem`",
     ))
 }
 

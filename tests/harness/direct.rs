@@ -99,7 +99,7 @@ pub fn members_are_found(ensemble: &mut Ensemble) {
     let hung = ensemble.servers[follower].address();
     let ends = format!("writes are acknowledged; {hung} could not be asked");
     assert_eq!(status(&project, &seed, 10, &ends)["nodes"][follower]["state"], "silent");
-    status(&project, &hung.to_string(), 4, "no server has told the member list");
+    status(&project, &hung.to_string(), 4, "the member list could not be read from any server");
     signal(ensemble.servers[follower].pid(), Signal::CONT);
     top.until("it counts again", |view| view["nodes"][follower]["seconds"].as_f64() > Some(0.0));
     assert_eq!(Client::of(ensemble.servers[leader].address()).get("/").1, root);

@@ -40,7 +40,7 @@ pub enum RecoveryError {
     },
     /// A snapshot cannot be read, and the log before it lacks txns that the snapshot contained.
     #[error(
-        "{file} cannot be read, and the log does not hold what led to it (its last zxid before is {last}); \
+        "{file} cannot be read, and the log cannot replace it: the log reaches only zxid {last}; \
          restore the file, or move the whole data directory away and let the server synchronize from the others"
     )]
     DamagedSnapshot {
@@ -79,7 +79,7 @@ pub enum RecoveryError {
     )]
     Epochs { accepted: Epoch, current: Epoch },
     /// `acceptedEpoch` is missing, though this server has written it before.
-    #[error("acceptedEpoch is missing, and with it what this server has promised; bring it back")]
+    #[error("acceptedEpoch is missing, so this server cannot vote safely; restore the file")]
     NoAcceptedEpoch,
 }
 
@@ -97,18 +97,20 @@ impl RecoveryError {
             RecoveryError::Missing { file, .. } => format!("{file}, the end of the log, is missing"),
             RecoveryError::LogDirectory(what) => what.to_string(),
             RecoveryError::DamagedSnapshot { file, last } => {
-                format!("{file} cannot be read, and the log goes to {last} only before it")
+                format!("{file} cannot be read, and the log that could replace it reaches only zxid {last}")
             }
             RecoveryError::Txn { file, zxid, why } => {
                 format!("{file}: the txn {zxid} cannot be applied: {why}")
             }
-            RecoveryError::Acl { count } => format!("{count} znodes have an ACL that nothing tells"),
+            RecoveryError::Acl { count } => {
+                format!("{count} znodes have an ACL that is in neither the snapshot nor the log")
+            }
             RecoveryError::Epoch { file, text } => format!("{file} does not hold an epoch but {text:?}"),
             RecoveryError::Epochs { accepted, current } => {
                 format!("acceptedEpoch holds {accepted}, less than currentEpoch's {current}")
             }
             RecoveryError::NoAcceptedEpoch => {
-                "acceptedEpoch is missing, and with it what this server has promised".to_owned()
+                "acceptedEpoch is missing, so this server cannot vote safely".to_owned()
             }
         }
     }

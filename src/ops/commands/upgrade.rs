@@ -103,7 +103,7 @@ async fn change(
                 .state("nothing was changed")
                 .next(next));
         } else if releases.is_empty() {
-            let what = "no node has a release from before";
+            let what = "no node has a previous release; a rollback undoes only the last upgrade";
             return Err(
                 Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any binary")
             );

@@ -175,9 +175,10 @@ fn judge(list: Option<&MemberList>, nodes: &[Row], unplaced: usize) -> (Health, 
                 (Health::Healthy, format!("healthy: a standalone server; {writes}"))
             }
             true => (Health::Degraded, format!("degraded: a standalone server; {writes}{unasked}")),
-            false => {
-                (Health::Unknown, format!("unknown: no server has told the member list; {writes}{unasked}"))
-            }
+            false => (
+                Health::Unknown,
+                format!("unknown: the member list could not be read from any server; {writes}{unasked}"),
+            ),
         };
     };
     let is = |sid: Sid, test: &dyn Fn(&Row) -> bool| {

@@ -188,7 +188,7 @@ fn report_anchors(document: &Document<'_>) {
 fn report_duplicates(document: &Document<'_>) -> bool {
     for found in document.tree.iter().flat_map(spans::Tree::duplicates).take(PROBLEMS_MAX + 1) {
         let (line, _) = line_and_column(document.text, found.first);
-        let message = format!("`{}` is said twice here, first in line {line}", found.key);
+        let message = format!("`{}` appears twice, first in line {line}", found.key);
         document.problems.add(Some(found.again), message, Some("keep one of them".into()));
     }
     !document.problems.is_empty()

@@ -144,7 +144,7 @@ fn what_is_used_twice_is_refused() {
             "- {name: c, id: 3, host: h3, address: 127.0.0.1}",
             "inv.yaml:5:39: `127.0.0.1` is this machine only",
         ),
-        ("- {name: c, id: 3, host: h3, id: 4}", "inv.yaml:5:30: `id` is said twice here, first in line 5"),
+        ("- {name: c, id: 3, host: h3, id: 4}", "inv.yaml:5:30: `id` appears twice, first in line 5"),
         ("- {name: c, id: 3, host: h3, config: {dataDir: /x}}", "`dataDir` is written by zkctl"),
         ("- {name: c, id: 3, host: h3, config: {server.4: x}}", "`server.4` is written by zkctl"),
         ("- {name: c, id: 3, host: h3, config: {a: \"x\\ny\"}}", "does not fit on a line"),
@@ -154,7 +154,7 @@ fn what_is_used_twice_is_refused() {
             "`/o'brien` cannot be a node's directory",
         ),
         ("- {name: c, id: 3, host: h3, ssh: {port: 0}}", "`0` is not a valid port"),
-        ("cluster: again", "inv.yaml:5:1: `cluster` is said twice here, first in line 1"),
+        ("cluster: again", "inv.yaml:5:1: `cluster` appears twice, first in line 1"),
     ] {
         let found = problems(&format!("{base}{line}\n")).join("\n");
         assert!(found.contains(part), "{line}: {part} in\n{found}");
@@ -201,7 +201,7 @@ fn what_is_no_inventory_is_refused() {
         ("", "this inventory is empty"),
         ("- a\n", "a mapping is expected"),
         ("a: [", "closing bracket is missing"),
-        ("a: 1\na: 2\n", "said twice"),
+        ("a: 1\na: 2\n", "appears twice"),
         ("cluster: c\n", "there are no nodes"),
         ("cluster: c\nnodes: []\n", "there are no nodes"),
         ("cluster: c\nnodes: 5\n", "a list is expected"),

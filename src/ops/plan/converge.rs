@@ -690,7 +690,8 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
     }
     if plan.may_lose_writes {
         plan.notes.push(
-            "a majority of the voters is permanently lost: what only they had acknowledged is lost".into(),
+            "a majority of the voters is permanently lost, so writes that reached only those voters are lost"
+                .into(),
         );
     }
     let now = views.iter().filter(|view| view.is_running()).find_map(NodeView::members);
@@ -699,8 +700,7 @@ fn notes(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan)
         plan.notes.push(format!("after:  {}", arithmetic(members)));
         if members.tolerated_failures() == 0 && old.tolerated_failures() > 0 {
             plan.notes.push(
-                "after this change, writes stop if any voter stops. Consider keeping the voters, and adding a new node \
-                 as an observer"
+                "after this change, writes stop if any voter stops; an ensemble needs three voters to survive a failure"
                     .into(),
             );
         }

@@ -190,7 +190,7 @@ fn a_conversion_says_its_arithmetic_and_its_gaps() {
     for part in [
         "before: 3 voters: a majority is 2, 1 failure is tolerated",
         "after:  2 voters and 1 observer: a majority is 2, no failure is tolerated",
-        "Consider keeping the voters",
+        "needs three voters to survive a failure",
     ] {
         assert!(notes.contains(part), "{part} in\n{notes}");
     }

@@ -103,10 +103,8 @@ async fn packets(remote: &Server) -> Result<Connection, String> {
 
 fn notes(remote: &Server, has_cons: bool, has_clients: bool, known: [bool; 2]) -> Vec<String> {
     let limits = match remote.agent() {
-        Some(_) => "four-letter words and the txn log tell no bytes, and paths only of writes",
-        None => {
-            "client ports tell no paths, operations or bytes; for more, `zkctl import` writes an inventory"
-        }
+        Some(_) => "four-letter words and the txn log show no bytes, and paths only for writes",
+        None => "paths, operations and bytes need an inventory; `zkctl import` writes one",
     };
     let words = [("cons", has_cons), ("wchc", known[0]), ("dump", known[1])];
     let refused: Vec<&str> = words.iter().filter(|(_, is_known)| !is_known).map(|(word, _)| *word).collect();

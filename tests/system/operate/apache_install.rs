@@ -82,7 +82,7 @@ fn apache_is_installed_upgraded_and_exchanged_while_clients_write() {
     assert_eq!(said.matches("Apache 3.8.0").count(), 3, "{said}");
     let said = project.expect("migrate --to zkctl --yes", 0);
     assert_eq!(said.matches(concat!("zkctl.", env!("CARGO_PKG_VERSION"))).count(), 3, "{said}");
-    assert!(project.expect("rollback --yes", 1).contains("no node has a release from before"));
+    assert!(project.expect("rollback --yes", 1).contains("no node has a previous release"));
     project.edit("jute.maxbuffer: 4194304", "# the default limit");
     let before = fs::read_to_string(&file).unwrap();
     let said = project.expect("migrate --to apache zk3 --yes", 8);

@@ -134,11 +134,11 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
     // Who names servers by hand learns what they need.
     let by_hand = format!("bench 127.0.0.1:{zk1} -n 1 --warm-up 0");
     let said = project.expect(&by_hand, 1);
-    assert!(said.contains("takes only connections with TLS there: name the files for it"), "{said}");
+    assert!(said.contains("this port requires TLS: pass your certificates"), "{said}");
     project.expect(&format!("{by_hand} --ca ca.pem --cert anna.pem"), 0);
     let asked = Instant::now();
     let said = project.expect(&format!("shell --server 127.0.0.1:{zk1} ls /"), 1);
-    assert!(said.contains("takes only connections with TLS there: name the files for it"), "{said}");
+    assert!(said.contains("this port requires TLS: pass your certificates"), "{said}");
     assert!(asked.elapsed() < Duration::from_secs(8), "it says so before its patience ends: {said}");
 
     // And back.
@@ -153,7 +153,7 @@ fn a_line_of_the_inventory_locks_an_ensemble_and_opens_it_again() {
     assert!(project.expect("deploy --dry-run", 0).contains("nothing to change"));
     assert!(!project.expect("status", 0).contains("TLS"));
     let said = project.expect(&format!("{by_hand} --ca ca.pem"), 1);
-    assert!(said.contains("does not use TLS there"), "{said}");
+    assert!(said.contains("this port does not use TLS"), "{said}");
 }
 
 /// Settings with which servers log in at each other, after those without which they cannot.

@@ -45,7 +45,7 @@ impl Replica {
         if !is_new {
             let voters = self.zab.members().quorum().voters().len();
             return format!(
-                "no leader can be elected: {} of {voters} voters are needed, {} are there. {names}",
+                "no leader can be elected: {} of {voters} voters are needed, and only {} can vote. {names}",
                 voters / 2 + 1,
                 voters - missing.len()
             );

@@ -167,7 +167,7 @@ impl WritePath {
             ErrorCode::NEWCONFIGNOQUORUM => {
                 "too few of the new voters have joined the leader for a majority of them".to_owned()
             }
-            error => format!("{error:?}: this member list cannot replace the present one"),
+            error => format!("{error:?}: this member list cannot replace the current one"),
         })?;
         let (leader, tracker) = self.leader.as_mut().zip(ctx.sessions.global_mut()).ok_or(NOT_LEADER)?;
         let bytes = leader.prepare.prepare_members(ctx.db.tree(), tracker, zxid, ctx.now, &config);

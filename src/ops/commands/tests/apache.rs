@@ -42,7 +42,7 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
     runs("apache-3.8.0-");
     // The previous release is the other engine's, so there is no rollback.
     world.run(&Invocation::Migrate(Engine::Zkctl)).unwrap();
-    assert!(world.run(&Invocation::Rollback).unwrap_err().what.contains("no node has a release from before"));
+    assert!(world.run(&Invocation::Rollback).unwrap_err().what.contains("no node has a previous release"));
     world.run(&Invocation::Migrate(Engine::Apache)).unwrap();
     runs("apache-3.9.6-");
 }

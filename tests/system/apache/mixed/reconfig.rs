@@ -66,7 +66,7 @@ fn zkctl_goes_by_the_voters_that_an_apache_leader_has_changed() {
     ensemble.servers[1].stop();
     ensemble.servers[1].start();
     until("the second server misses the third", || {
-        ensemble.servers[1].log().contains("2 of 2 voters are needed, 1 are there").then_some(())
+        ensemble.servers[1].log().contains("2 of 2 voters are needed, and only 1 can vote").then_some(())
     });
     assert_eq!((ensemble.servers[0].mode(), ensemble.servers[1].mode()), (None, None));
     ensemble.servers[2].start();

@@ -210,7 +210,7 @@ fn servers_without_a_vote_go_on_when_all_voters_are_gone_for_good() {
     world.cut("zk1", true);
     world.cut("zk2", true);
     let done = world.zkctl("deploy --gone 1 --gone 2 --yes").expect(0);
-    done.says("what only they had acknowledged is lost").says("healthy: 1 of 1 voters serve");
+    done.says("writes that reached only those voters are lost").says("healthy: 1 of 1 voters serve");
     world.zkctl("shell get /a").expect(0).says("first");
 
     world.add_host("zk4", "192.168.10.129", 2000);
