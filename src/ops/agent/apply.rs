@@ -455,7 +455,7 @@ mod tests {
         prune(&node, "b");
         assert_eq!(kept(), [true, true, true, false], "after a rollback");
         install("d");
-        std::os::unix::fs::symlink("releases/b", place.join("previous")).unwrap();
+        symlink("releases/b", place.join("previous")).unwrap();
         prune(&node, "d");
         assert_eq!(kept(), [false, true, true, true]);
     }

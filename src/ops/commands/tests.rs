@@ -914,7 +914,10 @@ fn a_node_that_has_left_is_not_started() {
     let before = std::fs::read_to_string(world.file()).unwrap();
     world.run(&Invocation::Members(MemberChange::Remove { name: "zk4".into(), gone: false })).unwrap();
     world.write(&before);
-    world.refuses(&Invocation::Control(Verb::Start, &["zk4"]), "zk4: it was moved, replaced or removed");
+    world.refuses(
+        &Invocation::Control(Verb::Start, &["zk4"]),
+        "zk4: this node was moved, replaced or removed",
+    );
     world.deploy_older();
     assert_eq!(world.shown(), "zk1/4 zk2/4 zk3/4 zk4/4");
 }
