@@ -123,6 +123,8 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("SUBJECT='/CN=a CA' ca y fenced; ca x y subjectAltName=DNS:example.org", "root", FENCED_OUT),
     ("SUBJECT=/O=example/CN=x issue x department", "root", Accepted),
     ("SUBJECT=/O=Other/CN=x issue x department", "root", FENCED_OUT),
+    ("ca y root 'nameConstraints=excluded;IP:0.0.0.0/0.0.0.0'; ca x y subjectAltName=IP:2001:db8::1", "root", FENCED_OUT),
+    ("ca y root 'nameConstraints=excluded;IP:10.0.0.0/255.0.0.0'; ca x y subjectAltName=IP:2001:db8::1", "root", Accepted),
     ("issue x fenced", "fenced", Accepted),
     ("ca x fenced subjectAltName=DNS:example.org", "fenced", Stricter("name constraints of its CA forbid")),
     // Policies.

@@ -1,4 +1,4 @@
-//! Random chains and CRLs, written as DER so that they can have any flaw. Whatever Java refuses, zkctl must refuse.
+//! Random chains and CRLs, written as DER so that they can have any flaw. Whatever Java refuses without crashing, zkctl must refuse.
 //!
 //! `CHAINS` and `CHAINS_SEED` choose how many, and which.
 
@@ -48,7 +48,8 @@ const ADDRESSES: &[&[u8]] =
     &[&[10, 1, 2, 3], &[192, 0, 2, 1], &[1; 16], &[10, 0, 0, 0, 255, 255, 0, 0], &[10]];
 
 /// Parts of the reasons for which zkctl alone may refuse: what is malformed, or a name that cannot be compared.
-const STRICTER: [&str; 6] = [
+const STRICTER: [&str; 7] = [
+    "empty subject",
     "malformed",
     "duplicate extension",
     "minimum or maximum",
@@ -56,6 +57,10 @@ const STRICTER: [&str; 6] = [
     "unknown revocation status",
     "critical extension",
 ];
+
+/// Java's code for name constraints crashes on these chains, which is no verdict. One is an IPv4 address where `::/0` is excluded.
+const CRASHES: [&str; 2] =
+    ["IndexOutOfBoundsException", "Unexpected error: java.io.IOException: DNSName must not be null"];
 
 fn der(tag: u8, content: impl AsRef<[u8]>) -> Der {
     let content = content.as_ref();
@@ -105,6 +110,8 @@ struct Case {
     chain: Vec<Der>,
     anchor: Der,
     crls: Vec<Der>,
+    /// A CRL lists a certificate of the chain. Java can miss that if the two spell the issuer differently.
+    is_listed: bool,
 }
 
 struct Generator {
@@ -114,6 +121,7 @@ struct Generator {
     /// The kind of names and constraints in this chain, so that they meet.
     kind: u8,
     organizations: &'static [&'static str],
+    has_crls: bool,
 }
 
 impl Generator {
@@ -242,6 +250,11 @@ impl Generator {
                 extensions.push(self.unusual_extension());
             }
         }
+        // Without a key usage, Java searches for another signer of the CRL, and only sometimes finds the same CA.
+        let is_key_usage = |extension: &Der| extension[2..].starts_with(&der(6, [85, 29, 15]));
+        if is_ca && self.has_crls && !extensions.iter().any(is_key_usage) {
+            extensions.push(extension(15, true, der(3, [1, 6])));
+        }
         let version = if is_ca { 2 } else { self.mostly(2, &[0, 1, 3]) };
         let [from, until] = [
             self.mostly("200101000000Z", &["490101000000Z"]),
@@ -260,10 +273,9 @@ impl Generator {
         ])
     }
 
-    fn crl(&mut self, signer: &Key, issuer: &Der, below: &Key) -> Der {
+    fn crl(&mut self, signer: &Key, issuer: &Der, listed: u8) -> Der {
         let reason = sequence(&[extension(21, false, der(10, [self.pick(&[1, 6, 8])]))]);
-        let entry =
-            sequence(&[der(2, [self.pick(&[below.id, 77, 78, 79])]), der(23, "200101000000Z"), reason]);
+        let entry = sequence(&[der(2, [listed]), der(23, "200101000000Z"), reason]);
         let scope = self.pick(&[der(0x81, [255]), der(0x82, [255]), der(0x83, [6, 0x40]), der(0x84, [255])]);
         let others = [
             extension(28, true, sequence(&[self.point()])),
@@ -288,11 +300,11 @@ impl Generator {
     fn case(&mut self, keys: &[Key; 4]) -> Case {
         self.rarity = self.pick(&[15, 40, 200]);
         (self.kind, self.organizations) = (self.pick(&[0, 0, 0, 1, 2, 4, 4, 6, 7]), self.pick(ORGANIZATIONS));
-        let (levels, has_crls) =
-            (self.pick::<&[usize]>(&[&[3], &[1, 3], &[1, 3], &[1, 2, 3]]), self.kind == 0 && self.flip());
+        let levels = self.pick::<&[usize]>(&[&[3], &[1, 3], &[1, 3], &[1, 2, 3]]);
+        self.has_crls = self.kind == 0 && self.flip();
         let mut issuer = (&keys[0], self.name("a root"));
         let anchor = self.certificate((issuer.0, &issuer.1), (issuer.0, &issuer.1), true);
-        let mut case = Case { chain: Vec::new(), anchor, crls: Vec::new() };
+        let mut case = Case { chain: Vec::new(), anchor, crls: Vec::new(), is_listed: false };
         for level in levels {
             let common = if *level == 3 { self.pick(HOSTS).to_owned() } else { format!("CA {level}") };
             let (key, subject) = (&keys[*level], self.name(&common));
@@ -303,7 +315,11 @@ impl Generator {
             });
             let named = self.mostly(issuer.1.clone(), &[spelled]);
             case.chain.insert(0, self.certificate((key, &subject), (issuer.0, &named), *level < 3));
-            case.crls.extend(has_crls.then(|| self.crl(issuer.0, &issuer.1, key)));
+            if self.has_crls {
+                let listed = self.pick(&[key.id, 77, 78, 79]);
+                case.crls.push(self.crl(issuer.0, &issuer.1, listed));
+                case.is_listed |= listed == key.id;
+            }
             issuer = (key, subject);
         }
         case
@@ -330,7 +346,7 @@ fn what_java_refuses_is_refused() {
     });
     let random =
         TestRng::from_seed(RngAlgorithm::ChaCha, &setting("CHAINS_SEED", 1u64).to_le_bytes().repeat(4));
-    let mut generator = Generator { random, rarity: 1, kind: 0, organizations: &[] };
+    let mut generator = Generator { random, rarity: 1, kind: 0, organizations: &[], has_crls: false };
     let cases: Vec<Case> = (0..setting("CHAINS", 200)).map(|_| generator.case(&keys)).collect();
     let question = |case: &Case| {
         format!(
@@ -360,7 +376,7 @@ fn what_java_refuses_is_refused() {
         client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(shown));
         handshake_of(server.accept.unwrap(), client.into())
     };
-    let (mut wrong, mut accepted, mut stricter) = (Vec::new(), 0, 0);
+    let (mut wrong, mut accepted, mut stricter, mut crashes) = (Vec::new(), 0, 0, 0);
     for (case, java) in cases.iter().zip(pki.ask_java(cases.iter().map(question))) {
         match (ours(case), java == "yes") {
             (Ok(()), true) => accepted += 1,
@@ -369,12 +385,14 @@ fn what_java_refuses_is_refused() {
                 println!("stricter: {why}");
                 stricter += 1;
             }
+            (Err(why), true) if case.is_listed && why.contains("is revoked") => stricter += 1,
+            (Ok(()), false) if CRASHES.iter().any(|part| java.contains(part)) => crashes += 1,
             (outcome, _) => wrong.push(format!("Java: {java}; zkctl: {outcome:?}\n{}", question(case))),
         }
     }
     assert!(wrong.is_empty(), "{} cases differ:\n{}", wrong.len(), wrong.join("\n"));
     assert!(
-        accepted > cases.len() / 5 && stricter < accepted / 10,
-        "{accepted} accepted, {stricter} only by Java"
+        accepted > cases.len() / 5 && stricter < accepted / 10 && crashes < accepted / 20,
+        "{accepted} accepted, {stricter} only by Java, and {crashes} on which Java crashes"
     );
 }
