@@ -2,9 +2,9 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.BitSet;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
@@ -29,12 +29,27 @@ public class KafkaLoad {
     final String brokers;
     final AtomicBoolean over = new AtomicBoolean();
     final AtomicLong sent = new AtomicLong();
-    final ConcurrentSkipListSet<Long> acknowledged = new ConcurrentSkipListSet<>();
-    final ConcurrentSkipListSet<Long> consumed = new ConcurrentSkipListSet<>();
+    // A long run has millions of records, which do not fit into the heap as sets of Long.
+    final BitSet acknowledged = new BitSet();
+    final BitSet consumed = new BitSet();
     final List<Throwable> failures = new ArrayList<>();
 
     KafkaLoad(String brokers) {
         this.brokers = brokers;
+    }
+
+    /** Returns whether the number is new in the set. */
+    synchronized boolean add(BitSet set, long number) {
+        boolean isNew = !set.get(Math.toIntExact(number));
+        set.set((int) number);
+        return isNew;
+    }
+
+    /** How many records are acknowledged and not consumed. */
+    synchronized int missing() {
+        var missing = (BitSet) acknowledged.clone();
+        missing.andNot(consumed);
+        return missing.cardinality();
     }
 
     void produce() {
@@ -45,7 +60,7 @@ public class KafkaLoad {
                 long number = sent.getAndIncrement();
                 producer.send(new ProducerRecord<>(TOPIC, number, number), (place, error) -> {
                     if (error == null) {
-                        acknowledged.add(number);
+                        add(acknowledged, number);
                     } else {
                         failed(error);
                     }
@@ -65,9 +80,9 @@ public class KafkaLoad {
         try (var consumer = new KafkaConsumer<>(settings, new LongDeserializer(), new LongDeserializer())) {
             consumer.subscribe(List.of(TOPIC));
             long patience = Long.MAX_VALUE;
-            while (System.nanoTime() < patience && !(over.get() && consumed.containsAll(acknowledged))) {
+            while (System.nanoTime() < patience && !(over.get() && missing() == 0)) {
                 for (var record : consumer.poll(Duration.ofMillis(200))) {
-                    if (!consumed.add(record.value())) {
+                    if (!add(consumed, record.value())) {
                         failed(new IllegalStateException("record " + record.value() + " came twice"));
                     }
                 }
@@ -123,11 +138,10 @@ public class KafkaLoad {
                 load.failed(new IllegalStateException(topics + " topics are left"));
             }
         }
-        var lost = new ConcurrentSkipListSet<>(load.acknowledged);
-        lost.removeAll(load.consumed);
-        System.out.println(load.acknowledged.size() + " records acknowledged, " + load.consumed.size() + " consumed, "
-            + lost.size() + " lost, " + load.failures.size() + " failures");
-        boolean good = lost.isEmpty() && load.failures.isEmpty() && !load.acknowledged.isEmpty();
+        int lost = load.missing();
+        System.out.println(load.acknowledged.cardinality() + " records acknowledged, " + load.consumed.cardinality()
+            + " consumed, " + lost + " lost, " + load.failures.size() + " failures");
+        boolean good = lost == 0 && load.failures.isEmpty() && !load.acknowledged.isEmpty();
         System.out.println(good ? "ok" : "failed");
         System.exit(good ? 0 : 1);
     }
