@@ -209,8 +209,11 @@ impl SshHosts {
         let _ = fs::remove_file(&key);
         let _ = fs::remove_file(format!("{key}.pub"));
         must("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &key]);
+        // The PATH of conda-forge's sshd lacks /usr/local/bin, where tests put their stand-ins.
+        let path =
+            other_openssh().map_or("", |_| "SetEnv PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\n");
         let config = format!(
-            "HostKey {key}\nAuthorizedKeysFile {}\nPidFile none\nUsePAM no\nPermitRootLogin prohibit-password\n\
+            "{path}HostKey {key}\nAuthorizedKeysFile {}\nPidFile none\nUsePAM no\nPermitRootLogin prohibit-password\n\
              PasswordAuthentication no\nStrictModes no\nMaxStartups 100\n{CHEAP_ALGORITHMS}",
             self.path(&format!("{name}.authorized"))
         );
