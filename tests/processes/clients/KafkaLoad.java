@@ -28,6 +28,8 @@ public class KafkaLoad {
 
     final String brokers;
     final AtomicBoolean over = new AtomicBoolean();
+    /** The producer is closed, so no more records are acknowledged. */
+    final AtomicBoolean flushed = new AtomicBoolean();
     final AtomicLong sent = new AtomicLong();
     // A long run has millions of records, which do not fit into the heap as sets of Long.
     final BitSet acknowledged = new BitSet();
@@ -71,6 +73,8 @@ public class KafkaLoad {
             }
         } catch (Exception e) {
             failed(e);
+        } finally {
+            flushed.set(true);
         }
     }
 
@@ -80,13 +84,13 @@ public class KafkaLoad {
         try (var consumer = new KafkaConsumer<>(settings, new LongDeserializer(), new LongDeserializer())) {
             consumer.subscribe(List.of(TOPIC));
             long patience = Long.MAX_VALUE;
-            while (System.nanoTime() < patience && !(over.get() && missing() == 0)) {
+            while (System.nanoTime() < patience && !(flushed.get() && missing() == 0)) {
                 for (var record : consumer.poll(Duration.ofMillis(200))) {
                     if (!add(consumed, record.value())) {
                         failed(new IllegalStateException("record " + record.value() + " came twice"));
                     }
                 }
-                if (over.get() && patience == Long.MAX_VALUE) {
+                if (flushed.get() && patience == Long.MAX_VALUE) {
                     patience = System.nanoTime() + TimeUnit.MINUTES.toNanos(2);
                 }
             }
