@@ -23,9 +23,12 @@ fn a_server_that_hangs_and_words_that_are_not_answered_are_named_soon() {
     let said = project.expect("log-level debug", 4);
     let took = begun.elapsed();
     signal("-CONT");
-    for text in
-        ["zk1: lines from", "zk3: lines from", "waiting for an answer from zk2", "gave no answer within 5 s"]
-    {
+    for text in [
+        "zk1: the log level is now debug",
+        "zk3: the log level is now debug",
+        "waiting for an answer from zk2",
+        "gave no answer within 5 s",
+    ] {
         assert!(said.contains(text), "{text}: {said}");
     }
     assert!(took < Duration::from_secs(30), "{took:?}");
