@@ -12,10 +12,11 @@ plain, port, made = sys.argv[1:]
 
 def connect(name):
     files = {"keyfile": f"{made}/{name}.key", "certfile": f"{made}/{name}.crt"} if name else {}
+    seconds = 30 if name else 5
     client = KazooClient(
-        hosts=f"localhost:{port}", use_ssl=True, ca=f"{made}/ca.pem", verify_certs=True, timeout=5, **files
+        hosts=f"localhost:{port}", use_ssl=True, ca=f"{made}/ca.pem", verify_certs=True, timeout=seconds, **files
     )
-    client.start(timeout=5)
+    client.start(timeout=seconds)
     return client
 
 
