@@ -61,9 +61,16 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
 }
 
 /// The state after a command for a subtree has failed that had changed so many znodes.
-pub(super) fn partly_done(request: &Request, changed: usize) -> String {
+pub(super) fn partly_done(request: &Request, changed: usize, error: &ClientError) -> String {
     let verb = if matches!(request, Request::DeleteAll { .. }) { "deleted" } else { "changed the ACL of" };
-    format!("before the error, the command {verb} {changed} znode{}", if changed == 1 { "" } else { "s" })
+    let unanswered = match error {
+        ClientError::ConnectionLoss | ClientError::Expired | ClientError::Malformed(_) => {
+            ", and possibly more: the outcome of its last request is unknown"
+        }
+        _ => "",
+    };
+    let plural = if changed == 1 { "" } else { "s" };
+    format!("before the error, the command {verb} {changed} znode{plural}{unanswered}")
 }
 
 /// These servers run, and too few others do.

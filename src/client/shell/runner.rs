@@ -355,7 +355,7 @@ impl Shell {
                     failure = if idle.is_empty() { failure } else { messages::no_quorum(&idle) };
                 }
                 if walk.changed > 0 {
-                    failure = failure.state(&messages::partly_done(request, walk.changed));
+                    failure = failure.state(&messages::partly_done(request, walk.changed, &error));
                 }
                 self.failed(&failure)
             }

@@ -4,8 +4,11 @@ use harness::ensemble::Ensemble;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::symlink;
 use std::process::{Command, Output, Stdio};
+use zkctl::wire::opcode::OpCode;
 
 fn shell(server: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
@@ -193,6 +196,49 @@ fn a_command_for_a_subtree_names_the_znode_that_refused_and_what_it_has_changed(
     for line in ["ls -R /a", "deleteall /a", "setAcl -R /a world:anyone:cdrwa"] {
         refused(line, &["permission : /a/d\n", "`getAcl /a/d` shows"]);
     }
+}
+
+/// Relays one connection, and closes it in place of the answer to its second write.
+fn lose_the_second_writes_answer(listener: TcpListener, server: SocketAddr) {
+    let (mut client, mut server) = (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
+    let frame = |from: &mut TcpStream| {
+        let mut len = [0; 4];
+        from.read_exact(&mut len).unwrap();
+        let mut body = vec![0; u32::from_be_bytes(len) as usize];
+        from.read_exact(&mut body).unwrap();
+        [&len[..], &body].concat()
+    };
+    let mut writes = 0;
+    loop {
+        let request = frame(&mut client);
+        server.write_all(&request).unwrap();
+        let answer = frame(&mut server);
+        let op = OpCode::from_wire(i32::from_be_bytes(request[8..12].try_into().unwrap()));
+        writes += usize::from(matches!(op, Some(OpCode::Multi | OpCode::SetAcl)));
+        if writes == 2 {
+            return;
+        }
+        client.write_all(&answer).unwrap();
+    }
+}
+
+#[test]
+fn a_command_for_a_subtree_says_that_an_unanswered_request_may_have_changed_more() {
+    let ensemble = Ensemble::standalone("shell-subtree-lost", "");
+    let server = ensemble.servers[0].address();
+    let run = |at: SocketAddr, line: &str| shell(&at.to_string(), &Vec::from_iter(line.split(' ')));
+    for line in ["create /a", "create /a/b", "create /a/c"] {
+        assert!(run(server, line).status.success());
+    }
+    for line in ["setAcl -R /a world:anyone:cdra", "deleteall /a -b 1"] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let relay = listener.local_addr().unwrap();
+        std::thread::spawn(move || lose_the_second_writes_answer(listener, server));
+        let output = run(relay, line);
+        let said = text(&output.stderr);
+        assert!(output.status.code() == Some(4) && said.contains(" 1 znode, and possibly more"), "{said}");
+    }
+    assert_eq!(text(&run(server, "ls /a").stdout), "[]\n");
 }
 
 #[test]
