@@ -192,6 +192,12 @@ pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Ren
         let text = "no server has a port for its metrics; add `defaults: { metrics_port: 7000 }` to the inventory, and deploy";
         return Err(Failure::new(exit::INVALID, text));
     };
+    for node in inventory.ensemble.nodes.iter().filter(|node| node.metrics_port().is_none()) {
+        context.warning(format!(
+            "{} is not monitored, because it has no `metrics_port`; add one to the inventory, deploy, and render again",
+            node.name
+        ));
+    }
     let mut out = Vec::new();
     for (name, content) in files {
         if let Some(path) = to.map(|to| to.join(name)) {

@@ -251,6 +251,15 @@ fn rendered_files_are_written_and_pass_lint() {
 }
 
 #[test]
+fn render_names_the_nodes_that_prometheus_would_not_scrape() {
+    let project = Project::empty("render-monitoring");
+    let nodes = "[{name: a, id: 1, host: h, metrics_port: 7001}, {name: b, id: 2, host: i}]";
+    project.write("inventories/c.yaml", &format!("cluster: c\nnodes: {nodes}\n"));
+    let said = project.expect("render --monitoring --to files", 0);
+    assert!(said.contains("b is not monitored") && !said.contains("a is not monitored"), "{said}");
+}
+
+#[test]
 fn lint_finds_what_a_file_and_what_an_ensemble_has_wrong() {
     let project = Project::empty("lint");
     let base = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nclientPort=2181\n";
