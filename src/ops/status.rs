@@ -263,6 +263,9 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
     let stopped: Vec<&str> =
         nodes.iter().filter(|r| r.state == NodeState::Stopped).map(|r| r.node.as_str()).collect();
     let start = match stopped.is_empty() {
+        true if all(NodeState::NoQuorum) => {
+            "; every server runs, so look in `zkctl logs` for corrupt files or unreachable peers".into()
+        }
         true => String::new(),
         false => format!("; `zkctl start {}` starts what is stopped", stopped.join(" ")),
     };
@@ -426,6 +429,11 @@ mod tests {
             summary(&[stopped(), stopped(), None]),
             format!("{start}; d could not be asked; `zkctl start a b` starts what is stopped")
         );
+        let electing = [(); 3].map(|()| Row { state: NodeState::NoQuorum, ..Row::default() });
+        let list =
+            MemberList::from_dynamic_text("", "server.1=a:1:2\nserver.2=b:1:2\nserver.3=d:1:2").unwrap();
+        let said = no_quorum(&electing, 0, &list, false, "");
+        assert!(said.starts_with(&format!("{start}; every server runs, so look in `zkctl logs`")), "{said}");
     }
 
     /// Each letter is a voter: it acknowledges a `w`rite, `f`ails one, is `s`topped, is `u`nreachable, answers only on its
