@@ -250,10 +250,10 @@ impl Pair {
         let close = asked.iter().find(|(_, op)| *op == OpCode::CloseSession);
         self.closed.extend(close.and_then(|(xid, _)| zxid_of(*xid, ours.last()?.as_ref()?)));
         [&mut theirs, &mut ours].into_iter().for_each(|frames| self.sort_closing(frames));
-        for (n, (a, b)) in theirs.iter().zip(&ours).enumerate() {
+        if let Some((n, (a, b))) = theirs.iter().zip(&ours).enumerate().find(|(_, (a, b))| a != b) {
             let at = differ_at(a, b);
             let (theirs, ours, story) = (show(a, at), show(b, at), self.told());
-            assert!(a == b, "frame {n} differs at {at}\nApache: {theirs}\nzkctl:  {ours}\nafter\n{story}");
+            panic!("frame {n} differs at {at}\nApache: {theirs}\nzkctl:  {ours}\nafter\n{story}");
         }
         assert_eq!(theirs.len(), ours.len(), "so many frames came, after\n{}", self.told());
         self.compared += ours.len() as u64;
