@@ -63,6 +63,7 @@ impl Pki {
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
+                "-XX:-OmitStackTraceInFastThrow",
             ])
             .args(["-cp", &format!("{}/*", apache_jars().display())])
             .arg(root().join("tests/fixtures/CertificateJudge.java"))

@@ -60,7 +60,7 @@ const STRICTER: [&str; 7] = [
 
 /// Java's code for name constraints crashes on these chains, which is no verdict. One is an IPv4 address where `::/0` is excluded.
 const CRASHES: [&str; 2] =
-    ["IndexOutOfBoundsException", "Unexpected error: java.io.IOException: DNSName must not be null"];
+    ["a crash in name constraints", "Unexpected error: java.io.IOException: DNSName must not be null"];
 
 fn der(tag: u8, content: impl AsRef<[u8]>) -> Der {
     let content = content.as_ref();
