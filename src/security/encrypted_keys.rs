@@ -74,7 +74,7 @@ fn pbes2(der: &[u8], password: &str) -> Result<Option<Vec<u8>>, &'static str> {
 fn salt_and_iterations(parameters: Element<'_>) -> Option<(&[u8], u32)> {
     let [salt, count] = der::sequence(parameters.whole)?[..] else { return None };
     let count = count.of(INTEGER)?.iter().fold(0u32, |n, byte| n.saturating_mul(256) | u32::from(*byte));
-    Some((salt.of(OCTETS).filter(|salt| !salt.is_empty())?, count)).filter(|_| count > 0)
+    (count > 0).then_some((salt.of(OCTETS).filter(|salt| !salt.is_empty())?, count))
 }
 
 /// A key under one of the schemes before PBES2. The methods give `None` if the password is wrong.

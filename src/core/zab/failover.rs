@@ -93,7 +93,7 @@ impl Learners {
 
 impl Zab {
     pub(crate) fn set_failover(&mut self, settings: Failover) {
-        self.shared.failover.settings = Some(settings).filter(|_| !self.shared.cfg.standalone);
+        self.shared.failover.settings = (!self.shared.cfg.standalone).then_some(settings);
     }
 
     pub(crate) fn failover(&self) -> Option<Failover> {

@@ -244,7 +244,7 @@ impl Learners {
             SyncPlan::Trunc(to) => Message::Trunc(to),
             SyncPlan::Snap => {
                 // Without a reconfig, the learner has the list in its zoo.cfg.
-                let lists = Some(&config).filter(|_| for_zkctl && ctx.shared.members.has_reconfig());
+                let lists = (for_zkctl && ctx.shared.members.has_reconfig()).then_some(&config);
                 Message::Snap { zxid: from, lists: lists.cloned().unwrap_or_default() }
             }
         };

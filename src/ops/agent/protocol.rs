@@ -106,7 +106,7 @@ impl NodeSpec {
 
     /// Like `of`, with the peer address, which the host needs to detect port conflicts.
     pub fn for_request(ensemble: &Ensemble, node: &Node) -> NodeSpec {
-        let address = Some(node.address.clone()).filter(|_| !node.listens_on_all());
+        let address = (!node.listens_on_all()).then(|| node.address.clone());
         NodeSpec { peers: address, ..NodeSpec::of(ensemble, node) }
     }
 

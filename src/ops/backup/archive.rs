@@ -216,7 +216,7 @@ mod tests {
             damaged[at] ^= 1;
             // A few bits of a compressed file mean nothing.
             assert!(unpack(damaged.as_slice(), None).map_or(true, |same| same == manifest), "byte {at}");
-            let cut = unpack(&archive[..at], Some(&*to).filter(|_| at % 16 == 0)).unwrap_err().to_string();
+            let cut = unpack(&archive[..at], (at % 16 == 0).then_some(&*to)).unwrap_err().to_string();
             assert!(cut.contains(&format!("it is truncated after {at} bytes")), "{cut}");
         }
         let refused = unpack(&b"snapshot"[..], None).unwrap_err().to_string();

@@ -203,7 +203,7 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
 /// The certificate and CA that the node uses, if zkctl deployed them.
 fn in_use(view: &NodeView) -> Option<(&str, &str)> {
     let facts = view.facts.as_ref().ok()?;
-    Some((facts.certificate.as_deref()?, facts.authority.as_deref()?)).filter(|_| view.uses_certificate())
+    view.uses_certificate().then_some((facts.certificate.as_deref()?, facts.authority.as_deref()?))
 }
 
 /// Issues certificates from the cluster's own CA. `views` includes leaving servers, which the others must still connect with.

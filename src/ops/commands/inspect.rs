@@ -168,7 +168,7 @@ pub fn render(
         let files = renderer.render(&ensemble, node, &ensemble.members()).map_err(invalid)?;
         let unit = node.unit(&ensemble.name);
         // zkctl does not write the unit of a foreign server.
-        let unit = Some((unit.as_str(), files.unit)).filter(|_| !node.is_foreign());
+        let unit = (!node.is_foreign()).then_some((unit.as_str(), files.unit));
         let files =
             [("zoo.cfg", files.zoo_cfg), ("myid", files.my_id)].into_iter().chain(unit).chain(files.apache);
         for (name, content) in files {

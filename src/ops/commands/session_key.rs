@@ -149,7 +149,7 @@ pub(super) async fn disable_key(
         steps.wait(&outcome);
         let goes_on =
             is_last && steps.options.dry_run && outcome.plan.is_empty() && outcome.plan.later.is_empty();
-        return Ok(Some(outcome).filter(|_| !goes_on));
+        return Ok((!goes_on).then_some(outcome));
     }
     if is_last && !outcome.done {
         return Ok(None);

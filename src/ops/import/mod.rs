@@ -369,7 +369,7 @@ fn find(
     if let Some((host, server)) = there {
         return found(&host.host, Ok((*server).clone()));
     }
-    let local = Some(home).filter(|_| is_loopback(address));
+    let local = is_loopback(address).then_some(home);
     if let Some(host) = asked.iter().find(|host| host.is_at(address)).or(local) {
         return found(&host.host, Err(why_not_found(host, member.sid)));
     }

@@ -112,7 +112,7 @@ impl Stopped<'_> {
         let paths = &self.view.node.paths;
         let is_named = |path: &String| facts.zoo_cfg.as_ref().is_some_and(|text| text.contains(path));
         let files = [paths.certificate(), paths.authority()].into_iter().filter(is_named);
-        let logs = Some(&paths.logs).filter(|_| !self.view.node.is_foreign());
+        let logs = (!self.view.node.is_foreign()).then_some(&paths.logs);
         let directories = [&paths.data, &paths.txlog].into_iter().chain(logs);
         let directories = directories.map(|path| ["directory".into(), path.clone()]);
         files.map(|path| ["file".into(), path]).chain(directories).collect()

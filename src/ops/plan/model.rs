@@ -380,7 +380,7 @@ impl Model {
         let rest = self.serving() & self.voting() & !servers;
         let counts = each(self.voting()).filter_map(|i| self.list(i)).map(|list| {
             let up = (list.voters & rest).count_ones();
-            (up, Some(list.majority()).filter(|_| list.votes.is_empty()))
+            (up, list.votes.is_empty().then_some(list.majority()))
         });
         let missing = |(up, needed): &(u32, Option<u32>)| needed.map(|needed| needed.saturating_sub(*up));
         Some(counts.min_by_key(missing).unwrap_or((0, Some(1))))

@@ -32,8 +32,7 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     let java = request.java.clone().unwrap_or_else(|| "no".into());
     let mut values =
         vec![base.to_owned(), json, own.release.clone(), request.names.join(" "), sessions.to_owned(), java];
-    let old_unit =
-        |node: &NodeSpec| Some(node.apache.as_ref()?.unit()?.to_owned()).filter(|_| !node.is_foreign());
+    let old_unit = |node: &NodeSpec| (!node.is_foreign()).then_some(node.apache.as_ref()?.unit()?.to_owned());
     values.push(request.nodes.iter().filter_map(old_unit).collect::<Vec<_>>().join(" "));
     for node in &request.nodes {
         let user = node.user.clone().unwrap_or_default();

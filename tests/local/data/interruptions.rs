@@ -151,7 +151,7 @@ fn grow(s: &Setup, top: &str, is_open: bool, prng: &mut Prng) {
         if s.runtime.block_on(s.client.exists(&path)).unwrap().is_none() {
             s.create_as(
                 &path,
-                Some(data.as_bytes()).filter(|_| prng.chance(7, 8)),
+                prng.chance(7, 8).then_some(data.as_bytes()),
                 Some(acl),
                 CreateMode::Persistent,
             );
