@@ -36,7 +36,12 @@ impl MemberList {
     /// Parses the text of a dynamic file, or one received from a peer: lines `server.N=...`, and optionally `group.G=...`,
     /// `weight.N=...` and `version=<hexadecimal>`.
     pub fn from_dynamic_text(file: &str, text: &str) -> Result<MemberList, Vec<Problem>> {
-        MemberList::from_dynamic(file, &read_dynamic(file, text).map_err(|e| vec![e])?.properties)
+        // Each vote carries a list, and the search for look-alike characters costs more than the parsing.
+        let properties = match text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n')) {
+            true => Properties::parse(file, text),
+            false => read_dynamic(file, text).map(|reading| reading.properties),
+        };
+        MemberList::from_dynamic(file, &properties.map_err(|e| vec![e])?)
     }
 
     pub(super) fn from_dynamic(file: &str, properties: &Properties) -> Result<MemberList, Vec<Problem>> {
