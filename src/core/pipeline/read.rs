@@ -67,7 +67,7 @@ pub struct Reads<'a, W> {
     pub tree: &'a Tree,
     pub watches: &'a mut W,
     pub rules: &'a AuthRules,
-    /// How many znodes were visited for the answers and are not in them.
+    /// How many znodes were visited to count, filter or measure them. The length of the answers does not show that work.
     pub visited: usize,
     /// How many bytes were copied or measured for multiReads and lists that failed afterwards.
     pub discarded: usize,
