@@ -4,6 +4,7 @@ use super::scenarios::{Setup, run_all};
 use harness::engine::Engine;
 
 #[test]
+#[ignore = "runs many commands: make soak-data-apache"]
 fn the_subtree_commands_work_with_apache() {
     run_all(&Setup::new("data-apache", Engine::Apache39));
 }

@@ -182,6 +182,7 @@ fn backups_go_to_any_store_and_damage_in_them_is_found() {
 
 /// The operator's machine dies at each step; then somebody starts the servers, and the restore is run again.
 #[test]
+#[ignore = "restores many times: make soak-apache"]
 fn an_interrupted_restore_is_completed_and_nothing_serves_before() {
     let project = Project::new("interrupted");
     project.expect("deploy inventories/local.yaml --yes", 0);

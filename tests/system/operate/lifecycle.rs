@@ -246,6 +246,7 @@ fn an_interrupt_ends_a_verb_between_two_steps() {
 }
 
 #[test]
+#[ignore = "restarts servers many times: make soak-slow"]
 fn quorum_ports_of_a_running_ensemble_change_without_stranding_anyone() {
     let project = Project::new("ports");
     project.expect("deploy inventories/local.yaml --yes", 0);

@@ -46,6 +46,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
 
 /// With weights, one server can be a quorum and two others none.
 #[test]
+#[ignore = "restarts servers many times: make soak-slow"]
 fn weights_change_while_servers_run_and_decide_which_may_stop() {
     let project = Project::new("weights");
     project.expect("deploy inventories/local.yaml --yes", 0);

@@ -225,6 +225,7 @@ fn a_check_is_not_content_with_servers_that_have_no_quorum() {
 }
 
 #[test]
+#[ignore = "restarts servers many times: make soak-slow"]
 fn keys_on_hosts_are_mended_readable_for_the_server_and_removed_with_it() {
     let project = Project::new("keys");
     let file = project.path.join("inventories/local.yaml");
@@ -340,6 +341,7 @@ fn an_ensemble_of_both_kinds_is_locked_and_opened_again() {
 
 /// The address of the new server is no member's, and its certificate names no member.
 #[test]
+#[ignore = "restarts servers many times: make soak-slow"]
 fn a_new_server_joins_a_locked_ensemble() {
     let project = Project::new("locked-joins");
     let file = project.path.join("inventories/local.yaml");

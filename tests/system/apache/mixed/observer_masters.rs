@@ -109,6 +109,7 @@ fn observes_through_followers(name: &str, engines: [Engine; 4]) {
 }
 
 #[test]
+#[ignore = "starts several JVMs: make soak-apache"]
 fn a_zkctl_observer_learns_from_apache_followers() {
     observes_through_followers("om-apache", [Apache39, Apache39, Apache39, Zkctl]);
 }

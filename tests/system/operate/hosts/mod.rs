@@ -116,6 +116,7 @@ fn status_is_what_srvr_says(world: &SshHosts) {
 }
 
 #[test]
+#[ignore = "restarts servers over ssh: make soak-slow"]
 fn a_changed_setting_rolls_and_a_new_node_joins() {
     let mut world = prod();
     world.zkctl("deploy --yes").expect(0);
@@ -259,6 +260,7 @@ fn an_interrupted_conversion_is_completed_by_the_next_run() {
 }
 
 #[test]
+#[ignore = "restarts servers over ssh: make soak-slow"]
 fn the_leader_itself_is_converted() {
     let world = prod();
     world.zkctl("deploy --yes").expect(0);

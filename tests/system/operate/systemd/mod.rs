@@ -107,6 +107,7 @@ fn writes_survive_reboots_crashes_and_commands_typed_on_the_hosts() {
 /// The old server of a replaced node counted as the same voter as the new one: after a power cut there were two leaders.
 /// And when the node came back to its first host, it voted with data that missed what had been acknowledged since.
 #[test]
+#[ignore = "boots hosts: make soak-installations"]
 fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
     let [zk1, zk2, zk3] = HOSTS;
     let mut world = SystemdHosts::boot(&[zk1, zk2, zk3, SPARE]);
@@ -139,6 +140,7 @@ fn a_replaced_server_does_not_return_and_its_old_data_get_no_vote() {
 }
 
 #[test]
+#[ignore = "boots hosts: make soak-installations"]
 fn an_ordinary_user_with_sudo_deploys_and_one_without_is_told_why_a_server_does_not_stop() {
     // Below /tmp, where most units see another directory than everybody else.
     let more =

@@ -258,6 +258,7 @@ fn kafka_s_bundle_is_taken_over_and_its_broker_runs() {
 }
 
 #[test]
+#[ignore = "restarts JVMs many times: make soak-installations"]
 fn a_program_of_supervisord_is_taken_over_and_the_others_run() {
     life(&CATALOGUE[1], 1);
 }
