@@ -13,17 +13,24 @@ mod sasl;
 use crate::apache::differential::pair::{Pair, Request};
 use harness::generate;
 use harness::wait::setting;
+use zkctl::jute::Reader;
 use zkctl::prng::Prng;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::put_multi_end;
-use zkctl::wire::request::{AuthPacket, CreateRequest, MultiOp, WatchedRequest};
+use zkctl::wire::reply::{REPLY_HEADER_LEN, put_multi_end};
+use zkctl::wire::request::{
+    AuthPacket, CreateRequest, MultiOp, PathIntRequest, SetAclRequest, WatchedRequest,
+};
 
 /// Sessions that take turns.
 const SESSIONS: usize = 4;
 /// Requests that one session has under way at once.
 const BATCH_MAX: u64 = 8;
+/// The session of the superuser, who takes no turns.
+const SUPERUSER: usize = SESSIONS;
+/// Of `super:secret`.
+const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n";
 
 /// Operations whose answer, or end of the connection, is known to differ; each is a row of docs/reference/compatibility.md.
 fn known(op: OpCode) -> bool {
@@ -108,13 +115,8 @@ fn apache_and_zkctl_tell_returning_clients_alike() {
 #[test]
 fn apache_and_zkctl_demand_authentication_alike() {
     let mut pair = Pair::start("enforced", "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n", 1);
-    let encoded = |op: OpCode, encode: &dyn Fn(&mut Vec<u8>)| {
-        let mut body = Vec::new();
-        encode(&mut body);
-        Request { op, body }
-    };
-    let read = encoded(OpCode::GetData, &|body| WatchedRequest { path: "/", watch: false }.encode(body));
-    let login = encoded(OpCode::Auth, &|body| AuthPacket { scheme: "digest", auth: b"u:p" }.encode(body));
+    let read = Request::new(OpCode::GetData, |body| WatchedRequest { path: "/", watch: false }.encode(body));
+    let login = Request::new(OpCode::Auth, |body| AuthPacket { scheme: "digest", auth: b"u:p" }.encode(body));
     // The second read finds the connection closed. Another session takes its place.
     let refused = ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH;
     for (request, err) in
@@ -125,24 +127,58 @@ fn apache_and_zkctl_demand_authentication_alike() {
     }
 }
 
+/// Deletes the znodes from `path` down, and opens the ACLs of those that must stay. Without that, random ACLs lock the tree
+/// within a few thousand operations, and no write succeeds again.
+fn clear(pair: &mut Pair, path: &str) {
+    let list = Request::new(OpCode::GetChildren, |body| WatchedRequest { path, watch: false }.encode(body));
+    let answer = pair.ask(SUPERUSER, &[list]).remove(0);
+    for name in Reader::new(&answer[REPLY_HEADER_LEN..]).strings().unwrap().iter() {
+        clear(pair, &format!("{}/{name}", path.trim_end_matches('/')));
+    }
+    let request = match path {
+        "/zookeeper/config" | "/zookeeper/quota" => return,
+        "/" | "/zookeeper" => Request::new(OpCode::SetAcl, |body| {
+            SetAclRequest { path, acl: AclList::OPEN, version: -1 }.encode(body)
+        }),
+        _ => Request::new(OpCode::Delete, |body| PathIntRequest { path, value: -1 }.encode(body)),
+    };
+    pair.ask(SUPERUSER, &[request]);
+    assert_eq!(pair.last_error(), ErrorCode::OK, "{path}");
+}
+
 /// Asks both servers for `ops` operations. `draw` gets the last zxid.
 fn compare(name: &str, ops: u64, draw: fn(&mut Prng, i64) -> Request) {
     let mut prng = Prng::new(setting("DIFFERENTIAL_SEED", 1));
-    let mut pair = Pair::start(name, "", SESSIONS);
-    let mut asked = 0;
+    let mut pair = Pair::start(name, SUPER_DIGEST, SESSIONS + 1);
+    let password = AuthPacket { scheme: "digest", auth: b"super:secret" };
+    pair.ask(SUPERUSER, &[Request::new(OpCode::Auth, |body| password.encode(body))]);
+    let (mut asked, mut answered, mut late_changes) = (0, 0, 0);
     while asked < ops {
+        if prng.chance(1, 100) {
+            clear(&mut pair, "/");
+        }
         let session = prng.below(SESSIONS as u64) as usize;
         let count = prng.between(1, BATCH_MAX);
         let batch: Vec<Request> = (0..count).map(|_| draw(&mut prng, pair.zxid())).collect();
         // Apache answers addauth at once, whatever was asked before. It may carry out what comes after a closeSession, or
         // not. And it may check what comes after a setACL against the old ACL.
         let is_alone = |r: &Request| matches!(r.op, OpCode::Auth | OpCode::CloseSession | OpCode::SetAcl);
-        batch.chunk_by(|a, b| !is_alone(a) && !is_alone(b)).for_each(|part| pair.ask(session, part));
+        for part in batch.chunk_by(|a, b| !is_alone(a) && !is_alone(b)) {
+            for (request, answer) in part.iter().zip(pair.ask(session, part)) {
+                let is_write = matches!(request.op, OpCode::Create | OpCode::SetData | OpCode::Delete);
+                late_changes += u64::from(asked > ops / 2 && is_write && answer[12..16] == [0; 4]);
+                answered += 1;
+            }
+        }
         asked += count;
     }
-    eprintln!("{asked} operations, {} answers and events compared", pair.compared());
+    eprintln!(
+        "{asked} operations, {} answers and events compared, {late_changes} changes in the second half",
+        pair.compared()
+    );
     // Some end their connection, and what was asked behind them gets no answer.
-    assert!(pair.compared() > asked * 9 / 10, "void: too few answers");
+    assert!(answered > asked * 9 / 10, "void: too few answers");
+    assert!(late_changes > asked / 500, "void: the tree has stopped changing");
 }
 
 /// docs/reference/feature-tables.md calls an operation the same only if it is compared here.

@@ -6,7 +6,7 @@ use harness::framed::Framed;
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use zkctl::jute::{self, Reader};
 use zkctl::wire::connect::ConnectRequest;
@@ -31,6 +31,12 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    pub(crate) fn new(op: OpCode, encode: impl FnOnce(&mut Vec<u8>)) -> Request {
+        let mut body = Vec::new();
+        encode(&mut body);
+        Request { op, body }
+    }
+
     /// The xid of the request and of its answer.
     fn xid(&self, next: i32) -> i32 {
         match self.op {
@@ -83,8 +89,8 @@ fn sort_names(op: OpCode, frame: &mut Vec<u8>) {
 struct Side {
     server: Server,
     sessions: Vec<Framed>,
-    /// All sessions so far, by id, with their numbers from 1: what one has made outlives its connection.
-    numbers: HashMap<i64, i64>,
+    /// All sessions so far, whose ids ascend: what one has made outlives its connection.
+    ids: Vec<i64>,
     began_ms: i64,
 }
 
@@ -114,14 +120,15 @@ impl Side {
         server.engine = engine;
         server.start();
         server.wait_serving();
-        let mut side = Side { server, sessions: Vec::new(), numbers: HashMap::new(), began_ms };
+        let mut side = Side { server, sessions: Vec::new(), ids: Vec::new(), began_ms };
         side.sessions = (0..sessions).map(|_| side.attach()).collect();
         side
     }
 
     fn attach(&mut self) -> Framed {
         let (stream, id) = attach(&self.server);
-        self.numbers.insert(id, 1 + self.numbers.len() as i64);
+        assert!(self.ids.last() < Some(&id));
+        self.ids.push(id);
         stream
     }
 
@@ -151,20 +158,24 @@ impl Side {
 
     /// Times become 0, and a session's id its number: both lie anywhere in a reply, as eight bytes.
     fn without_accidents(&self, mut frame: Vec<u8>) -> Vec<u8> {
-        let now = now_ms();
-        let mut at = 0;
-        while let Some(bytes) = frame.get(at..at + 8) {
-            let value = i64::from_be_bytes(bytes.try_into().unwrap());
-            let put = match self.numbers.get(&value) {
-                Some(number) => *number,
-                None if (self.began_ms..=now).contains(&value) => 0,
-                None => {
-                    at += 1;
-                    continue;
-                }
+        let (now, first, last) = (now_ms(), self.ids[0], self.ids[self.ids.len() - 1]);
+        let (bytes, mut value, mut from) = (&mut frame[..], 0, 0);
+        for end in 1..=bytes.len() {
+            value = value << 8 | i64::from(bytes[end - 1]);
+            let put = if end < from + 8 {
+                continue;
+            } else if self.began_ms <= value && value <= now {
+                0
+            } else if first <= value
+                && value <= last
+                && let Ok(nth) = self.ids.binary_search(&value)
+            {
+                nth as i64 + 1
+            } else {
+                continue;
             };
-            frame[at..at + 8].copy_from_slice(&put.to_be_bytes());
-            at += 8;
+            bytes[end - 8..end].copy_from_slice(&put.to_be_bytes());
+            from = end;
         }
         frame
     }
@@ -219,11 +230,8 @@ impl Pair {
         self.compared
     }
 
-    /// Asks both servers for all of these at once, and compares what they say.
-    pub(crate) fn ask(&mut self, session: usize, batch: &[Request]) {
-        if batch.is_empty() {
-            return;
-        }
+    /// Asks both servers for all of these at once, and compares what they say. Returns the answers, without the events.
+    pub(crate) fn ask(&mut self, session: usize, batch: &[Request]) -> Vec<Vec<u8>> {
         let (mut bytes, mut asked) = (Vec::new(), Vec::new());
         for request in batch {
             let xid = request.xid(self.next_xid);
@@ -266,6 +274,7 @@ impl Pair {
                 side.replace(session);
             }
         }
+        ours.into_iter().flatten().filter(|frame| zxid_of(xid::NOTIFICATION, frame).is_none()).collect()
     }
 
     /// Sorts the events of each closeSession: the original deletes the ephemerals of a session in the order of a hash set.
