@@ -119,24 +119,28 @@ fn check_replies(stage: &MemoryCluster, asked: &[u8]) {
         return;
     }
     let (_, answer) = frame::next(&heard.bytes, 1 << 16).unwrap();
-    let (expected, whole) = expected_xids(&asked[used..]);
-    let Some(expected) = expected else { return };
+    let mut sasl = Vec::new();
+    let (expected, whole) = expected_xids(&asked[used..], &mut sasl);
+    let Some(expected) = expected.filter(|xids| !sasl.iter().any(|xid| xids.contains(xid))) else { return };
     let mut answers = replies(&heard.bytes[answer..]);
     // As in the original an operation that is not offered is answered at once, and ends the connection.
     if heard.closed && answers.last().is_some_and(|h| h.err == ErrorCode::UNIMPLEMENTED) {
         answers.pop();
     }
     answers.retain(|h| h.xid != xid::NOTIFICATION && h.xid != xid::AUTH);
-    let xids: Vec<i32> = answers.iter().map(|h| h.xid).collect();
-    assert!(expected.starts_with(&xids), "asked {expected:?}, answered {xids:?}");
-    assert!(heard.closed || (xids.len() == expected.len() && whole), "{xids:?} of {expected:?}");
+    // As in Apache ZooKeeper, a SASL answer does not wait for the answers to earlier requests.
+    let (of_sasl, others): (Vec<i32>, _) = answers.iter().map(|h| h.xid).partition(|xid| sasl.contains(xid));
+    for (expected, xids) in [(expected, others), (sasl, of_sasl)] {
+        assert!(expected.starts_with(&xids), "asked {expected:?}, answered {xids:?}");
+        assert!(heard.closed || (xids.len() == expected.len() && whole), "{xids:?} of {expected:?}");
+    }
     let zxids: Vec<i64> = answers.iter().map(|h| h.zxid).filter(|z| *z > 0).collect();
     assert!(zxids.is_sorted(), "time goes back: {zxids:?}");
 }
 
 /// The xids that answers must have, and whether all frames were possible. None when a request took the xid
-/// of an event, or of `addauth`, whose answer waits for nothing.
-fn expected_xids(mut bytes: &[u8]) -> (Option<Vec<i32>>, bool) {
+/// of an event, or of `addauth`, whose answer waits for nothing. The xids of SASL requests go into `sasl`.
+fn expected_xids(mut bytes: &[u8], sasl: &mut Vec<i32>) -> (Option<Vec<i32>>, bool) {
     let mut out = Vec::new();
     loop {
         match frame::next(bytes, 1 << 16) {
@@ -147,6 +151,7 @@ fn expected_xids(mut bytes: &[u8]) -> (Option<Vec<i32>>, bool) {
                     (Some(OpCode::Auth), xid::AUTH) => {}
                     (Some(OpCode::Ping), _) => out.push(xid::PING),
                     (Some(OpCode::Auth), _) | (_, xid::AUTH | xid::NOTIFICATION) => return (None, true),
+                    (Some(OpCode::Sasl), _) => sasl.push(header.xid),
                     _ => out.push(header.xid),
                 }
             }
