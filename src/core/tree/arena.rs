@@ -273,11 +273,12 @@ impl Arena {
         self.index.find(hash, |index| self.has_path(index, path))
     }
 
-    /// Like `find_hashed`, and faster if the path is the same as last time.
+    /// Like `find_hashed`, and faster if the path is the same as last time. Only the empty path means the root:
+    /// otherwise `//a` in a corrupt file would become `/a`, with the digest of `//a`.
     #[inline]
     pub(super) fn find_parent(&mut self, path: &[u8], hash: u32) -> Option<u32> {
         if self.last_parent.0 != path {
-            self.last_parent.1 = self.find_hashed(path, hash)?;
+            self.last_parent.1 = self.find_hashed(path, hash).filter(|_| path != b"/")?;
             path.clone_into(&mut self.last_parent.0);
         }
         Some(self.last_parent.1)

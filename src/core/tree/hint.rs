@@ -19,10 +19,8 @@ pub(crate) struct Hint {
 impl Hint {
     pub(super) fn of_path(hasher: &PathHasher, path: &str) -> Hint {
         let parent = path::split(path).map_or("", |(parent, _)| parent);
-        // A file may hold `//a`, which is taken as `/a`.
-        let own = if parent == "/" { &path[1..] } else { path };
         Hint {
-            hash: hasher.hash(own.as_bytes()),
+            hash: hasher.hash(path.as_bytes()),
             parent_hash: hasher.hash(parent.as_bytes()),
             ..Hint::default()
         }

@@ -13,13 +13,13 @@ use zkctl::pipeline::{After, AnsweredRequest, Prepare, ReadRequest, Reads, Write
 use zkctl::session::password::Passwords;
 use zkctl::session::{SessionTable, SessionTracker};
 use zkctl::time::{Millis, Now, WallMillis};
-use zkctl::tree::{DigestCheck, ExtendedTypes, Loader, Tree, TreeOptions, Trigger, WatchTable};
+use zkctl::tree::{DigestCheck, ExtendedTypes, LoadError, Loader, Tree, TreeOptions, Trigger, WatchTable};
 use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
 use zkctl::wire::opcode::OpCode;
 use zkctl::wire::quorum::AuthInfo;
 use zkctl::wire::reply::{ReplyHeader, put_event, put_header_only};
 use zkctl::wire::request::{AuthPacket, MultiOps, RequestHeader, SetWatches};
-use zkctl::wire::txn::{Txn, TxnRecord};
+use zkctl::wire::txn::{CreateTxn, Txn, TxnHeader, TxnRecord};
 use zkctl::wire::words::{self, Mode, ServerReport};
 use zkctl::wire::{errcode::ErrorCode, frame};
 use zkctl::zxid::{Epoch, Zxid};
@@ -101,6 +101,33 @@ fn contents(body: &[u8]) -> BTreeSet<String> {
         out.insert(format!("{:?} {:?} {} {:?}", node.path, node.data, acls[&node.acl_id], node.stat));
     }
     out
+}
+
+#[test]
+fn a_path_that_begins_with_two_slashes_names_no_znode_in_a_txn_or_snapshot() {
+    let txns = txns();
+    let mut records = txns.iter().map(|body| TxnRecord::decode(body).unwrap());
+    let (header, create) = records
+        .find_map(
+            |record| if let Txn::Create(create) = record.txn { Some((record.header, create)) } else { None },
+        )
+        .unwrap();
+    let mut tree = Tree::new(OPTIONS);
+    let empty = tree.node_count();
+    for txn in [
+        Txn::Create(CreateTxn { path: "/xa", ..create }),
+        Txn::Create(CreateTxn { path: "//b", ..create }),
+        Txn::Delete { path: "//xa" },
+    ] {
+        let header = TxnHeader { zxid: Zxid(tree.last_zxid().0 + 1), ..header };
+        tree.apply(&header, &txn, None, &mut |_| {});
+        assert_eq!(tree.node_count(), empty + 1, "{txn:?}");
+    }
+
+    let mut body = image(&mut tree, &SessionTable::new(), 64);
+    let at = body.windows(3).position(|bytes| bytes == b"/xa").unwrap();
+    body[at + 1] = b'/';
+    assert!(matches!(Loader::new(OPTIONS, 0).push(&body), Err(LoadError::Orphan(path)) if &*path == "//a"));
 }
 
 /// ZOOKEEPER-3127: what is applied while a snapshot is written must not get into it.
