@@ -9,6 +9,8 @@ use zkctl_proto::wire::reply::EventKind;
 /// Error of every request after `close`. Apache ZooKeeper prints it on stdout.
 pub(super) const NOT_CONNECTED: &str = "Not connected";
 
+const UNKNOWN_OUTCOME: &str = "the command may have been carried out or not";
+
 /// The path in error messages about a request.
 fn subject(request: &Request) -> &str {
     match request {
@@ -43,7 +45,7 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
         ClientError::Path(why) => Failure::new(exit::FAILED, why.clone()),
         ClientError::ConnectionLoss => {
             let failure = Failure::new(exit::PARTIAL, keeper("ConnectionLoss", path));
-            failure.state("the connection was lost before the answer came; the command may have been carried out or not")
+            failure.state(&format!("the connection was lost before the answer came; {UNKNOWN_OUTCOME}"))
         }
         ClientError::TimedOut { ms, last } => {
             let what = format!("no server could be reached within {} s ({last})", ms.div_ceil(1000));
@@ -56,7 +58,7 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
         ClientError::Closed => {
             Failure::new(exit::FAILED, NOT_CONNECTED).next("`connect` opens a session again")
         }
-        ClientError::Malformed(_) => Failure::new(exit::FAILED, error.to_string()),
+        ClientError::Malformed(_) => Failure::new(exit::FAILED, error.to_string()).state(UNKNOWN_OUTCOME),
     }
 }
 
@@ -64,7 +66,7 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
 pub(super) fn partly_done(request: &Request, changed: usize, error: &ClientError) -> String {
     let verb = if matches!(request, Request::DeleteAll { .. }) { "deleted" } else { "changed the ACL of" };
     let unanswered = match error {
-        ClientError::ConnectionLoss | ClientError::Expired | ClientError::Malformed(_) => {
+        ClientError::ConnectionLoss | ClientError::Malformed(_) => {
             ", and possibly more: the outcome of its last request is unknown"
         }
         _ => "",
@@ -324,6 +326,20 @@ mod tests {
             (lost.what.as_str(), lost.exit),
             ("KeeperErrorCode = ConnectionLoss for /a", exit::PARTIAL)
         );
+    }
+
+    /// The client answers with `Expired` only those requests that it has not sent.
+    #[test]
+    fn the_outcome_is_unknown_if_a_request_was_sent_and_has_no_valid_answer() {
+        let request = Request::Sync { path: "/a".into() };
+        let malformed = ClientError::from(zkctl_proto::jute::Reader::new(&[]).i32().unwrap_err());
+        for (error, is_unknown) in
+            [(ClientError::ConnectionLoss, true), (malformed, true), (ClientError::Expired, false)]
+        {
+            let state = failure(&error, &request).state.unwrap_or_default();
+            assert_eq!(state.contains("carried out or not"), is_unknown, "{error}");
+            assert_eq!(partly_done(&request, 1, &error).contains("possibly more"), is_unknown, "{error}");
+        }
     }
 
     #[test]
