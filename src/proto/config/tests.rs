@@ -564,6 +564,14 @@ proptest::proptest! {
         let _ = finish(&text, MyId::Text(&id));
     }
 
+    /// `from_dynamic_text` does not search plain text for look-alike characters.
+    #[test]
+    fn a_member_list_is_read_as_a_dynamic_file_is(text in "(server\\.[1-3][\0-\u{a0}]?=h:1:2[\0-\u{a0}]{0,2}\n){1,2}") {
+        let of_file = members::read_dynamic("f", &text).map_err(|problem| vec![problem]);
+        let of_file = of_file.and_then(|reading| MemberList::from_dynamic("f", &reading.properties));
+        proptest::prop_assert_eq!(MemberList::from_dynamic_text("f", &text), of_file);
+    }
+
     #[test]
     fn member_lists_survive(hosts in proptest::collection::vec("[a-z][a-z0-9.]{0,8}", 1..20), observer in 0usize..20) {
         let text: String = hosts.iter().enumerate().map(|(i, host)| {

@@ -18,7 +18,7 @@ use zkctl::prng::Prng;
 use zkctl::wire::acl::AclList;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::{REPLY_HEADER_LEN, put_multi_end};
+use zkctl::wire::reply::{REPLY_HEADER_LEN, ReplyHeader, put_multi_end};
 use zkctl::wire::request::{
     AuthPacket, CreateRequest, MultiOp, PathIntRequest, SetAclRequest, WatchedRequest,
 };
@@ -166,7 +166,9 @@ fn compare(name: &str, ops: u64, draw: fn(&mut Prng, i64) -> Request) {
         for part in batch.chunk_by(|a, b| !is_alone(a) && !is_alone(b)) {
             for (request, answer) in part.iter().zip(pair.ask(session, part)) {
                 let is_write = matches!(request.op, OpCode::Create | OpCode::SetData | OpCode::Delete);
-                late_changes += u64::from(asked > ops / 2 && is_write && answer[12..16] == [0; 4]);
+                let is_done = ReplyHeader::read(&mut Reader::new(&answer))
+                    .is_ok_and(|header| header.err == ErrorCode::OK);
+                late_changes += u64::from(asked > ops / 2 && is_write && is_done);
                 answered += 1;
             }
         }
