@@ -39,9 +39,9 @@ pub(crate) fn execute(target: &Target, bytes: &[u8]) {
     assert!(took.as_secs() < SLOW_SECONDS, "{took:?} for {} bytes of input", bytes.len());
 }
 
-/// `FUZZ_RUNS` inputs (else the target's own number) from `FUZZ_SEED` on.
+/// `FUZZ_RUNS` inputs (else `FUZZ_FACTOR` times the target's own number) from `FUZZ_SEED` on.
 pub(crate) fn run(target: &Target) {
-    let runs = number("FUZZ_RUNS", target.runs);
+    let runs = number("FUZZ_RUNS", target.runs * number("FUZZ_FACTOR", 1));
     let seed = number("FUZZ_SEED", 1);
     let began = Instant::now();
     for n in 0..runs {
