@@ -115,6 +115,9 @@ fn run(
     let https = Https::load(&config)?;
     let dirs = directories::create(&config)?;
     let _locks = directories::lock(&dirs)?;
+    // Apache ZooKeeper takes no lock, and recovery would cut off the record that it is writing.
+    ports::check_client_ports(&config)?;
+    directories::check_no_java_writes(&dirs)?;
     record.begin().map_err(fail)?;
     let kerberos = authentication.start_kerberos(run_dir.as_deref(), &config, &waker)?;
     let loading = Instant::now();

@@ -101,7 +101,9 @@ impl Database {
             Until::Time(_) => !reaches,
         };
         if begins_later {
-            return Err(format!("the backup begins later, with zxid {first}; take an earlier one"));
+            return Err(format!(
+                "the backup begins later, with zxid {first}; choose a later point, or an earlier backup"
+            ));
         }
         let mut recover = |has_ttls: bool| {
             let options = RecoveryOptions {

@@ -23,8 +23,12 @@ fn missing(dir: &Path) -> Vec<&Path> {
 
 /// Whether both are the same directory, also under two names: by a link, or as one volume that is mounted twice.
 fn is_one(dirs: &Directories) -> bool {
-    let identity = |dir: &Path| fs::metadata(dir).map(|dir| (dir.dev(), dir.ino())).ok();
-    dirs.data == dirs.log || identity(&dirs.data).is_some_and(|data| Some(data) == identity(&dirs.log))
+    dirs.data == dirs.log || is_same_file(&dirs.data, &dirs.log)
+}
+
+fn is_same_file(a: &Path, b: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).map(|file| (file.dev(), file.ino())).ok();
+    identity(a).is_some_and(|a| Some(a) == identity(b))
 }
 
 /// The directories of this configuration. Changes nothing.
@@ -122,6 +126,27 @@ pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
     }
     warning.iter().for_each(|warning| logging::warn(warning));
     Ok(locks)
+}
+
+/// Fails if a JVM has one of the logs open for writing, as far as `/proc` shows that to this user.
+pub(crate) fn check_no_java_writes(dirs: &Directories) -> Result<()> {
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let written_log = |fd: PathBuf| {
+        let target = fs::read_link(&fd).ok()?;
+        let log = dirs.log.join(target.file_name()?.to_str().filter(|name| name.starts_with("log."))?);
+        // The link's mode is the mode in which the file was opened.
+        (fd.symlink_metadata().ok()?.mode() & 0o200 != 0 && is_same_file(&log, &fd)).then_some(log)
+    };
+    for process in entries(Path::new("/proc")) {
+        if fs::read(process.join("comm")).is_ok_and(|name| name == b"java\n")
+            && let Some(log) = entries(&process.join("fd")).find_map(written_log)
+        {
+            let (pid, log) = (process.file_name().unwrap_or_default().display(), log.display());
+            let message = format!("the Java process {pid} writes {log}; stop that ZooKeeper server first");
+            return Err(ServeFailure::new(exit_code::IN_USE, message));
+        }
+    }
+    Ok(())
 }
 
 /// Opens the lock file. In a directory that this user can write, another user's file is locked by reading it.

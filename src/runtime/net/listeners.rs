@@ -4,6 +4,7 @@ use crate::net::addresses;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
 use zkctl_proto::config::{ClientAddress, HostPort, Member, ServerConfig};
 
 /// An address to listen at; without a host, all addresses of the machine.
@@ -61,12 +62,18 @@ impl ListenAddress {
     }
 
     pub(crate) fn listen(&self, backlog: i32, is_one_of_several: bool) -> io::Result<TcpListener> {
+        start_listening(self.bind(is_one_of_several)?, backlog)
+    }
+
+    /// A socket at this address that takes no connections yet.
+    pub(crate) fn bind(&self, is_one_of_several: bool) -> io::Result<OwnedFd> {
         // The address of a name may be an old one that the machine never gets.
-        match listen(self.address()?, backlog, is_one_of_several && !self.is_name()) {
-            // The machine may lack IPv6, so try IPv4. If that fails as well, the first error is reported.
+        match bound_socket(self.address()?, is_one_of_several && !self.is_name()) {
+            // The machine may lack IPv6, so try IPv4. Its error is reported only if the port is taken.
             Err(e) if self.host.is_none() => {
                 let any = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), self.port);
-                listen(any, backlog, false).map_err(|_| e)
+                bound_socket(any, false)
+                    .map_err(|of_v4| if of_v4.kind() == io::ErrorKind::AddrInUse { of_v4 } else { e })
             }
             other => other,
         }
@@ -138,7 +145,11 @@ pub(crate) fn is_out_of_files(error: &io::Error) -> bool {
 /// Opens a listening socket. SO_REUSEADDR lets a restarted server bind the port immediately. With `is_one_of_several` the
 /// machine may get the address later: one of its networks may be down. Only Linux allows that.
 pub(crate) fn listen(address: SocketAddr, backlog: i32, is_one_of_several: bool) -> io::Result<TcpListener> {
-    use rustix::net::{AddressFamily, SocketType, bind, listen, socket, sockopt};
+    start_listening(bound_socket(address, is_one_of_several)?, backlog)
+}
+
+fn bound_socket(address: SocketAddr, is_one_of_several: bool) -> io::Result<OwnedFd> {
+    use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let fd = socket(family, SocketType::STREAM, None)?;
     rustix::io::fcntl_setfd(&fd, rustix::io::FdFlags::CLOEXEC)?;
@@ -163,7 +174,11 @@ pub(crate) fn listen(address: SocketAddr, backlog: i32, is_one_of_several: bool)
         }
         bound => bound?,
     }
-    listen(&fd, backlog)?;
+    Ok(fd)
+}
+
+fn start_listening(fd: OwnedFd, backlog: i32) -> io::Result<TcpListener> {
+    rustix::net::listen(&fd, backlog)?;
     let listener = TcpListener::from(fd);
     listener.set_nonblocking(true)?;
     Ok(listener)

@@ -38,6 +38,19 @@ pub(crate) struct Ports {
     reported: String,
 }
 
+/// Fails if another process listens on a client port. Opens none.
+pub(crate) fn check_client_ports(config: &ServerConfig) -> Result<(), ServeFailure> {
+    let wanted = ListenAddresses::of(config);
+    for (what, places) in [("client port", &wanted.client), ("secure client port", &wanted.secure)] {
+        for place in places {
+            if let Some(error) = place.bind(false).err().filter(|e| e.kind() == ErrorKind::AddrInUse) {
+                return Err(cannot_bind(what, place, exit_code::CLIENT_PORT, &error));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Opens the client ports and the election ports. Quorum ports only get their addresses: they are opened while leading.
 ///
 /// Returns `Ports` too if some are not open yet. [`Ports::finish`] must then be called beside the main loop.

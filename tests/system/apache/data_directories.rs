@@ -1,4 +1,4 @@
-//! Data directories that Apache ZooKeeper and zkctl take over from each other: with non-ASCII names, and without a snapshot.
+//! Data directories that Apache ZooKeeper and zkctl take over from each other: with non-ASCII names, without a snapshot, and too early.
 
 use harness::client::Client;
 use harness::engine::Engine;
@@ -6,6 +6,7 @@ use harness::ensemble::{COMMON, Ensemble};
 use harness::ports::free_port;
 use harness::run_dir::fresh_dir;
 use harness::server::Server;
+use std::collections::BTreeSet;
 use std::fs;
 
 fn alone(name: &str) -> Ensemble {
@@ -46,6 +47,37 @@ fn both_engines_use_the_same_non_ascii_directories() {
         databases.sort();
         assert_eq!(databases, made.map(|name| dir.join(name)));
     }
+}
+
+#[test]
+fn the_database_of_a_running_apache_server_is_left_alone() {
+    let mut ensemble = alone("in-use");
+    let apache = &mut ensemble.servers[0];
+    apache.engine = Engine::Apache39;
+    apache.start();
+    apache.wait_serving();
+    let mut client = Client::of(apache.address());
+    client.create("/a", b"kept");
+    let files = || {
+        let names = fs::read_dir(apache.database()).unwrap().map(|entry| entry.unwrap().file_name());
+        names.filter(|name| name != "zkctl.lock").collect::<BTreeSet<_>>()
+    };
+    let (before, other_port) = (files(), free_port());
+    let mut second = Server::new(apache.data().with_file_name("second"), other_port, "");
+    for (port, code, reason) in [
+        (apache.port, 64, "another process has it".into()),
+        (other_port, 66, format!("process {}", apache.pid())),
+    ] {
+        second.configure(&format!("dataDir={}\nclientPort={port}\n{COMMON}", apache.data().display()));
+        let exit = second.start_and_fail();
+        assert!(exit.refusal().contains(&reason), "{}", exit.refusal());
+        assert_eq!(exit.code, Some(code));
+        assert_eq!(files(), before);
+    }
+    apache.kill();
+    second.start();
+    second.wait_serving();
+    assert_eq!(Client::of(second.address()).get("/a").0, b"kept");
 }
 
 #[test]
