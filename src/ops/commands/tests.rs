@@ -9,6 +9,7 @@ mod lost;
 mod older;
 mod pipeline;
 mod reconfig;
+mod rollbacks;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -176,6 +177,8 @@ enum Invocation {
     Control(Verb, &'static [&'static str]),
     /// To the binary in this file, or to the running one.
     Upgrade(Option<PathBuf>),
+    UpgradeNodes(Option<PathBuf>, &'static [&'static str]),
+    RollbackNodes(&'static [&'static str]),
     Rollback,
     /// From the nodes of `old.yaml`, with or without `--keep-old`.
     Move(bool),
@@ -217,10 +220,13 @@ impl Invocation {
             Invocation::Destroy => destroy(context, false, dry_run).await,
             Invocation::Members(change) => change_members(context, &options, change).await,
             Invocation::Control(verb, nodes) => {
-                let nodes = nodes.iter().map(|name| (*name).to_owned()).collect();
-                control(context, *verb, &ControlOptions { nodes, dry_run, force: false }).await
+                control(context, *verb, &ControlOptions { nodes: owned(nodes), dry_run, force: false }).await
             }
             Invocation::Upgrade(file) => upgrade(context, file.as_deref(), &[], dry_run).await,
+            Invocation::UpgradeNodes(file, nodes) => {
+                upgrade(context, file.as_deref(), &owned(nodes), dry_run).await
+            }
+            Invocation::RollbackNodes(nodes) => rollback(context, &owned(nodes), dry_run).await,
             Invocation::Rollback => rollback(context, &[], dry_run).await,
             Invocation::Migrate(engine) => migrate(context, &options, *engine, &[]).await,
             Invocation::FinishMigration => finish_migration(context, &options, &[]).await,
@@ -363,6 +369,10 @@ fn other_program(place: &Path) -> PathBuf {
     let file = place.join("other-zkctl");
     std::fs::write(&file, "another program, with /conf/zkctl-node.json in it").unwrap();
     file
+}
+
+fn owned(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 #[test]

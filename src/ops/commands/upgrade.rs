@@ -46,9 +46,9 @@ pub async fn upgrade(
     let to = move |_: &[NodeView], view: &NodeView| match view.node.installation() {
         // A host that none fits is refused with the plan.
         Installation::Binary => {
-            Some(binaries::server_for(&ensemble, &first, &view.host).unwrap_or(&first).release.clone())
+            Ok(Some(binaries::server_for(&ensemble, &first, &view.host).unwrap_or(&first).release.clone()))
         }
-        Installation::Archive | Installation::Foreign => of_archive.clone(),
+        Installation::Archive | Installation::Foreign => Ok(of_archive.clone()),
     };
     change(context, inventory.ensemble, nodes, dry_run, Programs { program: Some(program), archive }, &to)
         .await
@@ -56,18 +56,58 @@ pub async fn upgrade(
 
 /// Gives nodes the release that they had before.
 pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Result<Outcome, Failure> {
-    let to = |views: &[NodeView], view: &NodeView| {
-        let facts = view.facts.as_ref().ok()?;
-        // After an interrupted upgrade, this node may still have the release that the others roll back to.
-        let goes_here = |other: &NodeFacts| other.release != facts.release && other.previous == facts.release;
-        let stays = views.iter().filter_map(|other| other.facts.as_ref().ok()).any(goes_here);
-        // After a migration, the previous release is the other engine's.
-        let is_same = |release: &String| Engine::of_release(release) == view.node.engine;
-        facts.previous.clone().filter(|previous| !stays && is_same(previous))
-    };
     let (_, inventory) = context.inventory()?;
-    change(context, inventory.ensemble, nodes, dry_run, Programs::default(), &to).await
+    let ensemble = inventory.ensemble;
+    let named = chosen(&ensemble, nodes)?;
+    let to = |views: &[NodeView], view: &NodeView| {
+        let Some(release) = rollback_target(views, view) else { return Ok(None) };
+        let mut others = views.iter().filter(|other| named.iter().any(|node| node.name == other.node.name));
+        let Some(other) = others.find(|other| was_changed_without(views, other, view)) else {
+            return Ok(Some(release.clone()));
+        };
+        let what = format!(
+            "{} was last upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
+            other.node.name, view.node.name
+        );
+        let next = "name only the nodes to roll back, or give all nodes one release with `zkctl upgrade`";
+        Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next))
+    };
+    change(context, ensemble, nodes, dry_run, Programs::default(), &to).await
 }
+
+/// The release to which a rollback returns a node, if it changes the node.
+fn rollback_target<'a>(views: &[NodeView], view: &'a NodeView) -> Option<&'a String> {
+    // After an interrupted upgrade, this node may still have the release that the others roll back to.
+    let stays =
+        views.iter().any(|other| !has(view, other, |it| &it.release) && has(view, other, |it| &it.previous));
+    // After a migration, the previous release is the other engine's.
+    let previous = view.facts.as_ref().ok()?.previous.as_ref();
+    previous.filter(|previous| !stays && Engine::of_release(previous) == view.node.engine)
+}
+
+/// Whether the last change of `other` belongs to another upgrade than the one that a rollback of `view` would undo.
+fn was_changed_without(views: &[NodeView], other: &NodeView, view: &NodeView) -> bool {
+    let Ok(facts) = &other.facts else { return false };
+    // A node that was never upgraded has one release. Without an agent, none is listed.
+    let installed = facts.releases.iter().filter(|release| Engine::of_release(release) == view.node.engine);
+    let is_rolled_back = facts.release.is_some() && facts.previous.is_none() && installed.count() != 1;
+    other.node.engine == view.node.engine
+        && match rollback_target(views, other) {
+            Some(_) => !has(other, view, |it| &it.release),
+            None => is_rolled_back && !has(other, view, |it| &it.previous),
+        }
+}
+
+/// Whether `view` has a given release of `other`. The binaries of two architectures share only their version.
+fn has(view: &NodeView, other: &NodeView, release: fn(&NodeFacts) -> &Option<String>) -> bool {
+    let (Ok(facts), Ok(other_facts)) = (&view.facts, &other.facts) else { return false };
+    let (Some(a), Some(b)) = (&facts.release, release(other_facts)) else { return false };
+    let versions = a.rsplit_once('-').zip(b.rsplit_once('-'));
+    a == b || view.host.arch != other.host.arch && versions.is_some_and(|(a, b)| a.0 == b.0)
+}
+
+/// Chooses the new release of one node among all; `None` leaves the node as it is.
+type Target<'a> = dyn Fn(&[NodeView], &NodeView) -> Result<Option<String>, Failure> + Sync + 'a;
 
 /// The files to upload to hosts that lack them.
 #[derive(Clone, Default)]
@@ -82,7 +122,7 @@ async fn change(
     nodes: &[String],
     dry_run: bool,
     programs: Programs,
-    to: &(dyn Fn(&[NodeView], &NodeView) -> Option<String> + Sync),
+    to: &Target<'_>,
 ) -> Result<Outcome, Failure> {
     let nodes: BTreeSet<String> = chosen(&ensemble, nodes)?.into_iter().map(|node| node.name).collect();
     if let Some(node) = ensemble.nodes.iter().find(|n| n.is_foreign() && nodes.contains(&n.name)) {
@@ -94,8 +134,10 @@ async fn change(
     let job = Job::new(context, ensemble);
     let goal = |views: &Vec<NodeView>| {
         let named = || views.iter().filter(|view| nodes.contains(&view.node.name));
-        let releases: BTreeMap<String, String> =
-            named().filter_map(|view| Some((view.node.name.clone(), to(views, view)?))).collect();
+        let mut releases = BTreeMap::new();
+        for view in named() {
+            releases.extend(to(views, view)?.map(|release| (view.node.name.clone(), release)));
+        }
         let unknown: Vec<String> = named().filter_map(NodeView::why_unknown).collect();
         if releases.is_empty() && !unknown.is_empty() {
             let next = "run the same command again when that has changed";

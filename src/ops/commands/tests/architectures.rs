@@ -48,6 +48,16 @@ fn each_host_gets_the_binary_for_its_architecture() {
     assert_eq!(all(), [&newer, &newer, &newer_other, &newer_other].map(String::clone));
     world.run(&Invocation::Rollback).unwrap();
     assert_eq!(all(), first);
+
+    // The canaries are all the hosts of one architecture.
+    world.run(&Invocation::Upgrade(None)).unwrap();
+    let second = all();
+    release(&dir, "100.0.0", OWN_ARCH);
+    release(&dir, "100.0.0", OTHER_ARCH);
+    world.run(&Invocation::UpgradeNodes(None, &["zk3", "zk4"])).unwrap();
+    world.run(&Invocation::Rollback).unwrap();
+    world.refuses(&Invocation::Rollback, "an earlier upgrade");
+    assert_eq!(all(), second);
 }
 
 #[test]
