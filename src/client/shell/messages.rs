@@ -161,6 +161,9 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
             "deleting a znode needs `d` in its parent's ACL, and this applies to each znode of the subtree; \
              `addauth digest USER:PASSWORD` adds an identity",
         ),
+        (ErrorCode::NOAUTH, Request::DelQuota { .. } | Request::SetQuota { .. } | Request::ListQuota { .. }) => failure.next(
+            "the ACLs of /zookeeper/quota and its subtree apply; `addauth digest USER:PASSWORD` adds an identity",
+        ),
         (ErrorCode::NOAUTH, _) => {
             // The parent's ACL decides who may create and delete.
             let of_parent = matches!(
@@ -170,7 +173,7 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
             let parent =
                 path.rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
             let (path, what) =
-                if of_parent { (parent, "may create and delete below it") } else { (path, "may") };
+                if of_parent { (parent, "may create and delete below it") } else { (path, "has permission") };
             failure.next(format!(
                 "`getAcl {path}` shows who {what}; `addauth digest USER:PASSWORD` adds an identity"
             ))
@@ -364,7 +367,10 @@ mod tests {
         let delete = |path: &str| Request::Delete { path: path.into(), version: -1 };
         assert!(hint(delete("/a/b")).starts_with("`getAcl /a` shows who may create and delete below it"));
         assert!(hint(delete("/a")).starts_with("`getAcl /` shows"));
-        assert!(hint(Request::Sync { path: "/a/b".into() }).starts_with("`getAcl /a/b` shows who may;"));
+        assert!(
+            hint(Request::Sync { path: "/a/b".into() })
+                .starts_with("`getAcl /a/b` shows who has permission;")
+        );
     }
 
     #[test]

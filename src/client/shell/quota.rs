@@ -84,17 +84,18 @@ pub(super) async fn delete(
         return Ok(vec![Reply::Done]);
     }
     // Other children belong to quotas of znodes below this one.
-    for name in [LIMITS, USAGE] {
-        match client.delete(&format!("{place}/{name}"), -1).await {
-            Ok(()) | Err(ClientError::Server(ErrorCode::NONODE)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let mut at = place.as_str();
-    while at != ROOT && client.children(at).await?.is_empty() {
-        client.delete(at, -1).await?;
+    let children = client.children(&place).await?;
+    let own = children.iter().filter(|name| [LIMITS, USAGE].contains(&name.as_str()));
+    let mut paths: Vec<String> = own.map(|name| format!("{place}/{name}")).collect();
+    paths.sort();
+    let (mut at, mut becomes_empty) = (place.as_str(), paths.len() == children.len());
+    while at != ROOT && becomes_empty {
+        paths.push(at.to_owned());
         at = at.rsplit_once('/').map_or(ROOT, |(parent, _)| parent);
+        becomes_empty = at != ROOT && client.children(at).await?.len() == 1;
     }
+    // In one transaction, so that a refused command leaves the quota in force.
+    client.delete_together(&paths).await?;
     Ok(vec![Reply::Done])
 }
 

@@ -20,6 +20,25 @@ fn text(bytes: &[u8]) -> &str {
 }
 
 #[test]
+fn a_refused_delquota_leaves_the_quota() {
+    let ensemble = Ensemble::standalone("shell-delquota", "");
+    let run =
+        |line: &str| shell(&ensemble.servers[0].address().to_string(), &line.split(' ').collect::<Vec<_>>());
+    let must = |line: &str| assert!(run(line).status.success(), "{line}");
+    ["create /a", "create /a/b", "create /a/c", "setquota -N 3 /a/b", "setquota -N 4 /a/c"]
+        .into_iter()
+        .for_each(must);
+    must("setAcl /zookeeper/quota world:anyone:ra");
+    must("delquota /a/c");
+    let refused = run("delquota /a/b");
+    assert!(!refused.status.success() && text(&refused.stderr).contains("/zookeeper/quota"), "{refused:?}");
+    assert!(text(&run("listquota /a/b").stdout).contains("countHardLimit=3"));
+    must("setAcl /zookeeper/quota world:anyone:cdrwa");
+    must("delquota /a/b");
+    assert_eq!(text(&run("ls /zookeeper/quota").stdout), "[]\n");
+}
+
+#[test]
 fn a_command_has_its_answer_and_exit_code() {
     let ensemble = Ensemble::standalone("shell-commands", "");
     let server = ensemble.servers[0].address().to_string();

@@ -12,6 +12,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 /// Every command but reconfig, which has a test of its own. `printwatches off` comes long after the last event that is to be seen.
+/// No zxid is printed after a quota is deleted: zkctl's shell takes one txn for that, and Apache's takes three.
 const LINES: &str = include_str!("../../fixtures/zkcli-lines.txt");
 
 fn fresh(engine: Engine) -> Ensemble {
