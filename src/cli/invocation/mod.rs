@@ -165,7 +165,7 @@ impl Invocation {
                 result = work(&context) => result,
                 () = interrupt(&context) => match dry {
                     Some(_) if context.changes.load(Ordering::Relaxed) => Err(Failure::new(exit::INTERRUPTED, "interrupted")
-                        .next("`zkctl status` shows how things are; running the same command again completes it")),
+                        .next("`zkctl status` shows each server's state; run the same command again to complete it")),
                     Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
                     None => Ok(exit::INTERRUPTED),
                 },

@@ -79,7 +79,7 @@ fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView,
                 return Failure::new(exit::PARTIAL, what).next("`zkctl check` says what is in the way");
             }
             Failure::new(exit::NO_QUORUM, "no server serves, so none is known to have the newest data")
-                .next("`zkctl status` shows how things are; `zkctl backup NODE` reads the files of one that is down")
+                .next("`zkctl status` shows each server's state; `zkctl backup NODE` reads the files of one that is down")
         });
     };
     let view = views.iter().find(|view| view.node.name == name);

@@ -109,7 +109,7 @@ impl Operation for Controlling {
         let mut left = plan.touched();
         left.extend(silent.map(|view| view.node.name.as_str()));
         failure.next(match Vec::from_iter(left).join(" ") {
-            left if left.is_empty() => "`zkctl status` shows how things are".into(),
+            left if left.is_empty() => "`zkctl status` shows each server's state".into(),
             left => format!("`zkctl restart {left}` restarts those that are left"),
         })
     }

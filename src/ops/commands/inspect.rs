@@ -189,7 +189,8 @@ pub fn render(
 pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Rendering>, Failure> {
     let (_, inventory) = context.inventory()?;
     let Some(files) = monitoring::files(&inventory.ensemble) else {
-        let text = "no server has a port for its metrics; add `defaults: { metrics_port: 7000 }` to the inventory, and deploy";
+        let text = "no server has a port for its metrics; add `defaults: { metrics_port: 7000 }` to the inventory, and deploy. \
+                    Nodes that share a host each need their own `metrics_port`";
         return Err(Failure::new(exit::INVALID, text));
     };
     for node in inventory.ensemble.nodes.iter().filter(|node| node.metrics_port().is_none()) {

@@ -292,8 +292,8 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
         }
         Some(Service::As(Mode::Standalone)) => "it is the only server",
         Some(Service::As(Mode::Observer)) => "it is an observer; `zkctl promote` gives it a vote",
-        Some(Service::As(_)) => "no server is known to lead now; `zkctl status` shows how things are",
-        _ => "it does not serve; `zkctl status` shows how things are",
+        Some(Service::As(_)) => "no server is known to lead now; `zkctl status` shows each server's state",
+        _ => "it does not serve; `zkctl status` shows each server's state",
     };
     let message = format!("{} cannot lead: {problem}", names.join(", "));
     plan.refusals.push(Refusal { exit: exit::QUORUM, message });
