@@ -290,7 +290,11 @@ impl Server {
             Event::Disk(done) => self.on_disk(now, done, out),
             Event::Tick => self.on_tick(now, out),
             Event::TurnEnd => return self.end_turn(now, out),
-            Event::Oracle(approves) => self.replica.input(now, Input::Oracle(approves)),
+            Event::Oracle(approves) => {
+                // The answer moves the deadlines by which the next tick would detect a pause.
+                self.detect_pause(now);
+                self.replica.input(now, Input::Oracle(approves));
+            }
             Event::Facts(facts) => {
                 self.admin.on_facts(ctx!(self, now, out), &self.writes, &mut self.connections, &facts)
             }

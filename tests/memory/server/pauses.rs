@@ -26,6 +26,16 @@ fn clients_whose_bytes_are_unread_after_a_pause_are_not_idle() {
 /// whose client the learner had heard during the pause.
 #[test]
 fn no_session_expires_before_each_learner_has_reported_its_clients() {
+    a_session_survives_a_pause_that_ends_with(Event::Tick);
+}
+
+/// Seed 1812030557 of the simulator: the oracle's answer moved the overdue deadlines, so the next tick saw no pause.
+#[test]
+fn an_answer_of_the_oracle_does_not_hide_a_pause() {
+    a_session_survives_a_pause_that_ends_with(Event::Oracle(true));
+}
+
+fn a_session_survives_a_pause_that_ends_with(first: Event<'_>) {
     let (learner, leader) = (1, 2);
     let mut stage = MemoryCluster::ensemble(&[learner, leader], None);
     stage.pass(3000);
@@ -34,7 +44,7 @@ fn no_session_expires_before_each_learner_has_reported_its_clients() {
     stage.pass(7900);
     stage.client_says(learner, 1, &exists(1, "/", false));
     stage.suspend(600);
-    stage.hand(leader, Event::Tick);
+    stage.hand(leader, first);
     for _ in 0..4 {
         stage.suspend(TICK_MS / 3);
         stage.hand(leader, Event::Tick);

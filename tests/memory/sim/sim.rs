@@ -215,3 +215,9 @@ fn the_wait_for_a_successor_ends_when_it_serves() {
 fn a_list_from_zoo_cfg_gets_no_version_above_a_proposed_reconfig() {
     assert_eq!(run(20_011_341).err().map(|(error, _)| error), None);
 }
+
+/// With `oraclePath`, a leader did not notice its own pause, and ended the session of a live client.
+#[test]
+fn a_paused_leader_with_an_oracle_keeps_its_sessions() {
+    assert_eq!(run(1_812_030_557).err().map(|(error, _)| error), None);
+}
