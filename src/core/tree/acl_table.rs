@@ -1,6 +1,6 @@
 //! The ACLs of all znodes, each distinct list stored and parsed once.
 //!
-//! A list has the id by which snapshots refer to it, and a count of the znodes that use it. Ids are never reused.
+//! A list has the id by which snapshots refer to it, and a count of the znodes that use it. Ids are not reused until they wrap.
 //! Deliberately absent: what a list permits (`auth`).
 
 use crate::auth::SharedAcl;
@@ -92,9 +92,19 @@ impl AclTable {
         if list.is_null() {
             return AclSlot::OPEN;
         }
-        self.last_interned = self.find(list).unwrap_or_else(|| self.add(self.last_id + 1, list, false));
+        self.last_interned = self.find(list).unwrap_or_else(|| self.add_with_new_id(list));
         self.add_user(self.last_interned);
         self.last_interned
+    }
+
+    /// A corrupt snapshot may hold the highest id. The ids then begin again at 1, without those in use.
+    fn add_with_new_id(&mut self, list: AclList<'_>) -> AclSlot {
+        loop {
+            self.last_id = self.last_id.checked_add(1).unwrap_or(1);
+            if !self.by_id.contains_key(&self.last_id) {
+                return self.add(self.last_id, list, false);
+            }
+        }
     }
 
     /// Adds a list with the id that a snapshot gives it. It has no users yet.
@@ -230,6 +240,15 @@ mod tests {
         assert_eq!(table.id(again), 2);
         assert_eq!(table.list(AclSlot::OPEN), AclList::OPEN);
         assert_eq!(table.intern(AclList::NULL), AclSlot::OPEN);
+    }
+
+    #[test]
+    fn lists_after_the_highest_id_get_ids_of_their_own() {
+        let mut table = AclTable::new(1);
+        table.load(1, AclList::OPEN);
+        table.use_id(i64::MAX);
+        let slots = [AclList::READ_ONLY, AclList::CLOSED].map(|list| table.intern(list));
+        assert_eq!(slots.map(|slot| table.id(slot)), [2, 3]);
     }
 
     #[test]
