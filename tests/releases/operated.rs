@@ -80,8 +80,10 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("remove zk4 --yes", "3 of 3 voters", Never),
     ("migrate --to zkctl --dry-run", "", Never),
     ("audit", "restart", Never),
-    ("upgrade --yes", "{own}", Never),
-    ("rollback --yes", "{before}", Never),
+    ("upgrade --yes", "healthy", Never),
+    ("status", "{own}", Never),
+    ("rollback --yes", "healthy", Never),
+    ("status", "{before}", Never),
     ("move inventories/new.yaml --from inventories/local.yaml --yes", "healthy", First(8)),
     ("shell get /kept", "value", Never),
     ("destroy --data --yes --confirm local", "removed", Never),
@@ -215,7 +217,10 @@ fn writes_are_proven_while_local_clients_hold_all_connections() {
     let project = deployed_by_earlier_release("earlier-crowded", settings, "");
     let servers = project.servers().into_iter().flat_map(|server| vec![server; 8]);
     let _held: Vec<TcpStream> = servers.map(|server| TcpStream::connect(server).unwrap()).collect();
-    run(&project, "status").expect(0).says("copying zkctl");
+    let status = run(&project, "status").expect(0);
+    status.says("writes are acknowledged");
+    // From 0.2.0 on, the agent on the host is exempt from the limit.
+    assert_eq!(status.both().contains("copying zkctl"), status.both().contains("zkctl.0.1.0+"));
     remove_own_agents(&project);
     run(&project, "restart --yes").expect(0).says("healthy: 3 of 3 voters serve");
 }
