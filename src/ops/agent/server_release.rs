@@ -56,7 +56,7 @@ pub(crate) fn not_known(facts: &NodeFacts, said: &str) -> Option<String> {
         Some(release) => format!(
             "its server is release {release}, an earlier build that cannot do this; `zkctl upgrade` installs this one"
         ),
-        None => upgrade_first(facts, OWN),
+        None => upgrade_first(facts, if is_first(facts) { AFTER_FIRST } else { OWN }),
     })
 }
 
@@ -98,6 +98,7 @@ pub(crate) mod tests {
         ] {
             assert!(not_known(&running(SECOND), said).unwrap().starts_with(&needed), "{said}");
             assert!(not_known(&running(&format!("{OWN}-a")), said).unwrap().contains("an earlier build"));
+            assert!(not_known(&running(FIRST), said).unwrap().contains("needs release 0.2.0"), "{said}");
         }
         assert_eq!(not_known(&running(SECOND), "the server is busy"), None);
         assert!(without_control_socket(&running(FIRST)).unwrap().contains("needs release 0.2.0"));
