@@ -264,6 +264,7 @@ public final class CuratorRecipes {
                 new SimpleDistributedQueue(other, top + "/simple").poll(PATIENCE_S, TimeUnit.SECONDS));
         check(simple.offer(new byte[] {7}), "an item is taken in");
         check(soon(first)[0] == 7, "an item is given out");
+        catchUp(one);
         check(simple.poll() == null, "the queue is empty");
     }
 

@@ -75,14 +75,19 @@ def election(one, other, top):
 def barriers(one, other, top):
     barrier = one.Barrier(f"{top}/barrier")
     barrier.create()
+    other.sync(top)
     assert not other.Barrier(f"{top}/barrier").wait(0.05)
     waiting = in_thread(lambda: other.Barrier(f"{top}/barrier").wait(PATIENCE))
     barrier.remove()
     assert waiting()
 
+    # kazoo's client waits for ever if the other one leaves before it has seen both.
+    entered = threading.Barrier(2)
+
     def through(client):
         double = client.DoubleBarrier(f"{top}/double", 2)
         double.enter()
+        entered.wait(PATIENCE)
         double.leave()
         return True
 
@@ -94,7 +99,9 @@ def queues(one, other, top):
     queue = one.Queue(f"{top}/queue")
     for number in range(20):
         queue.put(b"%d" % number)
+    other.sync(top)
     taken = [other.Queue(f"{top}/queue").get() for _ in range(20)]
+    one.sync(top)
     assert taken == [b"%d" % number for number in range(20)] and queue.get() is None
 
     one.LockingQueue(f"{top}/locking").put_all([b"a", b"b"])
@@ -120,6 +127,7 @@ def party_and_counter(one, other, top):
 
     there = in_thread(lambda: add(other))
     assert add(one) and there()
+    one.sync(top)
     assert one.Counter(f"{top}/counter").value == 100
 
 
