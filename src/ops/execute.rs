@@ -205,7 +205,8 @@ impl Executor {
 
     /// Uploads what a host lacks: the agent, and the binary or archive of its nodes' release.
     async fn upload(&self, view: &NodeView) -> Result<String, Failure> {
-        let installed = |program: &&Arc<Program>| view.has_program(&program.release);
+        let installed =
+            |program: &&Arc<Program>| view.host.agent.is_some() && view.has_program(&program.release);
         let agent =
             view.host.agent.is_none().then(|| binaries::agent_for(&self.ensemble, &self.agent, &view.host));
         let unfit =

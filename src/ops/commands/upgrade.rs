@@ -62,11 +62,17 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
     let to = |views: &[NodeView], view: &NodeView| {
         let Some(release) = rollback_target(views, view) else { return Ok(None) };
         let mut others = views.iter().filter(|other| named.iter().any(|node| node.name == other.node.name));
-        let Some(other) = others.find(|other| was_changed_without(views, other, view)) else {
+        if let Some(why) = others.clone().find_map(NodeView::why_unknown) {
+            let what =
+                format!("{why}\nIf that node was a canary, this rollback would undo an earlier upgrade");
+            let next = "name only the nodes to roll back, or run the command again when that node answers";
+            return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
+        }
+        let Some(other) = others.find(|other| may_have_changed_without(views, other, view)) else {
             return Ok(Some(release.clone()));
         };
         let what = format!(
-            "{} was last upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
+            "{} may have been upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
             other.node.name, view.node.name
         );
         let next = "name only the nodes to roll back, or give all nodes one release with `zkctl upgrade`";
@@ -85,25 +91,36 @@ fn rollback_target<'a>(views: &[NodeView], view: &'a NodeView) -> Option<&'a Str
     previous.filter(|previous| !stays && Engine::of_release(previous) == view.node.engine)
 }
 
-/// Whether the last change of `other` belongs to another upgrade than the one that a rollback of `view` would undo.
-fn was_changed_without(views: &[NodeView], other: &NodeView, view: &NodeView) -> bool {
+/// Whether the last change of `other` may belong to another upgrade than the one that a rollback of `view` would undo.
+fn may_have_changed_without(views: &[NodeView], other: &NodeView, view: &NodeView) -> bool {
     let Ok(facts) = &other.facts else { return false };
-    // A node that was never upgraded has one release. Without an agent, none is listed.
+    // A node that was never upgraded has one release.
     let installed = facts.releases.iter().filter(|release| Engine::of_release(release) == view.node.engine);
     let is_rolled_back = facts.release.is_some() && facts.previous.is_none() && installed.count() != 1;
+    let is_ambiguous =
+        view.host.arch != other.host.arch && (kept_its_version(view) || kept_its_version(other));
     other.node.engine == view.node.engine
         && match rollback_target(views, other) {
-            Some(_) => !has(other, view, |it| &it.release),
-            None => is_rolled_back && !has(other, view, |it| &it.previous),
+            Some(_) => is_ambiguous || !has(other, view, |it| &it.release),
+            None => is_rolled_back && (is_ambiguous || !has(other, view, |it| &it.previous)),
         }
+}
+
+/// Whether the node's last upgrade installed another build of the same version.
+fn kept_its_version(view: &NodeView) -> bool {
+    let Ok(NodeFacts { release: Some(a), previous: Some(b), .. }) = &view.facts else { return false };
+    is_same_version(a, b)
+}
+
+fn is_same_version(a: &str, b: &str) -> bool {
+    a.rsplit_once('-').zip(b.rsplit_once('-')).is_some_and(|(a, b)| a.0 == b.0)
 }
 
 /// Whether `view` has a given release of `other`. The binaries of two architectures share only their version.
 fn has(view: &NodeView, other: &NodeView, release: fn(&NodeFacts) -> &Option<String>) -> bool {
     let (Ok(facts), Ok(other_facts)) = (&view.facts, &other.facts) else { return false };
     let (Some(a), Some(b)) = (&facts.release, release(other_facts)) else { return false };
-    let versions = a.rsplit_once('-').zip(b.rsplit_once('-'));
-    a == b || view.host.arch != other.host.arch && versions.is_some_and(|(a, b)| a.0 == b.0)
+    a == b || view.host.arch != other.host.arch && is_same_version(a, b)
 }
 
 /// Chooses the new release of one node among all; `None` leaves the node as it is.

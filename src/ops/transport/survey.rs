@@ -156,6 +156,7 @@ impl NodeReader {
             "my_id" => node.my_id = decoded(value),
             "release" => node.release = Some(value.into()),
             "previous" => node.previous = Some(value.into()),
+            "installed" => node.releases.push(value.into()),
             "data" => node.has_data = true,
             "retired" => node.retired = true,
             "free" => {

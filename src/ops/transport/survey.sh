@@ -84,6 +84,9 @@ while [ $# -gt 0 ]; do
   release=$(readlink "$2/bin") && { [ -x "$2/bin/zkctl" ] || [ "${release##*/}" = bin ]; } &&
     release=${release%/bin} && echo "release ${release##*/}"
   previous=$(readlink "$2/previous") && previous=${previous%/bin} && echo "previous ${previous##*/}"
+  for installed in "$2"/releases/*; do
+    if [ -x "$installed/zkctl" ] || [ -f "$installed/bin/zkServer.sh" ]; then echo "installed ${installed##*/}"; fi
+  done
   for file in "$3"/version-2/log.* "$3"/version-2/snapshot.* "$4"/version-2/log.* "$4"/version-2/snapshot.*; do
     case ${file##*/} in snapshot.0 | *.'*') ;; *) echo "data yes" && break ;; esac
   done

@@ -61,6 +61,23 @@ fn each_host_gets_the_binary_for_its_architecture() {
 }
 
 #[test]
+fn a_canary_with_another_build_of_the_version_takes_no_other_architecture_back() {
+    let (world, dir) = mixed("architectures-builds");
+    world.write(&inventory("zk1 zk2 zk3", BINARY));
+    let publish = |version| [OWN_ARCH, OTHER_ARCH].map(|arch| release(&dir, version, arch));
+    publish("99.0.0");
+    world.run(&Invocation::Deploy).unwrap();
+    fs::remove_dir_all(&dir).and_then(|()| fs::create_dir(&dir)).unwrap();
+    let published = publish(VERSION);
+    world.run(&Invocation::Upgrade(None)).unwrap();
+    rollbacks::upgrade_to(&world, "rebuilt", &["zk1", "zk2"]);
+    world.refuses(&Invocation::Rollback, "an earlier upgrade");
+    world.run(&Invocation::RollbackNodes(&["zk1", "zk2"])).unwrap();
+    world.refuses(&Invocation::Rollback, "an earlier upgrade");
+    assert_eq!(["zk1", "zk3"].map(|node| runs(&world, node)), published);
+}
+
+#[test]
 fn check_finds_the_host_without_a_binary() {
     let (world, dir) = mixed("architectures-check");
     world.write(&inventory("zk1 zk2 zk3", BINARY));

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Upgrades these nodes, or all, to a binary that differs by `name`.
-fn upgrade_to(world: &World, name: &str, nodes: &'static [&'static str]) {
+pub(super) fn upgrade_to(world: &World, name: &str, nodes: &'static [&'static str]) {
     let file = world.place.join(name);
     std::fs::write(&file, format!("{name}, with /conf/zkctl-node.json in it")).unwrap();
     world.run(&Invocation::UpgradeNodes(Some(file), nodes)).unwrap();
@@ -21,7 +21,7 @@ fn a_repeated_rollback_of_a_canary_undoes_no_earlier_upgrade() {
     let second = releases(&world);
     upgrade_to(&world, "c", &["zk3"]);
     world.run(&Invocation::Rollback).unwrap();
-    world.refuses(&Invocation::Rollback, "zk3 was last upgraded or rolled back without zk1");
+    world.refuses(&Invocation::Rollback, "zk3 may have been upgraded or rolled back without zk1");
     world.refuses(&Invocation::RollbackNodes(&["zk2", "zk3"]), "without zk2");
     assert_eq!(releases(&world), second);
     world.run(&Invocation::RollbackNodes(&["zk1", "zk2"])).unwrap();
@@ -50,4 +50,18 @@ fn a_node_that_joined_after_the_upgrade_does_not_prevent_the_rollback() {
     world.run(&add("zk4", 4, Role::Observer)).unwrap();
     world.run(&Invocation::Rollback).unwrap();
     assert_eq!(releases(&world), first);
+}
+
+#[test]
+fn a_canary_that_does_not_answer_takes_no_other_node_back() {
+    let world = World::running("rollback-silent", "zk1 zk2 zk3 zk4 zk5");
+    let first = releases(&world);
+    upgrade_to(&world, "b", &[]);
+    let second = releases(&world);
+    upgrade_to(&world, "c", &["zk5"]);
+    world.hosts.cut("10.0.0.5");
+    world.refuses(&Invocation::Rollback, "If that node was a canary");
+    assert_eq!(releases(&world), second);
+    world.run(&Invocation::RollbackNodes(&["zk1"])).unwrap();
+    assert_eq!(releases(&world)[0], first[0]);
 }
