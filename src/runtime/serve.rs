@@ -117,7 +117,7 @@ fn run(
     let _locks = directories::lock(&dirs)?;
     // Apache ZooKeeper takes no lock, and recovery would cut off the record that it is writing.
     ports::check_client_ports(&config)?;
-    directories::check_no_java_writes(&dirs)?;
+    directories::check_no_other_writer(&dirs)?;
     record.begin().map_err(fail)?;
     let kerberos = authentication.start_kerberos(run_dir.as_deref(), &config, &waker)?;
     let loading = Instant::now();

@@ -128,8 +128,8 @@ pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
     Ok(locks)
 }
 
-/// Fails if a JVM has one of the logs open for writing, as far as `/proc` shows that to this user.
-pub(crate) fn check_no_java_writes(dirs: &Directories) -> Result<()> {
+/// Fails if another server has one of the logs open for writing, as far as `/proc` shows that to this user.
+pub(crate) fn check_no_other_writer(dirs: &Directories) -> Result<()> {
     let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let written_log = |fd: PathBuf| {
         let target = fs::read_link(&fd).ok()?;
@@ -138,11 +138,12 @@ pub(crate) fn check_no_java_writes(dirs: &Directories) -> Result<()> {
         (fd.symlink_metadata().ok()?.mode() & 0o200 != 0 && is_same_file(&log, &fd)).then_some(log)
     };
     for process in entries(Path::new("/proc")) {
-        if fs::read(process.join("comm")).is_ok_and(|name| name == b"java\n")
+        // A JVM can have any name, but it has several threads.
+        if entries(&process.join("task")).nth(1).is_some()
             && let Some(log) = entries(&process.join("fd")).find_map(written_log)
         {
             let (pid, log) = (process.file_name().unwrap_or_default().display(), log.display());
-            let message = format!("the Java process {pid} writes {log}; stop that ZooKeeper server first");
+            let message = format!("process {pid} writes {log}; stop that process first");
             return Err(ServeFailure::new(exit_code::IN_USE, message));
         }
     }

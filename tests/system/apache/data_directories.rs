@@ -75,6 +75,10 @@ fn the_database_of_a_running_apache_server_is_left_alone() {
         assert_eq!(files(), before);
     }
     apache.kill();
+    // This process stands for a JVM with another name, such as jsvc.
+    let log = fs::File::options().append(true).open(apache.database().join("log.1")).unwrap();
+    assert!(second.start_and_fail().refusal().contains(&format!("process {}", std::process::id())));
+    drop(log);
     second.start();
     second.wait_serving();
     assert_eq!(Client::of(second.address()).get("/a").0, b"kept");
