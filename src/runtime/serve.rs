@@ -5,9 +5,9 @@ use crate::admin::control_socket::ControlSocket;
 use crate::admin::facts::Facts;
 use crate::admin::history::History;
 use crate::admin::inspector::Inspector;
-use crate::disk::directories;
 use crate::disk::fs_disk::FsDisk;
 use crate::disk::member_files::{MemberFiles, Record};
+use crate::disk::{directories, other_servers};
 use crate::failure::{ServeFailure, fail};
 use crate::hot_loop::{AdminRequests, Backstop, Encryption, HotLoop, Parts, Peers};
 use crate::hot_loop::{oracle, threads};
@@ -117,7 +117,7 @@ fn run(
     let _locks = directories::lock(&dirs)?;
     // Apache ZooKeeper takes no lock, and recovery would cut off the record that it is writing.
     ports::check_client_ports(&config)?;
-    directories::check_no_other_writer(&dirs)?;
+    other_servers::check(&dirs)?;
     record.begin().map_err(fail)?;
     let kerberos = authentication.start_kerberos(run_dir.as_deref(), &config, &waker)?;
     let loading = Instant::now();

@@ -26,7 +26,7 @@ fn is_one(dirs: &Directories) -> bool {
     dirs.data == dirs.log || is_same_file(&dirs.data, &dirs.log)
 }
 
-fn is_same_file(a: &Path, b: &Path) -> bool {
+pub(super) fn is_same_file(a: &Path, b: &Path) -> bool {
     let identity = |path: &Path| fs::metadata(path).map(|file| (file.dev(), file.ino())).ok();
     identity(a).is_some_and(|a| Some(a) == identity(b))
 }
@@ -55,12 +55,18 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
         }
     }
     if !is_one(&dirs) {
-        for (dir, prefix, other) in [(&dirs.data, "log.", "dataLogDir"), (&dirs.log, "snapshot.", "dataDir")]
+        for (dir, prefix, key, other) in
+            [(&dirs.data, "log.", "dataLogDir", &dirs.log), (&dirs.log, "snapshot.", "dataDir", &dirs.data)]
         {
             if let Some(name) = first_with_prefix(dir, prefix) {
+                let advice = if first_with_prefix(other, prefix).is_some() {
+                    "both hold such files, which may be of two different histories. Back up both directories, \
+                     and keep only the files of the history that you want"
+                } else {
+                    "move the file, or set both back to what they were"
+                };
                 return refuse(format!(
-                    "{} holds {name}, which belongs into {other}; dataDir is {} and dataLogDir is {}: move the \
-                     file, or set both back to what they were",
+                    "{} holds {name}, which belongs into {key}; dataDir is {} and dataLogDir is {}: {advice}",
                     dir.display(),
                     config.data_dir,
                     config.data_log_dir
@@ -126,28 +132,6 @@ pub(crate) fn lock(dirs: &Directories) -> Result<Vec<File>> {
     }
     warning.iter().for_each(|warning| logging::warn(warning));
     Ok(locks)
-}
-
-/// Fails if another server has one of the logs open for writing, as far as `/proc` shows that to this user.
-pub(crate) fn check_no_other_writer(dirs: &Directories) -> Result<()> {
-    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let written_log = |fd: PathBuf| {
-        let target = fs::read_link(&fd).ok()?;
-        let log = dirs.log.join(target.file_name()?.to_str().filter(|name| name.starts_with("log."))?);
-        // The link's mode is the mode in which the file was opened.
-        (fd.symlink_metadata().ok()?.mode() & 0o200 != 0 && is_same_file(&log, &fd)).then_some(log)
-    };
-    for process in entries(Path::new("/proc")) {
-        // A JVM can have any name, but it has several threads.
-        if entries(&process.join("task")).nth(1).is_some()
-            && let Some(log) = entries(&process.join("fd")).find_map(written_log)
-        {
-            let (pid, log) = (process.file_name().unwrap_or_default().display(), log.display());
-            let message = format!("process {pid} writes {log}; stop that process first");
-            return Err(ServeFailure::new(exit_code::IN_USE, message));
-        }
-    }
-    Ok(())
 }
 
 /// Opens the lock file. In a directory that this user can write, another user's file is locked by reading it.

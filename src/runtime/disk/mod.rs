@@ -5,5 +5,6 @@ mod direct_log;
 pub(crate) mod directories;
 pub(crate) mod fs_disk;
 pub(crate) mod member_files;
+pub(crate) mod other_servers;
 mod read_ahead;
 mod safety_copy;

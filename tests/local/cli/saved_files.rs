@@ -139,6 +139,19 @@ fn lint_refuses_what_serve_refuses() {
 }
 
 #[test]
+fn nobody_is_told_to_move_one_history_over_another() {
+    for name in ["log.1", "snapshot.0"] {
+        let mut server =
+            Server::new(fresh_dir("two-histories"), free_port(), &format!("{COMMON}dataLogDir=log\n"));
+        for database in ["data/version-2", "log/version-2"].map(|path| dir(&server).join(path)) {
+            fs::create_dir_all(&database).and_then(|()| fs::write(database.join(name), "")).unwrap();
+        }
+        let said = server.start_and_fail().said;
+        assert!(said.contains("two different histories") && !said.contains("move the file"), "{said}");
+    }
+}
+
+#[test]
 fn lint_says_what_it_cannot_check_for_another_host() {
     let project = Project::empty("lint-elsewhere");
     project.write(

@@ -74,6 +74,14 @@ fn the_database_of_a_running_apache_server_is_left_alone() {
         assert_eq!(exit.code, Some(code));
         assert_eq!(files(), before);
     }
+    // After a restart, it has no log open until a client writes.
+    client.close();
+    apache.kill();
+    apache.start();
+    apache.wait_serving();
+    let idle = format!("process {} uses {};", apache.pid(), apache.database().display());
+    let exit = second.start_and_fail();
+    assert!(exit.refusal().contains(&idle), "{}", exit.refusal());
     apache.kill();
     // This process stands for a JVM with another name, such as jsvc.
     let log = fs::File::options().append(true).open(apache.database().join("log.1")).unwrap();
