@@ -75,7 +75,7 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
             "{} may have been upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
             other.node.name, view.node.name
         );
-        let next = "name only the nodes to roll back, or give all nodes one release with `zkctl upgrade`";
+        let next = "name only the nodes to roll back, or give all nodes one release with `zkctl upgrade --binary FILE`";
         Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next))
     };
     change(context, ensemble, nodes, dry_run, Programs::default(), &to).await
@@ -162,7 +162,9 @@ async fn change(
                 .state("nothing was changed")
                 .next(next));
         } else if releases.is_empty() {
-            let what = "no node has a previous release; a rollback undoes only the last upgrade";
+            let named = if nodes.len() < views.len() { "named " } else { "" };
+            let what =
+                format!("no {named}node has a previous release; a rollback undoes only the last upgrade");
             return Err(
                 Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any binary")
             );
