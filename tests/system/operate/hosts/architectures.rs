@@ -76,8 +76,14 @@ fn an_aarch64_server_serves_and_leads_beside_x86_64_servers() {
     assert_eq!(json(&world.zkctl("status -o json").expect(0).stdout)["nodes"][2]["mode"], "leader");
     world.shell(NEXT_RELEASE).expect(0);
     world.zkctl("upgrade --binary next --yes").expect(0).says("healthy: 3 of 3 voters serve");
-    assert!(["zk1", "zk3"].map(release).iter().all(|now| !first.contains(now)));
-    world.zkctl("rollback --yes").expect(0).says("healthy: 3 of 3 voters serve");
+    let second = ["zk1", "zk3"].map(release);
+    assert!(second.iter().all(|now| !first.contains(now)));
+    // Both releases have one version, so nothing shows that the two architectures were upgraded together.
+    world.zkctl("rollback --yes").expect(1).says("name only the nodes to roll back");
+    assert_eq!(["zk1", "zk3"].map(release), second);
+    for nodes in ["zk3", "zk1 zk2"] {
+        world.zkctl(&format!("rollback {nodes} --yes")).expect(0).says("healthy: 3 of 3 voters serve");
+    }
     assert_eq!(["zk1", "zk3"].map(release), first);
     let writes = load.stop();
     assert!(writes.acknowledged > 0 && writes.lost == 0, "{writes:?}");
