@@ -110,7 +110,7 @@ pub(crate) struct Handshakes<T> {
 }
 
 impl<T: Send + 'static> Handshakes<T> {
-    /// Starts this many threads, which have this name and priority. They wake the main loop through `waker`.
+    /// Starts `count` threads, `nice` levels below the caller's priority. They wake the main loop through `waker`.
     pub(crate) fn start(
         name: &str,
         count: usize,
@@ -124,7 +124,7 @@ impl<T: Send + 'static> Handshakes<T> {
             spawn(name, move || {
                 // Elsewhere the priority is the whole process's.
                 if cfg!(target_os = "linux") {
-                    let _ = rustix::process::setpriority_process(None, nice);
+                    let _ = rustix::process::nice(nice);
                 }
                 thread.run();
             })?;
@@ -454,5 +454,30 @@ mod tests {
             panic!("a bug");
         });
         assert!(failed.join().is_err() && handshakes.has_failed());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_priority_of_handshakes_is_relative_to_the_servers() {
+        use rustix::process::{Pid, getpriority_process, nice};
+
+        // A thread of its own, because a priority cannot be raised again.
+        let server = thread::spawn(|| {
+            let own = nice(3).unwrap();
+            let mut poll = Poll::new().unwrap();
+            let waker = Arc::new(Waker::new(poll.registry(), WAKER).unwrap());
+            let mut storm = Storm::new();
+            storm.handshakes = Handshakes::start("tls-priority", 1, 5, &waker).unwrap();
+            storm.connect();
+            storm.clients.clear();
+            poll.poll(&mut Events::with_capacity(1), Some(Duration::from_secs(60))).unwrap();
+            assert!(storm.handshakes.take().is_some());
+            let task = std::fs::read_dir("/proc/self/task").unwrap().flatten().find(|task| {
+                std::fs::read(task.path().join("comm")).is_ok_and(|name| name == b"tls-priority\n")
+            });
+            let id = task.unwrap().file_name().to_string_lossy().parse().unwrap();
+            assert_eq!(getpriority_process(Pid::from_raw(id)), Ok((own + 5).min(19)));
+        });
+        server.join().unwrap();
     }
 }
