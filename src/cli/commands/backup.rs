@@ -26,7 +26,7 @@ Examples
 Every write that was acknowledged before is in it. A backup is read back before
 it gets its name, or goes to standard output. One that fails leaves nothing, and
 the exit code is not 0. Reading back takes as much memory as a server has.
-`tar` opens backups too; version-2 in them is a data directory.
+`tar` opens backups too; the unpacked directory is a dataDir.
 In a server's container or pod, it copies that server and needs no inventory.")]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Backup {

@@ -264,6 +264,14 @@ fn what_deploy_would_refuse_is_found_and_what_hosts_share_is_said_once() {
 }
 
 #[test]
+fn an_unfinished_restore_is_not_reported_as_another_id() {
+    let mut world = World::new(NAMES, &[]);
+    world.views[0].facts.as_mut().unwrap().my_id = Some("an unfinished zkctl restore".into());
+    let found = world.shown();
+    assert!(found[0].contains("myid marks an unfinished zkctl restore | run the same"), "{found:#?}");
+}
+
+#[test]
 fn limits_and_lingering_count_where_systemd_does_not_see_to_them() {
     let low: &[(&str, &str)] = &[("files 1048576", "files 4096")];
     assert_eq!(World::new(NAMES, low).shown(), Vec::<String>::new());

@@ -71,7 +71,7 @@ impl Removal {
         });
         let earlier = earlier_delete.filter(|time| first.time - time <= ATTEMPT_MS).map(|time| {
             format!(
-                "other znodes of the subtree were deleted shortly before, until {}; they do not come back",
+                "znodes of the subtree were also deleted shortly before, until {}; they come back only if they had been created again",
                 time_text(time)
             )
         });

@@ -137,12 +137,12 @@ impl Context {
             Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
             Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
             Approval::CannotAsk => {
-                Err(Failure::new(exit::DECLINED, "this needs a confirmation, and there is no terminal").next(
-                    match question.typed.as_ref().filter(|_| question.certain) {
-                        Some(name) => format!("pass --confirm {name} to agree beforehand"),
-                        None => "pass --yes to agree beforehand".into(),
-                    },
-                ))
+                let (needed, flag) = match question.typed.as_ref().filter(|_| question.certain) {
+                    Some(name) => (format!(" with the exact name `{name}`"), format!("--confirm {name}")),
+                    None => (String::new(), "--yes".into()),
+                };
+                let what = format!("this needs a confirmation{needed}, and there is no terminal");
+                Err(Failure::new(exit::DECLINED, what).next(format!("pass {flag} to agree beforehand")))
             }
         }
     }

@@ -47,12 +47,14 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
 pub(crate) fn other_id(view: &NodeView) -> Option<(String, &'static str)> {
     let (node, found) = (&view.node, view.facts.as_ref().ok()?.my_id.as_deref()?.trim());
     let (file, sid) = (node.paths.my_id(), node.sid);
+    if found == RESTORING {
+        return Some((
+            format!("{file} marks {RESTORING}"),
+            "run the same `zkctl restore` again, which completes it",
+        ));
+    }
     let what = format!("{file} holds id {found}, the inventory says {sid}, and an id never changes");
-    let fix = match found {
-        RESTORING => "run the same `zkctl restore` again, which completes it",
-        _ => "correct the inventory, or use another directory",
-    };
-    (my_id_from_text(found) != Ok(sid)).then_some((what, fix))
+    (my_id_from_text(found) != Ok(sid)).then_some((what, "correct the inventory, or use another directory"))
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.

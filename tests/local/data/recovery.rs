@@ -123,6 +123,8 @@ fn a_later_backup_reaches_back(project: &Project, zxid: &str) {
     );
     project.expect(&format!("data diff {long} before.zk --before-delete"), 0);
     project.expect(&format!("shell set {TOPIC} later"), 0);
+    let mistyped = format!("restore {long} --to-zxid {zxid} --confirm locale");
+    assert!(project.expect(&mistyped, 9).contains("the exact name `local`"));
     project.expect(&format!("restore {long} --to-zxid {zxid} --confirm local"), 0);
     project.expect(&format!("data diff before.zk {TOPIC}"), 0);
 }
