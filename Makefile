@@ -13,6 +13,7 @@ check:
 	cargo clippy --locked --features mutants --test sim -- -D warnings
 	./tests/releases/growth.py
 	./tests/reliability --check
+	python3 -B -m doctest benches/page.py
 	./.ci/lint
 	./.ci/deny
 

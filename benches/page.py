@@ -11,10 +11,14 @@ SPREAD = "range of the rounds: zkctl; Apache"
 
 
 def number(value: float) -> str:
-    """Three significant digits, or two below ten."""
+    """Three significant digits, or two below a hundred.
+
+    >>> [number(value) for value in (0.0291, 3.66, 12.53, 31.48, 718_103.6)]
+    ['0.029', '3.7', '13', '31', '718,000']
+    """
     if value < 10:
         return f"{value:.1f}" if value >= 0.995 else f"{value:.2g}"
-    return f"{float(f'{value:.3g}'):,.0f}"
+    return f"{value if value < 100 else float(f'{value:.3g}'):,.0f}"
 
 
 def cell(results: Results, row: str, key: str, name: str = "zkctl") -> str:
