@@ -75,15 +75,43 @@ fn assert_ends(server: &mut Server, writers: &Writers, words: &str, said_before:
     assert!(reason.contains("may have reached the disk in part"), "{reason}");
 }
 
-/// After a failure the same file is not tried a second time: the page cache may claim what the disk lacks.
-fn assert_not_retried(strace: &Strace) {
-    let mut failed: BTreeMap<String, u64> = BTreeMap::new();
-    for line in strace.lines() {
-        let Some(path) = line.split(['<', '>']).nth(1).map(str::to_owned) else { continue };
-        if line.contains("(INJECTED)") || failed.contains_key(&path) {
-            *failed.entry(path).or_default() += 1;
+/// The calls on each file, from its first failed one on. Where the calls of threads overlap, strace splits each into two lines.
+fn calls_since_failure(lines: &[String]) -> BTreeMap<&str, u64> {
+    let (mut failed, mut file_of_thread) = (BTreeMap::new(), BTreeMap::new());
+    for line in lines {
+        let thread = line.split(' ').next();
+        if let Some(path) = line.split(['<', '>']).nth(1).filter(|text| !text.starts_with("... ")) {
+            file_of_thread.insert(thread, (path, false));
+        }
+        let Some((path, is_counted)) = file_of_thread.get_mut(&thread) else { continue };
+        let begins = !line.contains("<... ") && line.contains('<');
+        if !*is_counted && (line.contains("(INJECTED)") || begins && failed.contains_key(path)) {
+            *failed.entry(*path).or_default() += 1;
+            *is_counted = true;
         }
     }
+    failed
+}
+
+#[test]
+fn overlapping_syncs_of_two_files_are_told_from_a_retry() {
+    let lines = [
+        "60  fdatasync(17</log> <unfinished ...>",
+        "53  fdatasync(19</durable> <unfinished ...>",
+        "60  <... fdatasync resumed>)          = -1 EIO (Input/output error) (INJECTED)",
+        "53  <... fdatasync resumed>)          = -1 EIO (Input/output error) (INJECTED)",
+        "53  +++ exited with 0 +++",
+        "60  fdatasync(17</log> <unfinished ...>",
+    ]
+    .map(str::to_owned);
+    assert_eq!(calls_since_failure(&lines[..5]), BTreeMap::from([("/durable", 1), ("/log", 1)]));
+    assert_eq!(calls_since_failure(&lines), BTreeMap::from([("/durable", 1), ("/log", 2)]));
+}
+
+/// After a failure the same file is not tried a second time: the page cache may claim what the disk lacks.
+fn assert_not_retried(strace: &Strace) {
+    let lines = strace.lines();
+    let failed = calls_since_failure(&lines);
     assert!(!failed.is_empty(), "void: nothing failed");
     assert!(failed.values().all(|count| *count == 1), "tried again: {failed:?}");
 }
