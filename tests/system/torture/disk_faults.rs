@@ -275,6 +275,10 @@ fn a_full_disk_ends_the_server_and_room_brings_it_back() {
     let mut disks = DiskEnsemble::three("full", &format!("snapCount=100\npreAllocSize=64\n{blind}"));
     let writers = Writers::start(&disks.ensemble.addresses(), WRITERS).hold_back(SLACK);
     for round in 0..rounds() {
+        // The snapshots of earlier rounds would fill a second disk, and the quorum would be lost.
+        for server in &disks.ensemble.servers {
+            server.files("snapshot.").iter().rev().skip(3).for_each(|old| fs::remove_file(old).unwrap());
+        }
         writers.wait_for(GOES_ON);
         let victim = if round % 2 == 0 { disks.ensemble.follower() } else { disks.ensemble.leader() };
         let before = disks.ensemble.servers[victim].log().len();
