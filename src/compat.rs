@@ -116,8 +116,8 @@ pub(crate) mod transport {
 
 pub(crate) mod run {
     old! {
-        pub use zkctl_ops::execute::Executor as Runner;
-        pub fn title(step: &zkctl_ops::plan::Step) -> String {
+        pub use zkctl_ops::compat::execute::Executor as Runner;
+        pub fn title(step: &zkctl_ops::plan::view::Step) -> String {
             step.title()
         }
     }
@@ -126,11 +126,12 @@ pub(crate) mod run {
 pub(crate) mod plan {
     use zkctl_ops::facts::{NodeView, Service};
     use zkctl_ops::inventory::Ensemble;
-    use zkctl_ops::plan::{Plan, Step, control, converge};
+    use zkctl_ops::plan::view::{Plan, Step};
+    use zkctl_ops::plan::{control, goal};
     old! {
         pub use control::Verb;
-        pub type Goal = converge::Goal;
-        pub type Permits = converge::AllowedChanges;
+        pub type Goal = goal::Goal;
+        pub type Permits = goal::AllowedChanges;
         pub type ControlPlan = Plan;
         pub type ControlStep = Step;
         pub use zkctl_ops::facts::acknowledges_writes as serves_writes;

@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use zkctl_ops::commands::ConvergeOptions;
 use zkctl_ops::failure::exit;
 use zkctl_ops::inventory::{load, locate};
+use zkctl_ops::plan::Need;
 use zkctl_ops::plan::model::Effect;
-use zkctl_ops::plan::{Action, Need, Plan, Step};
+use zkctl_ops::plan::view::{Action, Plan, Step};
 use zkctl_proto::ids::Sid;
 
 /// `--limit` of `start`, `stop` and `restart`, which now take nodes as arguments.

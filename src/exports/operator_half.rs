@@ -75,7 +75,8 @@ pub mod ops {
         pub use zkctl_ops::event::{Approval, Approver, Event, Question, Reporter};
     }
     pub mod execute {
-        pub use zkctl_ops::execute::{Executor, Planner, keeps_locks};
+        pub use zkctl_ops::compat::execute::{Executor, Planner};
+        pub use zkctl_ops::execute::keeps_locks;
     }
     pub mod facts {
         pub use zkctl_ops::facts::{
@@ -157,21 +158,22 @@ pub mod ops {
             ControlPlan, ControlStep, Goal, Permits, Verb, is_doubtful, is_led, member_list, serves_writes,
             under_systemd,
         };
+        pub use zkctl_ops::plan::view::{Action, Plan, Step};
         pub use zkctl_ops::plan::{
-            Action, FileChange, Need, NodePlan, Obstacle, Plan, Refusal, Step, arithmetic, several_leaders,
-            split,
+            FileChange, Need, NodePlan, Obstacle, Refusal, arithmetic, several_leaders, split,
         };
         pub mod connections {
             pub use zkctl_ops::plan::connections::{Adopted, Adoption, PROTECTIONS, Protection, TLS};
         }
         pub mod control {
-            pub use zkctl_ops::plan::control::{Control, Verb, control, destroy, leads, leave, restore};
+            pub use zkctl_ops::compat::plan::{control, destroy, leave, restore};
+            pub use zkctl_ops::plan::control::{Control, Verb, leads};
         }
         pub mod converge {
-            pub use zkctl_ops::plan::converge::{
-                AllowedChanges, Certificate, FIRST_LOG_BYTES, Goal, bytes_for_deploy, converge, lacks_room,
-                needs_root, obstacles,
-            };
+            pub use zkctl_ops::compat::plan::converge;
+            pub use zkctl_ops::plan::converge::obstacles;
+            pub use zkctl_ops::plan::fitness::{FIRST_LOG_BYTES, bytes_for_deploy, lacks_room, needs_root};
+            pub use zkctl_ops::plan::goal::{AllowedChanges, Certificate, Goal};
         }
         pub mod membership {
             pub use zkctl_ops::plan::membership::{Act, Change, Move};

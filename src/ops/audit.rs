@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::new_id;
 use super::inventory::{create_state_dir, state_dir};
-use super::plan::{Need, NodePlan, Plan};
+use super::plan::view::Plan;
+use super::plan::{Need, NodePlan};
 
 /// File name of the log in the project's state directory.
 const FILE: &str = "audit.log";

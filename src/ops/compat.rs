@@ -1,18 +1,17 @@
 //! Names that methods had in earlier releases, and the shapes that those gave an inventory.
 
+pub mod execute;
+pub mod plan;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::event::Question;
-use crate::execute::{Executor, Planner, needs_client_reconfig};
-use crate::facts::NodeView;
-use crate::facts::member_history::MemberHistory;
 use crate::failure::Failure;
 use crate::inventory::{self, Ensemble, Inventory, InventoryError, InventoryProblem};
-use crate::job::Context;
-use crate::pipeline::{self, Operation};
+use crate::job::{Context, confirm};
 use crate::plan::model::Effect;
-use crate::plan::{Action, Plan};
+use crate::plan::view::Plan;
 use crate::transport::{Host, Remote};
 
 zkctl_proto::old_names! {
@@ -47,38 +46,14 @@ impl Context {
     pub fn load(&self) -> Result<(PathBuf, PlainInventory), Failure> {
         self.inventory().map(|(path, inventory)| (path, PlainInventory::of(inventory)))
     }
-}
 
-impl Executor {
-    /// Executes a plan that the operator agreed to, given facts gathered since. Succeeds only if, in the end, every host with a
-    /// step in the plan responds and has nothing left to do.
-    pub async fn run(&self, agreed: &Plan, views: Vec<NodeView>) -> Result<(), Failure> {
-        pipeline::execute(self, &mut Arc::clone(&self.planner), agreed, views).await.map(drop)
+    /// Asks a yes-or-no question, and turns anything but yes into a failure.
+    pub fn agree(&self, text: &str) -> Result<(), Failure> {
+        confirm(self, &Question::plain(text))
     }
 
-    /// Checks that Apache ZooKeeper permits the plan's reconfigs. The check needs an agent, so uploads run first.
-    pub async fn prepare(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
-        let uploads =
-            |step: &&crate::plan::Step| step.action == Action::Upload && needs_client_reconfig(views);
-        if let Some(step) = plan.steps.first().filter(uploads) {
-            self.carry_out(step, plan, views, &MemberHistory::default()).await?;
-        }
-        self.may_reconfigure(plan, views).await
-    }
-}
-
-impl Operation for Planner {
-    type Facts = Vec<NodeView>;
-
-    fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        self(views)
-    }
-
-    fn question(&self, _: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        None
-    }
-
-    fn verify(&self, _: &Vec<NodeView>) -> Result<(), Failure> {
-        Ok(())
+    /// Asks, and turns anything but yes into a failure.
+    pub fn agree_to(&self, question: &Question) -> Result<(), Failure> {
+        confirm(self, question)
     }
 }

@@ -1,6 +1,6 @@
 //! Progress events and confirmation prompts of operations. `cli` displays the events and answers the prompts.
 
-use super::plan::Plan;
+use super::plan::view::Plan;
 
 #[derive(Clone, Debug)]
 pub enum Event<'a> {

@@ -23,6 +23,7 @@ mod clock;
 pub mod commands;
 pub mod compat;
 pub mod data;
+mod deploy_goal;
 pub mod direct;
 pub mod durable;
 mod engine;
@@ -49,7 +50,6 @@ mod releases;
 pub mod render;
 #[cfg(test)]
 mod scratch;
-mod service_user;
 #[cfg(test)]
 mod simulated;
 pub mod status;

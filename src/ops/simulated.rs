@@ -81,6 +81,10 @@ struct State {
     shell: Option<Shell>,
     /// How many locks are held on each host.
     locks: BTreeMap<String, usize>,
+    /// The host of each lock that was granted.
+    granted: Vec<String>,
+    /// Called once, when the next lock is requested.
+    at_next_lock: Option<Box<dyn FnOnce() + Send>>,
     /// Another operator holds all locks.
     is_locked: bool,
     /// The hosts that were changed while no lock was held there.
@@ -215,6 +219,20 @@ impl Hosts {
 
     pub(crate) fn lock_for_another(&self) {
         self.state().is_locked = true;
+    }
+
+    /// Lets something happen after a command's first facts, just before it takes its locks.
+    pub(crate) fn at_next_lock(&self, event: impl FnOnce() + Send + 'static) {
+        self.state().at_next_lock = Some(Box::new(event));
+    }
+
+    /// The host of each lock that was granted since the last call.
+    pub(crate) fn take_granted_locks(&self) -> Vec<String> {
+        std::mem::take(&mut self.state().granted)
+    }
+
+    pub(crate) fn locks_held(&self) -> usize {
+        self.state().locks.values().sum()
     }
 
     pub(crate) fn changed_without_lock(&self) -> BTreeSet<String> {
@@ -762,11 +780,16 @@ impl Host for SimHost {
 
     fn lock<'a>(&'a self, _: &'a [&'a str], _: &'a str) -> Reply<'a, Result<HostLock, (usize, LockError)>> {
         Box::pin(async move {
+            let event = self.hosts.state().at_next_lock.take();
+            if let Some(event) = event {
+                event();
+            }
             if self.hosts.state().is_locked {
                 return Err((0, LockError::Taken("held by another".into())));
             }
             let dropped = self.call(|state| state.ended.1).map_err(|why| (0, LockError::Failed(why)))?;
             *self.hosts.state().locks.entry(self.name.clone()).or_default() += 1;
+            self.hosts.state().granted.push(self.name.clone());
             Ok(HostLock::held_by(SimLock(self.hosts.clone(), dropped, self.name.clone())))
         })
     }

@@ -112,7 +112,7 @@ impl Invocation {
         let (_, inventory) =
             context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
         if let Some(question) = question(&inventory.ensemble.name) {
-            context.agree_to(&question)?;
+            zkctl_ops::commands::confirm(&context, &question)?;
         }
         let reached = block_on(async {
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;

@@ -1,7 +1,8 @@
 //! A plan as text.
 
 use super::streams::paint;
-use zkctl_ops::plan::{FileChange, Need, NodePlan, Plan};
+use zkctl_ops::plan::view::Plan;
+use zkctl_ops::plan::{FileChange, Need, NodePlan};
 
 /// What differs on each node, the changed files, the notes and the steps.
 pub(crate) fn plan(plan: &Plan, colour: bool) -> String {

@@ -16,6 +16,7 @@ mod take;
 #[cfg(test)]
 mod tests;
 
+pub use crate::plan::step::WriteSnapshot as Write;
 pub use local::{backup_here, backup_here_with};
-pub use restore::{Write, restore, restore_named};
+pub use restore::{restore, restore_named};
 pub use take::{Read, backup, backup_with};

@@ -1,32 +1,22 @@
 //! `zkctl restore`: replaces the database of every server with a backup.
 
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
-
-use tokio::task::JoinSet;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use super::manifest::Manifest;
-use super::replace;
 use super::source::zxid_of;
 use crate::agent::protocol::Answer;
-use crate::clock::utc_now;
-use crate::event::{Event, Question};
+use crate::event::Question;
 use crate::execute::Executor;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::finding::{Finding, Verdict};
-use crate::inventory::Node;
 use crate::job::{Context, Job, Outcome};
 use crate::pipeline::{self, Operation};
 use crate::plan::control::{Control, Verb, control, restore as plan_for};
-use crate::plan::converge::{FIRST_LOG_BYTES, lacks_room};
+use crate::plan::fitness::{FIRST_LOG_BYTES, lacks_room};
+use crate::plan::step::{Backup, WriteSnapshot};
 use crate::plan::{Action, Plan, Step};
-use crate::transport::{Command, Output};
 use zkctl_proto::format::contents::{Contents, Digest};
-use zkctl_proto::zxid::Epoch;
-
-/// Writes the snapshot from which the ensemble starts in an epoch, and returns its path.
-pub type Write = Box<dyn FnOnce(Epoch) -> Result<PathBuf, String> + Send>;
 
 /// The znode count that a server reports for an empty tree.
 const BUILT_IN_ZNODES: u64 = 5;
@@ -38,7 +28,7 @@ pub async fn restore(
     context: &Context,
     manifest: &Manifest,
     dry_run: bool,
-    write: Write,
+    write: WriteSnapshot,
 ) -> Result<Outcome, Failure> {
     restore_named(context, (manifest, None), dry_run, write).await
 }
@@ -48,12 +38,17 @@ pub async fn restore_named(
     context: &Context,
     (manifest, name): (&Manifest, Option<&str>),
     dry_run: bool,
-    write: Write,
+    write: WriteSnapshot,
 ) -> Result<Outcome, Failure> {
     let (job, nodes) = Job::open(context, &[])?;
     let wanted = Control::new(&job.ensemble, Verb::Start, &nodes);
-    let (notes, write) = (notes(manifest, name), Mutex::new(Some(write)));
-    let restore = Restore { job: &job, wanted, manifest, notes, write, progress: Progress::Planned };
+    let notes = notes(manifest, name);
+    let backup = Arc::new(Backup {
+        epoch: manifest.epoch,
+        write_snapshot: Mutex::new(Some(write)),
+        new_epoch: OnceLock::new(),
+    });
+    let restore = Restore { job: &job, wanted, manifest, notes, backup, progress: Progress::Planned };
     pipeline::run(&job, "restore", dry_run, |_| Ok(restore)).await
 }
 
@@ -102,9 +97,10 @@ fn question(name: &str, views: &[NodeView]) -> Question {
         },
         Err(_) => true,
     };
-    match views.iter().all(is_empty) {
-        true => Question::plain(format!("Restore the backup to the empty cluster {name}?")),
-        false => Question::certain(format!("This replaces all data of cluster {name}."), name),
+    if views.iter().all(is_empty) {
+        Question::plain(format!("Restore the backup to the empty cluster {name}?"))
+    } else {
+        Question::certain(format!("This replaces all data of cluster {name}."), name)
     }
 }
 
@@ -114,11 +110,11 @@ enum Progress {
     Planned,
     /// The nodes are chosen: those that were reachable under the locks.
     Begun,
-    /// The backup is beside the databases, for this epoch.
-    Copied(Epoch),
+    /// The backup is beside the databases.
+    Copied,
     /// No server can start.
     Replacing,
-    Replaced(Epoch),
+    Replaced,
 }
 
 struct Restore<'a> {
@@ -126,7 +122,7 @@ struct Restore<'a> {
     wanted: Control,
     manifest: &'a Manifest,
     notes: Vec<String>,
-    write: Mutex<Option<Write>>,
+    backup: Arc<Backup>,
     progress: Progress,
 }
 
@@ -137,15 +133,15 @@ impl Operation for Restore<'_> {
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
         let is_silent = |view: &NodeView| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name);
-        let mut plan = plan_for(&self.wanted, views);
+        let mut plan = plan_for(&self.wanted, &self.backup, views);
         match self.progress {
             Progress::Planned => drop(plan.notes.splice(0..0, self.notes.clone())),
-            Progress::Replaced(_) => return control(&self.wanted, views),
+            Progress::Replaced => return control(&self.wanted, views),
             // Its server may run, and must not be left with the old database.
             _ if views.iter().any(is_silent) => return Plan::default(),
             Progress::Begun => {}
-            Progress::Copied(_) | Progress::Replacing => {
-                plan.steps.retain(|step| step.action != Action::CopyBackup)
+            Progress::Copied | Progress::Replacing => {
+                plan.steps.retain(|step| !matches!(step.action, Action::CopyBackup(_)))
             }
         }
         plan
@@ -167,33 +163,25 @@ impl Operation for Restore<'_> {
         Ok(())
     }
 
-    fn owns(&self, step: &Step, _: &Vec<NodeView>) -> bool {
-        matches!(step.action, Action::CopyBackup | Action::Restore)
+    fn before_step(&mut self, step: &Step, _: &Vec<NodeView>) -> Result<(), Failure> {
+        if matches!(step.action, Action::Restore(_)) {
+            self.progress = Progress::Replacing;
+        }
+        Ok(())
     }
 
-    async fn perform(&mut self, _: &Step, views: &Vec<NodeView>) -> Result<(), Failure> {
-        let Progress::Copied(epoch) = self.progress else {
-            let (snapshot, epoch) = self.snapshot(views).await?;
-            let failed =
-                |e: std::io::Error| Failure::new(exit::FAILED, format!("{}: {e}", snapshot.display()));
-            let sum = replace::sha256(&snapshot).map_err(failed)?;
-            self.each("copying the backup", |node| replace::copy(node, &snapshot, &sum, epoch)).await?;
-            self.progress = Progress::Copied(epoch);
-            return Ok(());
-        };
-        self.progress = Progress::Replacing;
-        let aside = format!("version-2.before-restore-{}", utc_now().replace([':', '-'], ""));
-        self.each("writing myid", replace::bar).await?;
-        self.each("replacing the database", |node| replace::swap(node, &aside)).await?;
-        self.each("writing myid", replace::admit).await?;
-        self.job.context.note(format!("the old databases are beside the new ones, as {aside}"));
-        self.progress = Progress::Replaced(epoch);
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        match step.action {
+            Action::CopyBackup(_) => self.progress = Progress::Copied,
+            Action::Restore(_) => self.progress = Progress::Replaced,
+            _ => {}
+        }
         Ok(())
     }
 
     /// Only the restored database has an epoch that high.
     fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
-        let Progress::Replaced(epoch) = self.progress else {
+        let (Progress::Replaced, Some(&epoch)) = (self.progress, self.backup.new_epoch.get()) else {
             return Err(Failure::new(exit::FAILED, "the databases were not replaced"));
         };
         for view in
@@ -215,67 +203,16 @@ impl Operation for Restore<'_> {
             Progress::Planned | Progress::Begun => {
                 failure.state("the databases are as they were").next(AGAIN)
             }
-            Progress::Copied(_) => failure.next(AGAIN),
+            Progress::Copied => failure.next(AGAIN),
             Progress::Replacing => failure
                 .state("the servers are stopped, and cannot start until the restore is complete")
                 .next(AGAIN),
-            Progress::Replaced(_)
+            Progress::Replaced
                 if control(&self.wanted, &executor.facts().await).is_empty() && failure.at.is_none() =>
             {
                 failure
             }
-            Progress::Replaced(_) => failure.next("`zkctl start` starts the servers with what was restored"),
+            Progress::Replaced => failure.next("`zkctl start` starts the servers with what was restored"),
         }
-    }
-}
-
-impl Restore<'_> {
-    /// Writes the snapshot for an epoch above all that clients can have seen.
-    async fn snapshot(&self, views: &[NodeView]) -> Result<(PathBuf, Epoch), Failure> {
-        let answers = self.each("reading epochs", replace::ask_epochs).await?;
-        let on_disk = answers.iter().map(|answer| replace::epoch_in(answer));
-        let seen = views.iter().filter_map(zxid_of).map(|zxid| zxid.epoch());
-        let known = on_disk.chain(seen).chain([self.manifest.epoch]).max().unwrap_or_default();
-        let epoch = replace::epoch_after(known).ok_or_else(|| {
-            let what = format!("no epoch is left after {known}: zxids are used up");
-            Failure::new(exit::FAILED, what)
-        })?;
-        let write = self.write.lock().ok().and_then(|mut write| write.take());
-        let written = tokio::task::spawn_blocking(move || write.ok_or("it was written before")?(epoch)).await;
-        let written = written.map_err(|e| e.to_string()).and_then(|written| written);
-        let failed = |why| Failure::new(exit::FAILED, format!("the snapshot could not be written: {why}"));
-        Ok((written.map_err(failed)?, epoch))
-    }
-
-    /// Runs a command for every node at once, and returns the outputs when all have finished.
-    async fn each(&self, what: &str, command: impl Fn(&Node) -> Command) -> Result<Vec<String>, Failure> {
-        let mut tasks = JoinSet::new();
-        for node in
-            self.job.ensemble.nodes.iter().filter(|node| self.wanted.nodes.contains(&node.name)).cloned()
-        {
-            let (fleet, ensemble) = (Arc::clone(&self.job.fleet), Arc::clone(&self.job.ensemble));
-            let command = command(&node);
-            tasks.spawn(async move {
-                let said = fleet.run(&ensemble, &node, command).await.and_then(Output::into_text);
-                said.map_err(|why| (node, why))
-            });
-        }
-        let mut out = Vec::new();
-        let mut failure = None;
-        for said in tasks.join_all().await {
-            match said {
-                Ok(said) => out.push(said),
-                Err((node, why)) => {
-                    self.job
-                        .context
-                        .reporter
-                        .report(&Event::Failed { node: node.name.clone(), text: why.clone() });
-                    let mut failed = Failure::new(exit::FAILED, format!("{what} failed"));
-                    (failed.at, failed.answer) = (Some((node.name, node.host)), Some(why));
-                    failure.get_or_insert(failed);
-                }
-            }
-        }
-        failure.map_or(Ok(out), Err)
     }
 }

@@ -9,14 +9,15 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::{in_use, replace};
+use super::in_use;
 use crate::engine::release_numbers;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::kerberos::JAAS;
 use crate::inventory::{Ensemble, Node};
 use crate::job::{Context, Job};
-use crate::plan::converge::Goal;
+use crate::plan::goal::Goal;
+use crate::plan::step::{CertificateFile, CertificatePurpose};
 use crate::plan::{Action, Plan, Step};
 use crate::support::keyed_lines;
 use crate::transport::{Command, Program, by_host};
@@ -24,7 +25,6 @@ use zkctl_proto::ids::Sid;
 use zkctl_security::{check_chain, check_names, pem_certificates};
 
 const FIRST_RELEASE: [u32; 3] = [3, 9, 6];
-const TITLE: &str = "renew the certificates of";
 
 /// The addresses from which each node connects to the others. Empty unless the ensemble has `tls` and Apache ZooKeeper.
 #[derive(Debug, Default)]
@@ -120,7 +120,10 @@ pub(crate) async fn check_upgrade(
 
 /// The new certificate of a running server, if it works with the CAs that are trusted now.
 fn renewal<'a>(goal: &'a Goal, view: &NodeView) -> Option<&'a str> {
-    let (_, trusted) = in_use(view).filter(|_| view.is_running())?;
+    if !view.is_running() {
+        return None;
+    }
+    let (_, trusted) = in_use(view)?;
     let own = view.node.paths.certificate();
     let (_, pem, _) = goal.certificate_files(view).0.into_iter().find(|(path, ..)| *path == own)?;
     check_chain(pem, trusted).is_ok().then_some(pem)
@@ -129,33 +132,24 @@ fn renewal<'a>(goal: &'a Goal, view: &NodeView) -> Option<&'a str> {
 /// The step that renews certificates ahead of a plan's restarts. Otherwise the first Apache ZooKeeper to start would refuse the
 /// servers whose turn has not come.
 pub(crate) fn early_renewal(goal: &Goal, views: &[NodeView], plan: &Plan) -> Option<Step> {
-    let restarts = |view: &&NodeView| {
-        plan.steps.iter().any(|step| step.starts() && step.nodes.contains(&view.node.name))
-    };
-    let due = views.iter().filter(restarts).filter(|view| renewal(goal, view).is_some());
-    let names: Vec<String> = due.map(|view| view.node.name.clone()).collect();
-    let has_apache = goal.ensemble.nodes.iter().any(|node| node.engine.profile().runs_on_jvm);
-    (has_apache && !names.is_empty()).then(|| renewal_step(&names))
-}
-
-fn renewal_step(names: &[String]) -> Step {
-    Step::titled(Action::Configure, names.to_vec(), format!("{TITLE} {}", names.join(", ")))
-}
-
-/// Performs `step` if it is an [`early_renewal`], and returns whether it is.
-pub(crate) async fn renew_early(
-    job: &Job<'_>,
-    goal: &Goal,
-    views: &[NodeView],
-    step: &Step,
-) -> Result<bool, Failure> {
-    if *step != renewal_step(&step.nodes) {
-        return Ok(false);
+    if !goal.ensemble.nodes.iter().any(|node| node.engine.profile().runs_on_jvm) {
+        return None;
     }
-    for view in views.iter().filter(|view| step.nodes.contains(&view.node.name)) {
-        if let Some(pem) = renewal(goal, view) {
-            replace(job, &view.node, &view.node.paths.certificate(), pem).await?;
+    let mut files = Vec::new();
+    for view in views {
+        let node = &view.node;
+        let restarts = plan.steps.iter().any(|step| step.starts() && step.nodes.contains(&node.name));
+        if restarts && let Some(pem) = renewal(goal, view) {
+            files.push(CertificateFile {
+                node: node.clone(),
+                path: node.paths.certificate(),
+                text: pem.to_owned(),
+            });
         }
     }
-    Ok(true)
+    if files.is_empty() {
+        return None;
+    }
+    let nodes = files.iter().map(|file| file.node.name.clone()).collect();
+    Some(Step::new(Action::WriteCertificates { purpose: CertificatePurpose::Renew, files }, nodes))
 }

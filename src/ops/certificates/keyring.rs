@@ -1,12 +1,11 @@
 //! The secret that `tls.authority` names. It holds one CA, and during a rotation the old one, a marker line and the new one.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::authority::{Authority, Holder};
 use super::{base, invalid, issue_to};
 use crate::clock::unix_seconds;
-use crate::durable::{self, Access};
-use crate::failure::{Failure, exit};
+use crate::failure::Failure;
 use crate::inventory::{Ensemble, secrets};
 use crate::pem::{NEXT_AUTHORITY, certificates_in};
 use zkctl_security::{allows_intermediates, check_chain, pem_certificates, plain_pem};
@@ -83,12 +82,4 @@ impl Keyring {
 /// The file of a `file:` reference.
 pub(super) fn file_of(ensemble: &Ensemble, place: &str) -> Option<PathBuf> {
     place.strip_prefix("file:").map(|file| base(ensemble).join(file))
-}
-
-/// Writes a file with CA keys atomically, for this user only. A symlink stays one.
-pub(super) fn save(file: &Path, text: &str) -> Result<(), Failure> {
-    durable::replace(&durable::followed(file), text, Access::PRIVATE).map_err(|error| {
-        let what = format!("the certificate authority could not be kept in {}: {error}", file.display());
-        Failure::new(exit::FAILED, what).next("make its directory writable, and run the command again")
-    })
 }

@@ -11,7 +11,7 @@ mod rotate;
 mod tests;
 mod trust;
 
-pub(crate) use addresses::{Addresses, check_upgrade, early_renewal, renew_early};
+pub(crate) use addresses::{Addresses, check_upgrade, early_renewal};
 pub use revoke::revoke;
 pub use rotate::{RotateOptions, rotate};
 
@@ -27,16 +27,14 @@ use self::authority::{Authority, Holder, reason_to_renew};
 use self::keyring::Keyring;
 use self::trust::{Consensus, Trust};
 use crate::clock::unix_seconds;
-use crate::durable::{self, Access};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::tls::{Certificates, for_node, own_authority};
 use crate::inventory::{self, Ensemble, Node};
-use crate::job::{Context, Job};
+use crate::job::Context;
 use crate::pem::certificates_in;
-use crate::plan::converge::Certificate;
-use crate::plan::{Action, Step};
-use crate::transport::{Command, Input};
+use crate::plan::goal::Certificate;
+use crate::plan::step::AuthorityFile;
 use zkctl_client::{Tls, takes_only_tls};
 use zkctl_proto::config::{ALLOW_WEAK_CERTIFICATES, Store, TlsSettings};
 use zkctl_proto::ids::Sid;
@@ -51,33 +49,12 @@ const OWN_NAME: &str = "zkctl";
 const FIRST: Duration = Duration::from_secs(2);
 const OTHERS: Duration = Duration::from_millis(200);
 
-/// A new CA that is not saved yet.
-#[derive(Clone, Debug)]
-pub(crate) struct NewAuthority {
-    file: PathBuf,
-    text: String,
-}
-
-impl NewAuthority {
-    pub(crate) fn step(&self) -> Step {
-        Step::titled(Action::Configure, Vec::new(), format!("create a CA in {}", self.file.display()))
-    }
-
-    /// Writes the file, which only this user may read.
-    pub(crate) fn save(&self, context: &Context) -> Result<(), Failure> {
-        let file = self.file.display();
-        let text = format!(
-            "the key of the cluster's certificate authority is in {file}: keep it, keep it secret, and out of git"
-        );
-        context.note(text);
-        if let Err(error) = crate::git_ignore::add(&self.file) {
-            context.warning(format!("git does not ignore {file}: {error}"));
-        }
-        durable::create(&self.file, &self.text, Access::PRIVATE).map_err(|e| {
-            let what = format!("the certificate authority could not be kept in {file}: {e}");
-            Failure::new(exit::FAILED, what).state("no server was changed")
-        })
-    }
+/// The certificates that a deploy gives the nodes.
+#[derive(Default)]
+pub(crate) struct Issued {
+    pub(crate) certificates: BTreeMap<Sid, Certificate>,
+    /// The CA that has signed them, if it is new and not saved yet.
+    pub(crate) new_authority: Option<AuthorityFile>,
 }
 
 /// Keeps a CA file out of git that an earlier release has written, or that was copied from another operator.
@@ -115,9 +92,9 @@ pub(crate) fn issue(
     ensemble: &Ensemble,
     views: &[NodeView],
     addresses: &Addresses,
-) -> Result<(BTreeMap<Sid, Certificate>, Option<NewAuthority>), Failure> {
+) -> Result<Issued, Failure> {
     let nodes = views.iter().filter(|view| view.in_inventory && view.facts.is_ok());
-    let Some(tls) = &ensemble.tls else { return Ok((BTreeMap::new(), None)) };
+    let Some(tls) = &ensemble.tls else { return Ok(Issued::default()) };
     let revoked = trust::revoked(views, unix_seconds());
     let apache = ensemble.nodes.iter().find(|node| !node.engine.profile().reads_zkctl_settings);
     if let (Some(node), Some(subject)) = (apache, revoked.keys().next()) {
@@ -144,7 +121,7 @@ pub(crate) fn issue(
                 return Err(invalid(what).next(addresses::ADD_ADDRESS));
             }
             new.values_mut().for_each(|new| new.authority += &revoked_lines(&revoked));
-            Ok((new, None))
+            Ok(Issued { certificates: new, new_authority: None })
         }
         Certificates::Made { authority } => made(ensemble, nodes.collect(), views, authority, addresses),
     }
@@ -215,7 +192,7 @@ fn made(
     views: &[NodeView],
     place: &str,
     addresses: &Addresses,
-) -> Result<(BTreeMap<Sid, Certificate>, Option<NewAuthority>), Failure> {
+) -> Result<Issued, Failure> {
     let now = unix_seconds();
     let (mut keyring, mut new) = (Keyring::read(ensemble, place)?, None);
     let in_use = Consensus::of(views, keyring.as_ref(), now);
@@ -223,7 +200,7 @@ fn made(
         let failed = |why: String| invalid(format!("tls: no CA could be created: {why}"));
         let (_, text) = Authority::create(&ensemble.name, now).map_err(|e| failed(e.to_string()))?;
         keyring = Some(Keyring::parse(&ensemble.name, &text).map_err(failed)?);
-        new = keyring::file_of(ensemble, place).map(|file| NewAuthority { file, text });
+        new = keyring::file_of(ensemble, place).map(|file| AuthorityFile { path: file, text });
     }
     let common = in_use.unwrap_or_else(|| {
         let signer =
@@ -266,20 +243,7 @@ fn made(
             Trust { revoked: common.trust.revoked.clone(), ..own.unwrap_or_else(|| common.trust.clone()) };
         certificates.insert(node.sid, Certificate { authority: trust.to_text(), new });
     }
-    Ok((certificates, new))
-}
-
-/// Replaces a certificate file of a node, with the owner and mode that it has.
-async fn replace(job: &Job<'_>, node: &Node, path: &str, text: &str) -> Result<(), Failure> {
-    let command =
-        Command::host_script(r#"replace_file "$1" "$2""#, [path.to_owned(), text.len().to_string()]);
-    let output =
-        job.fleet.run(&job.ensemble, node, command.input(Input::Bytes(text.as_bytes().to_vec()))).await;
-    output.and_then(|output| output.into_text()).map(drop).map_err(|answer| {
-        let mut failure = rollout::unfinished(format!("{}: {path} could not be written", node.name));
-        failure.answer = Some(answer);
-        failure
-    })
+    Ok(Issued { certificates, new_authority: new })
 }
 
 /// The refusal of a CA file that has none of the nodes' CAs.

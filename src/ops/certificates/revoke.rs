@@ -6,15 +6,17 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::authority::expiry_if_issued;
-use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey, unfinished};
+use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
 use super::trust::{self, Trust};
 use super::{check_client_name, own_place};
 use crate::clock::unix_seconds;
 use crate::event::Question;
+use crate::execute::unfinished;
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
 use crate::job::{Context, Job, Outcome};
 use crate::pipeline::{self, Operation};
+use crate::plan::step::CertificatePurpose;
 use crate::plan::{Plan, Step};
 use crate::releases::too_old;
 
@@ -60,7 +62,7 @@ fn revocation<'a>(job: &'a Job<'a>, name: &str, survey: &Survey) -> Result<Revoc
         trust: Trust { revoked: revoked.clone(), ..server.trust.clone() },
         identity: None,
     });
-    let stage = Stage::on(&format!("refuse all present certificates of {subject}"), files.collect());
+    let stage = Stage::on(CertificatePurpose::Revoke { subject: subject.clone() }, files.collect());
     let rollout = Rollout::new(job, survey, stage.into_iter().collect(), false);
     let mut notes = Vec::new();
     notes.push(match shown.len() {
@@ -103,12 +105,13 @@ impl Operation for Revocation<'_> {
         self.rollout.begin(survey)
     }
 
-    fn owns(&self, step: &Step, _: &Survey) -> bool {
-        self.rollout.owns(step)
+    fn before_step(&mut self, step: &Step, _: &Survey) -> Result<(), Failure> {
+        self.rollout.before_step(step)
     }
 
-    async fn perform(&mut self, _: &Step, survey: &Survey) -> Result<(), Failure> {
-        self.rollout.perform(survey).await
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        self.rollout.after_step(step);
+        Ok(())
     }
 
     fn verify(&self, survey: &Survey) -> Result<(), Failure> {

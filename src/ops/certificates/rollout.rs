@@ -3,13 +3,12 @@
 //!
 //! zkctl's server reads the files on request, and confirms it. Apache ZooKeeper cannot, so it is restarted.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
+use super::in_use;
 use super::trust::Trust;
-use super::{in_use, keyring, replace};
 use crate::agent::protocol::{NodeSpec, Request, Response};
-use crate::execute::{AGAIN, Executor};
+use crate::execute::{Executor, unfinished};
 use crate::facts::{NodeView, live_members};
 use crate::failure::{Failure, exit};
 use crate::inventory::Node;
@@ -17,6 +16,7 @@ use crate::job::Job;
 use crate::pem::certificates_in;
 use crate::pipeline::{Facts, changed_since};
 use crate::plan::control::{Control, Verb, control};
+use crate::plan::step::{AuthorityFile, CertificateFile, CertificatePurpose};
 use crate::plan::{Action, Plan, Refusal, Step};
 use zkctl_proto::config::Member;
 use zkctl_reports::certificates::{COMMAND, Report, TlsClient};
@@ -154,27 +154,17 @@ pub(super) struct NodeFiles {
     pub(super) identity: Option<String>,
 }
 
-/// One step of the plan, with its title.
+/// One step of a rollout.
 pub(super) enum Stage {
-    Hosts(String, Vec<NodeFiles>),
-    /// Writes the CA file on the operator's machine.
-    Keyring(String, PathBuf, String),
+    Hosts(CertificatePurpose, Vec<NodeFiles>),
+    AddAuthority(AuthorityFile),
+    RemoveAuthority(AuthorityFile),
 }
 
 impl Stage {
-    /// The stage that does `what` on these nodes. `None` if there are none.
-    pub(super) fn on(what: &str, files: Vec<NodeFiles>) -> Option<Stage> {
-        let names: Vec<&str> = files.iter().map(|files| files.node.as_str()).collect();
-        let title = format!("{what} on {}", names.join(", "));
-        (!files.is_empty()).then_some(Stage::Hosts(title, files))
-    }
-
-    fn step(&self) -> Step {
-        let (title, nodes) = match self {
-            Stage::Hosts(title, files) => (title, files.iter().map(|files| files.node.clone()).collect()),
-            Stage::Keyring(title, ..) => (title, Vec::new()),
-        };
-        Step::titled(Action::Configure, nodes, title.clone())
+    /// The stage that gives nodes these files. `None` if there are no files.
+    pub(super) fn on(purpose: CertificatePurpose, files: Vec<NodeFiles>) -> Option<Stage> {
+        (!files.is_empty()).then_some(Stage::Hosts(purpose, files))
     }
 }
 
@@ -211,7 +201,10 @@ impl<'a> Rollout<'a> {
             plan.refusals.extend(self.unsettled(survey).into_iter().map(refusal));
         }
         let restart = |plan: &mut Plan, is_due: &dyn Fn(&Server) -> bool| {
-            let Some(wanted) = survey.restart(self.job, is_due).filter(|_| self.restarts) else { return };
+            if !self.restarts {
+                return;
+            }
+            let Some(wanted) = survey.restart(self.job, is_due) else { return };
             let Plan { steps, notes, refusals, .. } = control(&wanted, &survey.views);
             let due = survey.servers.iter().filter(|server| is_due(server));
             let why = due.filter_map(|server| {
@@ -225,7 +218,8 @@ impl<'a> Rollout<'a> {
             }
         };
         restart(&mut plan, &Server::needs_restart);
-        for step in self.left().iter().map(Stage::step) {
+        for stage in self.left() {
+            let step = self.step(stage, survey);
             plan.steps.push(step.clone());
             restart(&mut plan, &|server| {
                 server.silence().is_some() && step.nodes.contains(&server.node.name)
@@ -242,8 +236,12 @@ impl<'a> Rollout<'a> {
         };
         let silent = survey.servers.iter().filter(|server| !was_silent(server));
         let silent = silent.filter_map(|server| Some(format!("{}: {}", server.node.name, server.silence()?)));
-        let unknown = survey.unreachable().into_iter().chain(silent).filter(|_| self.restarts);
-        survey.servers.iter().filter_map(Server::problem).chain(unknown).collect()
+        let mut reasons: Vec<String> = survey.servers.iter().filter_map(Server::problem).collect();
+        if self.restarts {
+            reasons.extend(survey.unreachable());
+            reasons.extend(silent);
+        }
+        reasons
     }
 
     /// Fails if the hosts' files have changed since the stages were made.
@@ -257,23 +255,26 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    pub(super) fn owns(&self, step: &Step) -> bool {
-        self.left().first().is_some_and(|stage| stage.step() == *step)
+    /// Fails if a step would leave out a node's files, because its host does not answer.
+    pub(super) fn before_step(&self, step: &Step) -> Result<(), Failure> {
+        let Action::WriteCertificates { files, .. } = &step.action else { return Ok(()) };
+        for name in &step.nodes {
+            if !files.iter().any(|file| file.node.name == *name) {
+                return Err(unfinished(format!("{name}: its host does not answer")));
+            }
+        }
+        Ok(())
     }
 
-    /// Writes the files of the next stage.
-    pub(super) async fn perform(&mut self, survey: &Survey) -> Result<(), Failure> {
-        match self.left().first() {
-            Some(Stage::Keyring(_, file, text)) => keyring::save(file, text)?,
-            Some(Stage::Hosts(_, all)) => {
-                for files in all {
-                    self.write(survey, files).await?;
-                }
-            }
-            None => return Ok(()),
+    /// Counts the stage that a step has completed. The restarts between stages complete none.
+    pub(super) fn after_step(&mut self, step: &Step) {
+        let is_stage = matches!(
+            step.action,
+            Action::WriteCertificates { .. } | Action::AddAuthority(_) | Action::RemoveAuthority(_)
+        );
+        if is_stage && let Some(done) = &mut self.done {
+            *done += 1;
         }
-        self.done = self.done.map(|done| done + 1);
-        Ok(())
     }
 
     /// Fails unless each reachable node has the files of its last stage.
@@ -281,7 +282,7 @@ impl<'a> Rollout<'a> {
         for Server { node, trust, certificate, .. } in &survey.servers {
             let written = self.stages.iter().rev().flat_map(|stage| match stage {
                 Stage::Hosts(_, files) => files.as_slice(),
-                Stage::Keyring(..) => &[],
+                Stage::AddAuthority(_) | Stage::RemoveAuthority(_) => &[],
             });
             let mut written = written.filter(|files| files.node == node.name);
             let identity = written.clone().find_map(|files| files.identity.as_deref());
@@ -299,22 +300,37 @@ impl<'a> Rollout<'a> {
         Ok(())
     }
 
-    async fn write(&self, survey: &Survey, files: &NodeFiles) -> Result<(), Failure> {
-        let server = survey.servers.iter().find(|server| server.node.name == files.node);
-        let server = server.ok_or_else(|| unfinished(format!("{}: its host does not answer", files.node)))?;
-        let is_due = self.restarts && server.silence().is_some();
-        let restart_due = if is_due { server.pid } else { server.trust.restart_due };
-        // This comes first: after an interruption it says that the restart is still to do.
-        let trust = (server.node.paths.authority(), Trust { restart_due, ..files.trust.clone() }.to_text());
-        let identity = files.identity.clone().map(|pem| (server.node.paths.certificate(), pem));
-        for (path, text) in [trust].into_iter().chain(identity) {
-            replace(self.job, &server.node, &path, &text).await?;
+    fn step(&self, stage: &Stage, survey: &Survey) -> Step {
+        match stage {
+            Stage::AddAuthority(file) => Step::new(Action::AddAuthority(file.clone()), Vec::new()),
+            Stage::RemoveAuthority(file) => Step::new(Action::RemoveAuthority(file.clone()), Vec::new()),
+            Stage::Hosts(purpose, all) => {
+                let nodes = all.iter().map(|wanted| wanted.node.clone()).collect();
+                let files = all.iter().flat_map(|wanted| self.render(wanted, survey)).collect();
+                Step::new(Action::WriteCertificates { purpose: purpose.clone(), files }, nodes)
+            }
         }
-        Ok(())
     }
-}
 
-/// A failure in the middle of a rollout.
-pub(super) fn unfinished(what: String) -> Failure {
-    Failure::new(exit::PARTIAL, what).state("no further step was begun").next(AGAIN)
+    /// The files of one node, in the order in which they must be written. Empty if its host does not answer.
+    fn render(&self, wanted: &NodeFiles, survey: &Survey) -> Vec<CertificateFile> {
+        let Some(server) = survey.servers.iter().find(|server| server.node.name == wanted.node) else {
+            return Vec::new();
+        };
+        let node = &server.node;
+        let must_restart = self.restarts && server.silence().is_some();
+        let restart_due = if must_restart { server.pid } else { server.trust.restart_due };
+        // The CA file comes first: after an interruption, it says that the restart is still due.
+        let trust = Trust { restart_due, ..wanted.trust.clone() };
+        let mut files =
+            vec![CertificateFile { node: node.clone(), path: node.paths.authority(), text: trust.to_text() }];
+        if let Some(pem) = &wanted.identity {
+            files.push(CertificateFile {
+                node: node.clone(),
+                path: node.paths.certificate(),
+                text: pem.clone(),
+            });
+        }
+        files
+    }
 }

@@ -25,7 +25,8 @@ use crate::git_ignore;
 use crate::job::{Context, Job, Outcome};
 use crate::pem::NEXT_AUTHORITY;
 use crate::pipeline::{self, Operation, changed_since};
-use crate::plan::{Plan, Refusal, Step};
+use crate::plan::step::{AuthorityFile, CertificatePurpose};
+use crate::plan::{Action, Plan, Refusal, Step};
 use zkctl_security::{check_chain, pem_certificates, subject};
 
 const RENEW: &str = "give each client new files with `zkctl tls client NAME --to DIR`, and let it reconnect";
@@ -60,10 +61,12 @@ pub async fn rotate(context: &Context, options: RotateOptions) -> Result<Outcome
         if options.finish { rotation.finish(keyring, survey) } else { rotation.begin(keyring, survey) }
     };
     let mut outcome = pipeline::run(&job, "tls", options.dry_run, goal).await?;
-    // They stay in the plan for the JSON output.
-    for note in after.into_inner().unwrap_or_default().into_iter().filter(|_| outcome.done) {
-        context.note(note.clone());
-        outcome.plan.notes.push(note);
+    if outcome.done {
+        // The notes stay in the plan for the JSON output.
+        for note in after.into_inner().unwrap_or_default() {
+            context.note(note.clone());
+            outcome.plan.notes.push(note);
+        }
     }
     Ok(outcome)
 }
@@ -121,7 +124,9 @@ impl Operation for Rotating<'_> {
         let (mut plan, Rotation { options, trust, .. }) = (self.rollout.plan(survey), &self.rotation);
         plan.notes.extend(self.notes.iter().cloned());
         if !options.finish {
-            plan.notes.extend(remaining(survey, &self.new).into_iter().filter(|_| plan.steps.is_empty()));
+            if plan.is_empty() {
+                plan.notes.extend(remaining(survey, &self.new));
+            }
         } else if trust.next.is_some() && !self.rollout.has_begun() {
             let clients = old_clients(survey, &self.new);
             if !options.force && !clients.is_empty() {
@@ -131,7 +136,9 @@ impl Operation for Rotating<'_> {
                 );
                 plan.refusals.push(Refusal { exit: exit::PREFLIGHT, message });
             }
-            plan.notes.extend(clients.into_iter().filter(|_| options.force));
+            if options.force {
+                plan.notes.extend(clients);
+            }
             let note = "a client that lacks the new files cannot connect after this, also one that is not connected now";
             plan.notes.push(note.into());
         } else if plan.is_empty() {
@@ -149,25 +156,29 @@ impl Operation for Rotating<'_> {
         self.written.as_ref().map_or(Ok(()), |file| self.rotation.prepare(file, self.stored.as_deref()))
     }
 
-    fn owns(&self, step: &Step, _: &Survey) -> bool {
-        self.rollout.owns(step)
+    fn before_step(&mut self, step: &Step, _: &Survey) -> Result<(), Failure> {
+        self.rollout.before_step(step)
     }
 
-    async fn perform(&mut self, _: &Step, survey: &Survey) -> Result<(), Failure> {
-        self.rollout.perform(survey).await?;
+    /// A new CA that zkctl cannot store in the inventory's secret ends the run.
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        self.rollout.after_step(step);
         let Rotation { job, place, .. } = self.rotation;
-        let Some(file) = self.written.as_ref().filter(|_| file_of(&job.ensemble, place).is_none()) else {
+        let Action::AddAuthority(file) = &step.action else { return Ok(()) };
+        if file_of(&job.ensemble, place).is_some() {
             return Ok(());
-        };
-        let what = format!("zkctl cannot write to `{place}`, so the new CA is in {}", file.display());
+        }
+        let what = format!("zkctl cannot write to `{place}`, so the new CA is in {}", file.path.display());
         let next = "append that file to the secret, delete it, and run `zkctl tls rotate` again";
         Err(Failure::new(exit::PARTIAL, what).state("no host was changed").next(next))
     }
 
     fn verify(&self, survey: &Survey) -> Result<(), Failure> {
-        let remaining = remaining(survey, &self.new).into_iter().filter(|_| !self.rotation.options.finish);
         if let Ok(mut after) = self.rotation.after.lock() {
-            *after = self.closing.iter().cloned().chain(remaining).collect();
+            after.clone_from(&self.closing);
+            if !self.rotation.options.finish {
+                after.extend(remaining(survey, &self.new));
+            }
         }
         self.rollout.verify(survey)
     }
@@ -180,9 +191,12 @@ impl<'a> Rotation<'a> {
         let (keyring, create) = self.with_new_authority(stored)?;
         let (new, bridge) = (keyring.newest.certificate(), keyring.bridge());
         let old: String = self.trust.authorities().filter(|ca| *ca != new).collect();
-        let widened = |server: &Server| match server.trust.has(new) {
-            true => server.trust.clone(),
-            false => Trust { current: old.clone(), next: Some(new.into()), ..server.trust.clone() },
+        let widened = |server: &Server| {
+            if server.trust.has(new) {
+                server.trust.clone()
+            } else {
+                Trust { current: old.clone(), next: Some(new.into()), ..server.trust.clone() }
+            }
         };
         let lacking = survey.servers.iter().filter(|server| !server.trust.has(new));
         let lacking = lacking.map(|server| files(server, widened(server), None)).collect();
@@ -194,18 +208,19 @@ impl<'a> Rotation<'a> {
         let reissued = reissued.collect::<Result<_, Failure>>()?;
         let is_new = create.is_some();
         let elsewhere = is_new && file_of(&self.job.ensemble, self.place).is_none();
-        let on_hosts = [Stage::on("trust both CAs", lacking), Stage::on(REISSUE, reissued)];
-        let written = create.as_ref().map(|(file, _)| file.clone());
-        let create = create
-            .map(|(file, text)| Stage::Keyring(format!("create a new CA in {}", file.display()), file, text));
-        let stages = create.into_iter().chain(on_hosts.into_iter().flatten().filter(|_| !elsewhere));
+        let written = create.as_ref().map(|file| file.path.clone());
+        let mut stages = Vec::from_iter(create.map(Stage::AddAuthority));
+        if !elsewhere {
+            stages.extend(Stage::on(CertificatePurpose::TrustBothAuthorities, lacking));
+            stages.extend(Stage::on(CertificatePurpose::Reissue, reissued));
+        }
         let note = "not all clients would accept the new CA on the old one's word, so the servers get their new certificates \
                     with --finish";
         let share = |file: &PathBuf| {
             format!("{} has changed: back it up, and give it to the other operators", file.display())
         };
         Ok(Rotating {
-            rollout: Rollout::new(self.job, survey, stages.collect(), true),
+            rollout: Rollout::new(self.job, survey, stages, true),
             new: new.to_owned(),
             closing: written.iter().map(share).collect(),
             written,
@@ -223,7 +238,7 @@ impl<'a> Rotation<'a> {
     fn with_new_authority(
         &self,
         stored: Option<Keyring>,
-    ) -> Result<(Keyring, Option<(PathBuf, String)>), Failure> {
+    ) -> Result<(Keyring, Option<AuthorityFile>), Failure> {
         let (ensemble, trust) = (&self.job.ensemble, &self.trust);
         let old = match stored {
             Some(keyring) if self.is_at_rest(&keyring) => keyring.newest_text,
@@ -240,7 +255,7 @@ impl<'a> Rotation<'a> {
             Some(file) => (file, both),
             None => (base(ensemble).join(format!("{}-next-authority.pem", ensemble.name)), new),
         };
-        Ok((keyring, Some((file, text))))
+        Ok((keyring, Some(AuthorityFile { path: file, text })))
     }
 
     /// Whether the nodes trust the keyring's newest CA and no other.
@@ -304,11 +319,10 @@ impl<'a> Rotation<'a> {
         if self.trust.next.is_some() {
             stages.extend(last_stages(&keyring.newest, survey)?);
         }
-        let file = file_of(&self.job.ensemble, self.place).filter(|_| keyring.previous.is_some());
-        stages.extend(file.iter().map(|file| {
-            let title = format!("remove the old CA from {}", file.display());
-            Stage::Keyring(title, file.clone(), keyring.newest_text.clone())
-        }));
+        let file = if keyring.previous.is_some() { file_of(&self.job.ensemble, self.place) } else { None };
+        if let Some(path) = file.clone() {
+            stages.push(Stage::RemoveAuthority(AuthorityFile { path, text: keyring.newest_text.clone() }));
+        }
         let kept = (keyring.previous.is_some() && file.is_none())
             .then(|| format!("remove all before the line `{NEXT_AUTHORITY}` from `{}`", self.place));
         Ok(Rotating {
@@ -323,8 +337,6 @@ impl<'a> Rotation<'a> {
         })
     }
 }
-
-const REISSUE: &str = "reissue the server's certificate";
 
 fn files(server: &Server, trust: Trust, identity: Option<String>) -> NodeFiles {
     NodeFiles { node: server.node.name.clone(), trust, identity }
@@ -353,8 +365,8 @@ fn last_stages(authority: &Authority, survey: &Survey) -> Result<Vec<Stage>, Fai
         files(server, trust, None)
     });
     let stages = [
-        Stage::on(REISSUE, reissued.collect::<Result<_, Failure>>()?),
-        Stage::on("drop the old CA", narrowed.collect()),
+        Stage::on(CertificatePurpose::Reissue, reissued.collect::<Result<_, Failure>>()?),
+        Stage::on(CertificatePurpose::DropOldAuthority, narrowed.collect()),
     ];
     Ok(stages.into_iter().flatten().collect())
 }

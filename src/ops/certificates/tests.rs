@@ -62,7 +62,7 @@ fn a_deploy_neither_advances_nor_undoes_a_rotation_and_a_new_node_fits_in() {
             let (ensemble, views) = cluster(&dir, &files);
             let issued = issue(&ensemble, &views, &Addresses::default());
             assert_eq!(issued.is_ok(), steps.contains(&step), "step {step} of {steps:?}");
-            let Ok((issued, _)) = issued else { continue };
+            let Ok(Issued { certificates: issued, .. }) = issued else { continue };
             let Certificate { authority: trusted, new } = &issued[&Sid(4)];
             let (shown, _) = new.as_ref().unwrap();
             for ((authority, pem), wanted) in files.into_iter().zip(issued.values()) {
@@ -94,12 +94,13 @@ fn a_host_from_before_a_rotation_is_mended_and_gives_the_old_file_no_say() {
     std::fs::write(dir.join("c-authority.pem"), &old).unwrap();
     assert!(
         issue(&ensemble, &views, &Addresses::default())
-            .unwrap_err()
+            .err()
+            .unwrap()
             .what
             .contains("trust another certificate authority")
     );
     std::fs::write(dir.join("c-authority.pem"), &keyring.newest_text).unwrap();
-    let (issued, _) = issue(&ensemble, &views, &Addresses::default()).unwrap();
+    let issued = issue(&ensemble, &views, &Addresses::default()).unwrap().certificates;
     assert!(issued.values().all(|wanted| wanted.authority == format!("{}{revoked}", after.0)));
     assert_eq!(
         Vec::from_iter(issued.values().map(|wanted| wanted.new.is_some())),
@@ -110,7 +111,8 @@ fn a_host_from_before_a_rotation_is_mended_and_gives_the_old_file_no_say() {
     with_apache.nodes[3].engine = inventory::Engine::Apache;
     assert!(
         issue(&with_apache, &views, &Addresses::default())
-            .unwrap_err()
+            .err()
+            .unwrap()
             .what
             .contains("Apache ZooKeeper on zk4 would accept it")
     );

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::{CheckedDirectory, CheckedHost, Findings, HostReport, Severity};
 use crate::facts::NodeView;
 use crate::inventory::{Manager, Node, Scope, one_address};
-use crate::plan::converge::{bytes_for_deploy, needs_root};
+use crate::plan::fitness::{bytes_for_deploy, needs_root};
 
 /// Clock skew above this, in ms, gets a warning: it makes the servers' logs hard to correlate.
 const CLOCK_SKEW_MAX_MS: i64 = 1000;

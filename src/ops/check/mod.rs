@@ -25,7 +25,8 @@ use super::facts::{NodeView, Service};
 use super::failure::exit;
 pub use super::finding::{Finding, Severity};
 use super::inventory::{Become, Node};
-use super::plan::converge::{Goal, obstacles};
+use super::plan::converge::obstacles;
+use super::plan::goal::Goal;
 
 /// Why a host could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]

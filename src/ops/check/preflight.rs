@@ -9,14 +9,15 @@ use std::sync::Arc;
 
 use super::run::ask_all;
 use super::{Blocks, CheckedHost, Finding, Findings, of_hosts};
+use crate::deploy_goal::DeployGoal;
 use crate::facts::{NodeView, named_files};
 use crate::failure::exit;
 use crate::finding::Verdict;
 use crate::inventory::{Connection, Ensemble, Inventory, Node, second_ensemble};
 use crate::job::{Job, earlier_readings, older_inventory};
-use crate::plan::converge::{Goal, judged, obstacles};
-use crate::plan::{Action, Plan};
-use crate::{migration, service_user};
+use crate::migration;
+use crate::plan::converge::{JudgedPlan, obstacles};
+use crate::plan::{Plan, Step, service_user};
 use zkctl_proto::config::{MemberList, Role};
 
 /// A deploy that is to be checked.
@@ -25,7 +26,7 @@ pub(crate) struct Preflight<'a> {
     pub(crate) inventory: &'a Inventory,
     /// The member list before the command's own change.
     pub(crate) origin: &'a MemberList,
-    pub(crate) goal: &'a Goal,
+    pub(crate) goal: &'a DeployGoal,
     /// For `zkctl check`: says why hosts cannot be asked, and times each disk by writing a file, which nothing else may do before
     /// consent.
     pub(crate) is_check: bool,
@@ -33,27 +34,29 @@ pub(crate) struct Preflight<'a> {
 
 impl Preflight<'_> {
     pub(crate) async fn verdict(&self, views: &[NodeView]) -> Verdict {
-        let Preflight { job, inventory, goal, .. } = *self;
+        let Preflight { job, inventory, .. } = *self;
+        let goal = &*self.goal.state;
         let gone = &goal.allowed.gone | &goal.allowed.forget;
-        let older = older_inventory::finding(job, views, self.origin, &gone);
-        let mut verdict =
-            Verdict::refusing(exit::FAILED, older.filter(|_| !job.context.approver.allows_older_inventory()));
+        let mut verdict = Verdict::default();
         verdict.includes_planner = true;
-        if verdict.findings().next().is_some() {
+        if !job.context.approver.allows_older_inventory()
+            && let Some(older) = older_inventory::finding(job, views, self.origin, &gone)
+        {
             // The other findings would advise flags that make the older inventory work.
+            verdict.refuse(exit::FAILED, [older]);
             return verdict;
         }
         verdict.refuse(exit::FAILED, earlier_readings::findings(job, inventory, views).await);
-        let (new_users, views) = service_user::to_create(inventory, views);
+        let new_users = service_user::to_create(inventory, views);
+        let views = service_user::as_if_created(inventory, views);
         let (mut hosts, mut conditions) = self.ask(&views).await;
         conditions.new_users.clone_from(&new_users);
         let views = &with_port_holders(&views, &hosts);
-        let (plan, of_planner) = judged(goal, views);
+        let JudgedPlan { plan, verdict: of_planner } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
-        verdict.refuse(
-            exit::FAILED,
-            second_ensemble(&job.context.directory, &job.ensemble).filter(|_| plan.initialize),
-        );
+        if plan.initialize {
+            verdict.refuse(exit::FAILED, second_ensemble(&job.context.directory, &job.ensemble));
+        }
         verdict.warn(obstacles(goal, views));
 
         let touched = plan.touched();
@@ -87,7 +90,7 @@ impl Preflight<'_> {
         let Preflight { job, goal, .. } = *self;
         let mut found =
             named_files::look(&job.fleet, &job.ensemble, &reachable(&job.ensemble, views).nodes).await;
-        found.extend(migration::prove(job, &goal.renderer, views, &found).await);
+        found.extend(migration::prove(job, &goal.state.renderer, views, &found).await);
         found
     }
 
@@ -139,11 +142,11 @@ pub(super) struct Needs<'a> {
 
 impl<'a> Needs<'a> {
     pub(super) fn of(ensemble: &'a Ensemble, views: &[NodeView], plan: &'a Plan) -> Needs<'a> {
-        let nodes_of = |actions: &[Action]| -> BTreeSet<&'a str> {
-            let steps = plan.steps.iter().filter(|step| actions.contains(&step.action));
+        let nodes_of = |is_wanted: fn(&Step) -> bool| -> BTreeSet<&'a str> {
+            let steps = plan.steps.iter().filter(|step| is_wanted(step));
             steps.flat_map(|step| step.nodes.iter().map(String::as_str)).collect()
         };
-        let started = nodes_of(&[Action::Start, Action::Restart]);
+        let started = nodes_of(Step::starts);
         let mut leaders: Vec<&Node> = ensemble.voters().collect();
         if plan.initialize {
             // Among equal databases, the highest id of the first majority wins.
@@ -154,7 +157,7 @@ impl<'a> Needs<'a> {
                 .retain(|node| views.iter().any(|view| view.node.name == node.name && view.says_it_leads()));
         }
         Needs {
-            written: nodes_of(&[Action::Upload, Action::Configure, Action::Start, Action::Restart]),
+            written: nodes_of(|step| step.uploads() || step.update().is_some()),
             started: started.into_iter().filter_map(|name| ensemble.node(name)).collect(),
             leaders,
         }

@@ -12,14 +12,13 @@ use super::kerberos_script::{self, KerberosReport};
 use super::{
     CheckedHost, Finding, HostReport, Preflight, Reach, Severity, Trouble, clock, lacks_quorum, read, ways,
 };
-use crate::certificates;
+use crate::deploy_goal::GoalInputs;
 use crate::event::Event;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job, archive, chosen, goal, in_order, program, renderer};
+use crate::job::{Context, chosen, in_order};
 use crate::pipeline::restartable;
-use crate::plan::converge::{AllowedChanges, Goal, converge};
-use crate::service_user;
+use crate::plan::goal::AllowedChanges;
 use crate::transport::{Command, Fleet, Output, by_host};
 
 #[derive(Clone, Debug)]
@@ -36,13 +35,9 @@ pub struct Checked {
 pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failure> {
     let (_, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
-    let mut ensemble = inventory.ensemble.clone();
-    let nodes = chosen(&ensemble, names)?;
-    let renderer = renderer(&mut ensemble, None)?;
-    context.report_all(renderer.warnings(&ensemble), Event::Warning);
-    let program = program(ensemble.binary.as_deref())?;
-    let archive = archive(context, &ensemble)?;
-    let job = Job::new(context, ensemble);
+    let nodes = chosen(&inventory.ensemble, names)?;
+    let inputs = GoalInputs::load(context, inventory.ensemble.clone(), None, BTreeSet::new()).await?;
+    let job = &inputs.job;
     let cluster = job.ensemble.name.clone();
     let text = "asking its hosts".to_owned();
     context.reporter.report(&Event::Working { node: cluster.clone(), text });
@@ -51,17 +46,13 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
         // It may have been an election.
         views = job.settled_facts().await;
     }
-    let addresses = certificates::Addresses::find(&job, archive.as_deref()).await;
-    let issued = certificates::issue(&job.ensemble, &views, &addresses);
-    let mut findings = Vec::from_iter(issued.as_ref().err().map(Finding::of_ensemble));
-    let certificates = issued.map(|(all, _)| all).unwrap_or_default();
-    let goal =
-        Goal { archive, certificates, ..goal(&job, renderer, program, AllowedChanges::default(), &views) };
+    let goal = inputs.goal(AllowedChanges::default(), &views);
+    let mut findings = Vec::from_iter(goal.certificate_failure.as_ref().map(Finding::of_ensemble));
     let origin = &job.ensemble.members();
-    let preflight = Preflight { job: &job, inventory: &inventory, origin, goal: &goal, is_check: true };
+    let preflight = Preflight { job, inventory: &inventory, origin, goal: &goal, is_check: true };
     let mut verdict = preflight.verdict(&views).await;
-    let plan = converge(&goal, &service_user::to_create(&inventory, &views).1);
-    verdict.append(restartable::check(&job, &plan, &views).await);
+    let plan = goal.plan(&inventory, &views, None).plan;
+    verdict.append(restartable::check(job, &plan, &views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     // A host that gave no facts has its own finding.

@@ -207,7 +207,10 @@ fn a_deploy_is_refused_only_for_what_its_plan_needs() {
         conditions.read(&world.hosts[1].nodes, said);
         let mut found = Findings { goal: &world.goal, all: Vec::new(), blocked: Vec::new() };
         of_hosts(&mut found, &world.views, &world.hosts, &conditions);
-        let steps = vec![Step::new(Action::Start, started.split(' ').map(str::to_owned).collect())];
+        let steps = vec![Step::new(
+            Action::Start(Default::default()),
+            started.split(' ').map(str::to_owned).collect(),
+        )];
         let plan = Plan { steps, initialize, ..Plan::default() };
         let (fatal, others) = preflight::Needs::of(&world.goal.ensemble, &world.views, &plan).sort(found);
         assert_eq!(

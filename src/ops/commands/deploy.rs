@@ -8,19 +8,21 @@ use super::liveness::refuse_if_alive;
 use super::old_server::OldServer;
 use super::secret_file::SecretFile;
 use crate::agent::Mode;
-use crate::certificates::{self, NewAuthority};
+use crate::certificates;
 use crate::check::Preflight;
-use crate::event::{Event, Question};
-use crate::execute::Executor;
+use crate::deploy_goal::{DeployGoal, GoalInputs};
+use crate::event::Question;
+use crate::execute::{AGAIN, Executor, keeps_locks};
 use crate::facts::{NodeView, Service};
 use crate::failure::{Failure, exit};
 use crate::finding::Verdict;
-use crate::inventory::{Engine, Inventory, remember, remember_nodes, replace_file};
-use crate::job::{Context, Job, Outcome, archive, goal, older_inventory, program, renderer};
-use crate::pipeline::{self, Operation};
-use crate::plan::converge::{AllowedChanges, Goal, converge as plan_for};
+use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
+use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
+use crate::job::{Context, Job, Outcome, older_inventory, read};
+use crate::pipeline::{self, Operation, reachable_nodes};
+use crate::plan::goal::AllowedChanges;
+use crate::plan::step::PasswordSwitch;
 use crate::plan::{Action, Plan, Step};
-use crate::service_user;
 use crate::transport::unoptimized;
 use zkctl_proto::config::{MemberList, Role};
 
@@ -41,7 +43,7 @@ pub(super) struct Deployment {
     pub(super) verb: &'static str,
     pub(super) path: PathBuf,
     pub(super) inventory: Inventory,
-    /// The inventory's original text, if the file is to be rewritten after consent.
+    /// The inventory's original text, as long as the file is still to be rewritten.
     pub(super) before: Option<String>,
     /// The member list before the command's own change.
     pub(super) origin: MemberList,
@@ -55,7 +57,15 @@ pub(super) struct Deployment {
     pub(super) secrets: BTreeSet<String>,
     /// Files that the new inventory names, and that are written with it.
     pub(super) secret_files: Vec<SecretFile>,
+    /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
+    pub(super) then_passwords: Option<Passwords>,
+    pub(super) after_put_back: Option<EngineCorrection>,
 }
+
+/// Given the inventory and the facts after a failed step, returns the text of the inventory that names the engines which run.
+/// Returns `None` unless the step has put a node's previous engine back.
+pub(super) type EngineCorrection =
+    Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
 
 pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
@@ -73,27 +83,26 @@ pub(super) async fn converge(
         return Err(Failure::new(exit::USAGE, format!("--allow-move {name}: there is no such node")));
     }
     deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
-    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?.hide(deployment.secrets.clone());
-    context.report_all(renderer.warnings(&ensemble), Event::Warning);
     ensemble.binary = options.binary.clone().or(ensemble.binary);
-    let program = program(ensemble.binary.as_deref())?;
-    let archive = archive(context, &ensemble)?;
-    let job = Job::new(context, ensemble);
+    let inputs =
+        GoalInputs::load(context, ensemble, options.template_dir.as_deref(), deployment.secrets.clone())
+            .await?;
+    let job = &inputs.job;
     let path = deployment.path.clone();
-    let addresses = certificates::Addresses::find(&job, archive.as_deref()).await;
-    let outcome = pipeline::run(&job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
-        let mut allowed = options.allowed.clone();
-        // A forgotten member that can be reached leaves like any other, and is stopped.
-        let is_known =
-            |sid| views.iter().any(|view| view.node.sid == sid && (view.in_inventory || view.facts.is_ok()));
-        allowed.gone.extend(allowed.forget.iter().filter(|sid| !is_known(**sid)));
-        let (certificates, authority) = certificates::issue(&job.ensemble, views, &addresses)?;
-        let goal = Arc::new(Goal { archive, certificates, ..goal(&job, renderer, program, allowed, views) });
-        Ok(Converge { job: &job, options, deployment, goal, authority, has_begun: false })
+    let outcome = pipeline::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
+        let mut goal = inputs.goal(options.allowed.clone(), views);
+        if let Some(failure) = goal.certificate_failure {
+            return Err(failure);
+        }
+        if let Some(to) = deployment.then_passwords {
+            let text = deployment.inventory.text.clone();
+            goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
+        }
+        Ok(Converge { job, options, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
     });
     let outcome = outcome.await?;
     if !options.dry_run && outcome.refused.is_none() {
-        make_default(&job, &path);
+        make_default(job, &path);
     }
     Ok(outcome)
 }
@@ -125,6 +134,8 @@ impl Deployment {
             old_server: None,
             secrets: BTreeSet::new(),
             secret_files: Vec::new(),
+            then_passwords: None,
+            after_put_back: None,
         }
     }
 }
@@ -139,15 +150,15 @@ struct Converge<'a> {
     job: &'a Job<'a>,
     options: &'a ConvergeOptions,
     deployment: Deployment,
-    goal: Arc<Goal>,
-    /// A new CA, until it is saved.
-    authority: Option<NewAuthority>,
+    /// The job's ensemble, with the settings that steps have written into the inventory since.
+    ensemble: Arc<Ensemble>,
+    goal: DeployGoal,
     has_begun: bool,
 }
 
 impl Converge<'_> {
-    /// Writes the inventory's new text. From here on, any later `deploy` completes the change.
-    fn save_inventory(&self, views: &[NodeView]) -> Result<(), Failure> {
+    /// Writes the inventory's new text, unless that is done. From here on, any later `deploy` completes the change.
+    fn save_inventory(&mut self, views: &[NodeView]) -> Result<(), Failure> {
         let Deployment { path, inventory, before: Some(before), secret_files, .. } = &self.deployment else {
             return Ok(());
         };
@@ -158,7 +169,41 @@ impl Converge<'_> {
                 ".zkctl could not be written ({error}); resuming this change may need --allow-older"
             ));
         }
-        replace_file(path, before, &inventory.text)
+        replace_file(path, before, &inventory.text)?;
+        self.deployment.before = None;
+        Ok(())
+    }
+
+    /// Adds the settings to the goal that the switch of passwords has written into the inventory.
+    fn adopt_password_settings(&mut self) -> Result<(), Failure> {
+        self.deployment.inventory = read(&self.deployment.path)?;
+        let saved = &self.deployment.inventory.ensemble;
+        copy_password_settings(saved, Arc::make_mut(&mut self.ensemble));
+        copy_password_settings(saved, &mut Arc::make_mut(&mut self.goal.state).ensemble);
+        Ok(())
+    }
+
+    /// Lets the inventory name the engines that run after a failed step, so that no later command repeats the failed start.
+    async fn correct_engines(&self, correction: &EngineCorrection) -> Result<(), Failure> {
+        let path = &self.deployment.path;
+        let inventory = read(path)?;
+        let views = self.job.facts().await;
+        let Some(text) = correction(&inventory, &views)? else { return Ok(()) };
+        keeps_locks(&self.job.fleet, &self.ensemble, &reachable_nodes(&views)).await?;
+        replace_file(path, &inventory.text, &text)?;
+        self.job.note_undo("after the failure, write the engines that run into the inventory".into()).await;
+        self.job.context.note(format!("{} names the engines that run now", path.display()));
+        Ok(())
+    }
+}
+
+fn copy_password_settings(from: &Ensemble, to: &mut Ensemble) {
+    for node in &mut to.nodes {
+        for key in [KEY_FROM, KEY_OPTIONAL] {
+            if let Some(value) = from.node(&node.name).and_then(|source| source.config.get(key)) {
+                node.config.insert(key.to_owned(), value.clone());
+            }
+        }
     }
 }
 
@@ -166,23 +211,31 @@ impl Operation for Converge<'_> {
     type Facts = Vec<NodeView>;
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        let (mut new_users, views) = service_user::to_create(&self.deployment.inventory, views);
-        let mut plan = plan_for(&self.goal, &views);
-        new_users.retain(|node| plan.touched().contains(node.name.as_str()));
-        let authority = self.authority.as_ref().filter(|_| !plan.is_empty()).map(NewAuthority::step);
-        let old_server = self.deployment.old_server.as_ref().map(OldServer::step);
-        // Whether the members may be changed at all is known only once the hosts have an agent.
-        let at = plan.steps.iter().take_while(|step| step.action == Action::Upload).count();
-        let renewal = certificates::early_renewal(&self.goal, &views, &plan);
-        plan.steps.splice(
-            at..at,
-            [service_user::step(&new_users), authority, renewal, old_server].into_iter().flatten(),
-        );
+        let mut on_old_host = self.deployment.old_server.as_ref().map(OldServer::plan).unwrap_or_default();
+        let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop()).into_plan();
+        plan.refusals.extend(on_old_host.refusals);
         plan
     }
 
+    async fn observe(&mut self, executor: &Executor) -> Vec<NodeView> {
+        if let Some(old_server) = &mut self.deployment.old_server {
+            old_server.observe(self.job).await;
+            if old_server.has_left() {
+                self.deployment.old_server = None;
+            }
+        }
+        executor.facts().await
+    }
+
+    fn nodes_to_lock(&self, views: &Vec<NodeView>) -> Vec<Node> {
+        let mut nodes = reachable_nodes(views);
+        nodes.extend(self.deployment.old_server.as_ref().map(|old_server| old_server.node().clone()));
+        nodes
+    }
+
     async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
-        let (job, Deployment { inventory, origin, new_node, .. }) = (self.job, &self.deployment);
+        let job = self.job;
+        let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
         for view in views.iter().filter(|view| self.options.allowed.gone.contains(&view.node.sid)) {
             refuse_if_alive(job, views, &view.node).await?;
         }
@@ -190,16 +243,23 @@ impl Operation for Converge<'_> {
         if let Some(why) = new.and_then(NodeView::why_unknown) {
             return Err(Failure::new(exit::PARTIAL, why).state("nothing was changed"));
         }
-        if views.iter().any(|view| view.in_inventory && lacks_server(view)) {
-            unoptimized(&self.goal.program).into_iter().for_each(|text| job.context.warning(text));
+        if views.iter().any(|view| view.in_inventory && lacks_server(view))
+            && let Some(text) = unoptimized(&self.goal.state.program)
+        {
+            job.context.warning(text);
         }
-        Ok(Preflight { job, inventory, origin, goal: &self.goal, is_check: false }.verdict(views).await)
+        let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
+        let mut verdict = preflight.verdict(views).await;
+        if let Some(old_server) = old_server {
+            verdict.append(old_server.check(job).await);
+        }
+        Ok(verdict)
     }
 
     /// A possible loss requires typing the cluster's name.
     fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        let (cluster, Deployment { question, before, path, .. }) =
-            (&self.job.ensemble.name, &self.deployment);
+        let cluster = &self.ensemble.name;
+        let Deployment { question, before, path, .. } = &self.deployment;
         let question = question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
         Some(if plan.is_empty() {
             before.as_ref()?;
@@ -215,32 +275,51 @@ impl Operation for Converge<'_> {
     }
 
     fn equip(&self, executor: Executor) -> Executor {
-        let (program, archive) = (Arc::clone(&self.goal.program), self.goal.archive.clone());
-        Executor { goal: Some(Arc::clone(&self.goal)), program, archive, ..executor }
+        Executor {
+            ensemble: Arc::clone(&self.ensemble),
+            goal: Some(Arc::clone(&self.goal.state)),
+            program: Arc::clone(&self.goal.state.program),
+            archive: self.goal.state.archive.clone(),
+            ..executor
+        }
     }
 
     fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
-        if self.deployment.old_server.is_some() { Ok(()) } else { self.save_inventory(views) }
-    }
-
-    fn owns(&self, step: &Step, _: &Vec<NodeView>) -> bool {
-        step.action != Action::Reconfigure && !step.change.is_empty()
-    }
-
-    async fn perform(&mut self, step: &Step, views: &Vec<NodeView>) -> Result<(), Failure> {
-        if let Some(authority) = self.authority.take_if(|authority| authority.step() == *step) {
-            return authority.save(self.job.context);
-        }
-        if let Some(old) = self.deployment.old_server.take_if(|old| old.step() == *step) {
+        if self.deployment.old_server.is_none() {
             self.save_inventory(views)?;
-            return old.retire(self.job.context).await;
         }
-        if certificates::renew_early(self.job, &self.goal, views, step).await? {
-            return Ok(());
+        Ok(())
+    }
+
+    /// `replace` leaves the old host in the inventory for as long as it can: until the old server is about to stop, or has left.
+    fn before_step(&mut self, step: &Step, views: &Vec<NodeView>) -> Result<(), Failure> {
+        if matches!(step.action, Action::RetireReplaced(_)) || self.deployment.old_server.is_none() {
+            self.save_inventory(views)?;
         }
-        let nodes = self.job.ensemble.nodes.iter().filter(|node| step.nodes.contains(&node.name));
-        service_user::create(self.job, &nodes.cloned().collect::<Vec<_>>()).await
+        Ok(())
+    }
+
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        match step.action {
+            Action::CreateAuthority(_) => self.goal.new_authority = None,
+            Action::SwitchPasswords(_) => {
+                self.goal.password_switch = None;
+                self.adopt_password_settings()?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn recover(&mut self, _: Executor, failure: Failure) -> Failure {
+        if failure.step.is_some()
+            && let Some(correction) = &self.deployment.after_put_back
+            && let Err(why) = self.correct_engines(correction).await
+        {
+            self.job.context.warning(format!("the inventory still names the new engine: {}", why.what));
+        }
+        failure
     }
 
     /// The nodes serve in their roles. If there was nothing to do for a whole ensemble, its status is the result.
@@ -259,7 +338,7 @@ impl Operation for Converge<'_> {
                     mode.text(),
                     view.node.role
                 );
-                return Err(Failure::new(exit::FAILED, what).next(crate::execute::AGAIN));
+                return Err(Failure::new(exit::FAILED, what).next(AGAIN));
             }
         }
         Ok(())

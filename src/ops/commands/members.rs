@@ -69,7 +69,7 @@ pub async fn change_members(
     if let MemberChange::Remove { name, gone } = change
         && inventory.ensemble.node(name).is_none()
     {
-        return resume_removal(context, options, (path, inventory), name, *gone).await;
+        return resume_removal(context, options, path, inventory, name, *gone).await;
     }
     let mut edited = edit(context, &inventory, change, &file, &base)?;
     let old = inventory.ensemble.clone();
@@ -128,7 +128,8 @@ pub async fn change_members(
 async fn resume_removal(
     context: &Context,
     options: &ConvergeOptions,
-    (path, inventory): (PathBuf, Inventory),
+    path: PathBuf,
+    inventory: Inventory,
     name: &str,
     gone: bool,
 ) -> Result<Outcome, Failure> {
@@ -328,8 +329,10 @@ async fn old_server(context: &Context, ensemble: Ensemble, name: &str) -> Result
             context
                 .warning(format!("{name} on {host} cannot be reached: it is assumed to be permanently lost"));
         }
-        let (ensemble, node) = (Ensemble::clone(&job.ensemble), view.node.clone());
-        Ok((!plan.is_empty()).then(|| OldServer { ensemble, node, writes: plan.worst() }))
+        if plan.is_empty() {
+            return Ok(None);
+        }
+        Ok(OldServer::new(Ensemble::clone(&job.ensemble), views.clone(), name))
     };
     job.end(old.await).await
 }

@@ -1,16 +1,18 @@
 //! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart. After
 //! `--finish`, Apache ZooKeeper can be removed from the hosts.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use super::secret_file::{SecretFile, reference};
-use super::session_key::{self, KeyRollout, edited};
+use super::session_key::{self, KeyRollout};
+use crate::agent::protocol::ProcessFacts;
 use crate::engine::JVM_OPTIONS;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
-use crate::inventory::{ApacheStart, Engine, Inventory, Node, forget_apache, replace_file, set_engine};
-use crate::job::{Context, Job, Outcome, chosen, read, renderer};
+use crate::inventory::edited::edited;
+use crate::inventory::{ApacheStart, Engine, Inventory, Node, forget_apache, set_engine};
+use crate::job::{Context, Job, Outcome, chosen, renderer};
 use crate::migration::carry::{self, Carried};
 use crate::migration::observed;
 use crate::plan::refusals;
@@ -32,31 +34,29 @@ pub async fn migrate(
     refuse(&nodes, engine)?;
     let others_stay = !names.is_empty();
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    if engine == Engine::Apache && nodes.iter().any(session_key::has_key) {
-        if !session_key::is_disabled(&inventory) {
-            prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
-        }
-        let steps = KeyRollout { context, options, path: &path };
-        if let Some(outcome) = session_key::disable_key(&steps, &inventory).await? {
-            return Ok(outcome);
-        }
+    let needs_key_off = engine == Engine::Apache && nodes.iter().any(session_key::has_key);
+    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
+    if needs_key_off && !session_key::is_disabled(&inventory) {
+        prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
+        return key_rollout.disable().await;
     }
-    let before = inventory.text.clone();
     let job = Job::new(context, inventory.ensemble.clone());
     let views = job.facts().await;
+    if needs_key_off && views.iter().any(session_key::may_issue_keyed_passwords) {
+        // An earlier run has disabled the key in the inventory, but not yet on all servers.
+        job.fleet.close().await;
+        return key_rollout.disable().await;
+    }
+
+    let before = inventory.text.clone();
     let mut inventory = with_running_engines(&path, inventory, &views, &names)?;
     let mut secret_files = Vec::new();
     if engine == Engine::Zkctl {
         let of_jvm = carry::settings(&inventory.ensemble, &views, &names);
-        inventory = with_settings(
-            context,
-            (&path, inventory),
-            of_jvm,
-            "from the command line of",
-            &mut secret_files,
-        )?;
+        inventory =
+            with_settings(context, &path, inventory, of_jvm, "from the command line of", &mut secret_files)?;
         let seen = observed::settings(&job, &inventory.ensemble, &views, &names).await;
-        inventory = with_settings(context, (&path, inventory), seen, "to stay like", &mut secret_files)?;
+        inventory = with_settings(context, &path, inventory, seen, "to stay like", &mut secret_files)?;
     }
     job.fleet.close().await;
     if nodes.iter().all(|node| node.engine == engine) {
@@ -70,32 +70,30 @@ pub async fn migrate(
     report_limits(context, &nodes, engine, &views);
     let (cluster, title) = (&inventory.ensemble.name, engine.profile().title);
     let question = format!("Let {} of cluster {cluster} run {title}?", names.join(", "));
+    let start = MigrationStart { path: path.clone(), text: before.clone(), views };
     let deployment = Deployment {
-        before: is_new.then(|| before.clone()),
+        before: is_new.then_some(before),
         question: Some(question),
         subject: others_stay.then(|| nodes.iter().map(|node| node.name.clone()).collect()),
         secret_files,
-        ..Deployment::new("migrate", path.clone(), inventory)
+        after_put_back: Some(Box::new(move |inventory, views| start.after_put_back(inventory, views))),
+        ..Deployment::new("migrate", path, inventory)
     };
-    match converge(context, options, deployment).await {
-        Err(failure) if failure.step.is_some() => {
-            Err(follow_put_back(context, &path, (&before, &views), failure).await)
-        }
-        outcome => outcome,
-    }
+    converge(context, options, deployment).await
 }
 
 /// The inventory with these settings. `source` begins the note about each. Files for secrets are added to `secret_files`.
 fn with_settings(
     context: &Context,
-    (path, mut inventory): (&Path, Inventory),
+    path: &Path,
+    mut inventory: Inventory,
     settings: Vec<Carried>,
     source: &str,
     secret_files: &mut Vec<SecretFile>,
 ) -> Result<Inventory, Failure> {
     for carried in settings {
         let secret = &carried.setting.1;
-        let file = carried.secret_file(path).filter(|_| !secret.is_empty());
+        let file = if secret.is_empty() { None } else { carried.secret_file(path) };
         let file = file
             .map(|file| SecretFile::new(file, secret.clone(), "a secret of Apache ZooKeeper"))
             .transpose()?;
@@ -104,7 +102,7 @@ fn with_settings(
         let write = |file: &str, text: &str, base: &Path| {
             carried.write((file, text, base), &inventory.ensemble, &value)
         };
-        inventory = edited(path, &inventory, write)?;
+        inventory = edited(path, &inventory.text, write)?;
         let whose = carried.node.map(|name| format!(" of {name}")).unwrap_or_default();
         let setting = jvm_settings::listed(&[carried.setting]);
         context.note(format!("{source} Apache ZooKeeper, `config`{whose} gets {setting}"));
@@ -112,47 +110,40 @@ fn with_settings(
     Ok(inventory)
 }
 
-/// If a node has got its previous engine back, lets the inventory name the engines that run, so that no later command repeats the
-/// failed start. `before` are its text and the facts when the migration began.
-async fn follow_put_back(
-    context: &Context,
-    path: &Path,
-    before: (&str, &[NodeView]),
-    failure: Failure,
-) -> Failure {
-    let Ok(inventory) = read(path) else { return failure };
-    let job = Job::new(context, inventory.ensemble.clone());
-    let views = job.facts().await;
-    job.fleet.close().await;
-    let then = |view: &NodeView| before.1.iter().find(|old| old.node.name == view.node.name)?.process();
-    let is_put_back = |view: &NodeView| {
-        view.process()
-            .zip(then(view))
-            .is_some_and(|(now, then)| now.engine != view.node.engine && now.pid != then.pid)
-    };
-    if !views.iter().any(is_put_back) {
-        return failure;
+/// The inventory and the facts when a migration began.
+struct MigrationStart {
+    path: PathBuf,
+    text: String,
+    views: Vec<NodeView>,
+}
+
+impl MigrationStart {
+    /// The text of the inventory that names the engines which run now. `None` unless a node has got its previous engine back.
+    fn after_put_back(&self, inventory: &Inventory, views: &[NodeView]) -> Result<Option<String>, Failure> {
+        if !views.iter().any(|view| self.is_put_back(view)) {
+            return Ok(None);
+        }
+        let has_first_engine =
+            |view: &NodeView| view.last_engine() == self.first_process(view).map(|process| process.engine);
+        let inventory = if views.iter().all(has_first_engine) {
+            // No node has migrated, so the carried settings are taken back too.
+            edited(&self.path, &self.text, |_, text, _| Ok(text.to_owned()))?
+        } else {
+            inventory.clone()
+        };
+        Ok(Some(with_running_engines(&self.path, inventory, views, &[])?.text))
     }
-    let is_as_before = |view: &NodeView| view.last_engine() == then(view).map(|process| process.engine);
-    let written = inventory.text.clone();
-    let start = match views.iter().all(is_as_before) {
-        true => edited(path, &inventory, |_, _, _| Ok(before.0.to_owned())),
-        false => Ok(inventory),
-    };
-    let saved = start.and_then(|start| {
-        let views: Vec<NodeView> = views
-            .iter()
-            .filter_map(|view| {
-                Some(NodeView { node: start.ensemble.node(&view.node.name)?.clone(), ..view.clone() })
-            })
-            .collect();
-        replace_file(path, &written, &with_running_engines(path, start, &views, &[])?.text)
-    });
-    match saved {
-        Ok(()) => context.note(format!("{} names the engines that run now", path.display())),
-        Err(why) => context.warning(format!("the inventory still names the new engine: {}", why.what)),
+
+    /// Whether a node runs a new process of the engine that it was to leave.
+    fn is_put_back(&self, view: &NodeView) -> bool {
+        let (Some(now), Some(first)) = (view.process(), self.first_process(view)) else { return false };
+        now.engine != view.node.engine && now.pid != first.pid
     }
-    failure
+
+    /// The server that ran on a node when the migration began.
+    fn first_process(&self, view: &NodeView) -> Option<&ProcessFacts> {
+        self.views.iter().find(|first| first.node.name == view.node.name)?.process()
+    }
 }
 
 /// Tells what the migration of these nodes cannot take along.
@@ -190,7 +181,7 @@ fn with_engine(
     names: &[&str],
     engine: Engine,
 ) -> Result<Inventory, Failure> {
-    edited(path, inventory, |file, text, base| set_engine(file, text, base, names, engine))
+    edited(path, &inventory.text, |file, text, base| set_engine(file, text, base, names, engine))
 }
 
 /// Refuses now what would be refused only after the restarts that disable the session key.
@@ -215,9 +206,10 @@ fn with_running_engines(
     names: &[&str],
 ) -> Result<Inventory, Failure> {
     for view in views.iter().filter(|view| view.in_inventory && !names.contains(&view.node.name.as_str())) {
-        let runs = view.process().map(|process| process.engine);
-        if let Some(engine) = runs.filter(|engine| *engine != view.node.engine) {
-            inventory = with_engine(path, &inventory, &[&view.node.name], engine)?;
+        if let Some(process) = view.process()
+            && inventory.ensemble.node(&view.node.name).is_some_and(|node| node.engine != process.engine)
+        {
+            inventory = with_engine(path, &inventory, &[&view.node.name], process.engine)?;
         }
     }
     Ok(inventory)
@@ -256,18 +248,19 @@ pub async fn finish_migration(
         return Err(failure.next("`zkctl migrate --to zkctl` comes first").state("nothing was changed"));
     }
     let is_debian = |node: &Node| node.paths.data.starts_with(DEBIAN) || node.paths.txlog.starts_with(DEBIAN);
-    let purge = match nodes.iter().any(is_debian) {
-        true => format!(". Do not purge Debian's package: that deletes {DEBIAN}, where the data are"),
-        false => String::new(),
+    let purge = if nodes.iter().any(is_debian) {
+        format!(". Do not purge Debian's package: that deletes {DEBIAN}, where the data are")
+    } else {
+        String::new()
     };
-    let forgotten = edited(&path, &inventory, forget_apache)?;
-    let steps = KeyRollout { context, options, path: &path };
+    let forgotten = edited(&path, &inventory.text, forget_apache)?;
+    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
     context.note(
         "the inventory forgets how Apache's servers are started, and new sessions get passwords that need a key. Every server \
          restarts twice for that",
     );
-    let outcome = session_key::enable_key(&steps, &inventory.text, forgotten).await?;
-    if outcome.is_complete(options) {
+    let outcome = key_rollout.enable(forgotten).await?;
+    if key_rollout.is_complete(&outcome) {
         context.note(format!("Apache ZooKeeper can be removed from the hosts{purge}"));
         if let Some(unit) = nodes.iter().find_map(Node::apache_unit) {
             context.note(format!(

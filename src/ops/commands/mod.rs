@@ -34,6 +34,6 @@ pub use relocate::move_ensemble;
 pub use session_key::random_digits;
 pub use upgrade::{rollback, upgrade};
 
-pub use crate::job::{Context, NOT_BEGUN, NodeReply, Outcome};
+pub use crate::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};
 pub use crate::pipeline::left_over;
 pub use crate::plan::control::Verb;

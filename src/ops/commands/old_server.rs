@@ -1,76 +1,91 @@
-//! The step of `replace` that stops a node's old server, since no two servers may have one id. Its host is not in the new
-//! inventory, so the step runs the pipeline on the old one.
+//! The server that `replace` must stop before its successor starts, since no two servers may have one id. The new inventory does not
+//! name its host, so its facts are gathered with the old inventory.
 
-use std::sync::Arc;
+use std::time::Duration;
 
-use crate::event::{Event, Question, Reporter};
-use crate::execute::AGAIN;
+use tokio::time::{Instant, sleep};
+
 use crate::facts::NodeView;
-use crate::failure::{Failure, exit};
+use crate::failure::exit;
+use crate::finding::{Finding, Verdict};
 use crate::inventory::{Ensemble, Node};
-use crate::job::{Context, Job};
-use crate::pipeline::{self, Operation};
+use crate::job::Job;
+use crate::pipeline::restartable;
 use crate::plan::control::leave;
-use crate::plan::model::Effect;
-use crate::plan::{Action, Plan, Step};
+use crate::plan::{Action, Plan, Step, refusals};
+
+/// Longest wait for the old host to report its facts. After that the command fails, and starts no successor.
+const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct OldServer {
     /// The ensemble with the node on its old host.
-    pub(super) ensemble: Ensemble,
-    pub(super) node: Node,
-    pub(super) writes: Effect,
+    ensemble: Ensemble,
+    /// The latest facts of that ensemble, which begin with its nodes in their order.
+    views: Vec<NodeView>,
+    /// The node's position in `views`.
+    position: usize,
 }
 
 impl OldServer {
-    pub(super) fn step(&self) -> Step {
-        let Node { name, host, .. } = &self.node;
-        let title = format!("stop the server of {name} on {host} permanently; its data stays there");
-        Step { writes: self.writes, ..Step::titled(Action::Retire, vec![name.clone()], title) }
+    /// `None` if the ensemble has no node of this name.
+    pub(super) fn new(ensemble: Ensemble, views: Vec<NodeView>, name: &str) -> Option<OldServer> {
+        let position = ensemble.nodes.iter().position(|node| node.name == name)?;
+        Some(OldServer { ensemble, views, position })
     }
 
-    pub(super) async fn retire(self, context: &Context) -> Result<(), Failure> {
-        let context =
-            Context { reporter: Arc::new(WithinStep(Arc::clone(&context.reporter))), ..context.clone() };
-        let job = Job::new(&context, self.ensemble.clone());
-        let outcome = pipeline::run(&job, "replace", false, |_| Ok(self)).await?;
-        outcome
-            .refused
-            .map_or(Ok(()), |failure| Err(failure.state("the old server was not stopped").next(AGAIN)))
-    }
-}
-
-impl Operation for OldServer {
-    type Facts = Vec<NodeView>;
-
-    fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        leave(&self.ensemble.name, &self.node.name, views)
+    pub(super) fn node(&self) -> &Node {
+        &self.view().node
     }
 
-    /// The step is part of a plan that the operator has agreed to.
-    fn question(&self, _: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        None
+    fn view(&self) -> &NodeView {
+        &self.views[self.position]
     }
 
-    /// The command holds the locks of the others.
-    fn locks(&self, view: &NodeView) -> bool {
-        view.node.sid == self.node.sid
-    }
-
-    fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
-        let unknown = views.iter().filter(|view| self.locks(view)).find_map(NodeView::why_unknown);
-        unknown.map_or(Ok(()), |why| {
-            Err(Failure::new(exit::PARTIAL, why).state("the old server may still run").next(AGAIN))
-        })
-    }
-}
-
-/// Reports the work of an inner plan, but not the plan and its steps.
-struct WithinStep(Arc<dyn Reporter>);
-
-impl Reporter for WithinStep {
-    fn report(&self, event: &Event<'_>) {
-        if !matches!(event, Event::Plan(_) | Event::Step { .. }) {
-            self.0.report(event);
+    pub(super) async fn observe(&mut self, job: &Job<'_>) {
+        let job = job.with_ensemble(self.ensemble.clone());
+        let begun = Instant::now();
+        self.views = job.settled_facts().await;
+        while self.view().facts.is_err() && begun.elapsed() < PATIENCE {
+            sleep(RETRY_INTERVAL).await;
+            self.views = job.settled_facts().await;
         }
+    }
+
+    /// Whether the facts show that the server neither runs nor can start.
+    pub(super) fn has_left(&self) -> bool {
+        let view = self.view();
+        view.facts.is_ok() && !view.is_running() && !view.is_deployed()
+    }
+
+    /// The one step that stops the server, or the reasons why its successor must not start.
+    pub(super) fn plan(&self) -> Plan {
+        let view = self.view();
+        let Node { name, host, .. } = &view.node;
+        let refuse = |code, what: String, fix: &str| Plan {
+            refusals: refusals([Finding::error(Some(name), what, fix)], code),
+            ..Plan::default()
+        };
+        if let Err(why) = &view.facts {
+            let what = format!("its old server on {host} may still run, and {why}");
+            return refuse(exit::PARTIAL, what, "run the command again");
+        }
+        if !view.is_deployed() {
+            let what = format!("its old server on {host} was stopped, and runs again");
+            return refuse(exit::FAILED, what, "find out what starts it, such as a supervisor");
+        }
+        let leaving = self.leaving();
+        let step = Step::new(Action::RetireReplaced(Box::new(view.clone())), vec![name.clone()]);
+        Plan { steps: vec![Step { writes: leaving.worst(), ..step }], ..leaving }
+    }
+
+    /// Finds out what else would stop with the server.
+    pub(super) async fn check(&self, job: &Job<'_>) -> Verdict {
+        restartable::check(&job.with_ensemble(self.ensemble.clone()), &self.leaving(), &self.views).await
+    }
+
+    /// The server's permanent stop, as a plan for the old inventory.
+    fn leaving(&self) -> Plan {
+        leave(&self.ensemble.name, &self.node().name, &self.views)
     }
 }

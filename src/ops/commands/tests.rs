@@ -7,6 +7,7 @@ mod connections;
 mod earlier_readings;
 mod lost;
 mod older;
+mod one_run;
 mod pipeline;
 mod reconfig;
 mod rollbacks;
@@ -24,7 +25,7 @@ use crate::event::{Approval, Approver, Event, Question, Reporter};
 use crate::failure::{Failure, exit};
 use crate::inventory::Engine;
 use crate::job::read;
-use crate::plan::converge::AllowedChanges;
+use crate::plan::goal::AllowedChanges;
 use crate::simulated::{Fault, Hosts};
 use crate::transport::{Command, Output, Program};
 use zkctl_proto::config::{MemberList, Role};
@@ -616,7 +617,7 @@ fn hosts_that_were_installed_anew_join_the_server_that_is_left() {
         world.hosts.change(name, |facts| *facts = crate::agent::protocol::NodeFacts::default());
     }
     let outcome = world.run(&Invocation::DeployWithout(&[2, 3])).unwrap();
-    let voters = |step: &crate::plan::Step| step.members.as_ref().map(|list| list.voters().count());
+    let voters = |step: &crate::plan::view::Step| step.members.as_ref().map(|list| list.voters().count());
     assert_eq!(outcome.plan.steps.iter().map(voters).collect::<Vec<_>>(), [Some(1), Some(3), Some(3)]);
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     assert!(!world.run(&Invocation::Deploy).unwrap().done);

@@ -17,8 +17,9 @@ use crate::event::Event;
 use crate::failure::{Failure, exit};
 use crate::inventory::{Become, Destination, Ensemble, Ssh, parse};
 use crate::job::{Context, Job, goal, in_order, program, renderer};
-use crate::plan::Plan;
-use crate::plan::converge::{AllowedChanges, converge};
+use crate::plan::converge::converge;
+use crate::plan::goal::AllowedChanges;
+use crate::plan::view::Plan;
 use crate::transport::{Fleet, Output, Target};
 
 #[derive(Clone, Debug, Default)]
@@ -100,7 +101,8 @@ async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) ->
     let mut job = Job::new(context, ensemble);
     job.fleet = Arc::clone(fleet);
     let views = job.facts().await;
-    Ok(converge(&goal(&job, renderer, program(None)?, AllowedChanges::default(), &views), &views))
+    let goal = goal(&job, Arc::new(renderer), program(None)?, AllowedChanges::default(), &views);
+    Ok(converge(&goal, &views).view())
 }
 
 fn target(host: &str, login: &Login) -> Target {

@@ -46,8 +46,15 @@ impl Job<'_> {
         self.context.report_all(unwritten.into_iter().map(warning), Event::Warning);
     }
 
+    /// Adds to the open entry a change that the plan did not have, because it undoes a failed step.
+    pub(crate) async fn note_undo(&self, title: String) {
+        if let Some(open) = self.noted.lock().await.as_mut() {
+            open.entry.steps.push(title);
+        }
+    }
+
     pub(crate) fn entry(&self, plan: &Plan) -> Entry {
-        let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, plan);
+        let entry = Entry::new(&self.ensemble.name, &operator_here(), &self.context.command, &plan.view());
         Entry { begun: utc_now(), ..entry }
     }
 

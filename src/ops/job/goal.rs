@@ -7,7 +7,7 @@ use super::{Context, Job, apache_archive};
 use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
 use crate::inventory::{Ensemble, secrets};
-use crate::plan::converge::{AllowedChanges, Goal};
+use crate::plan::goal::{AllowedChanges, Goal};
 use crate::render::{RenderError, Renderer};
 use crate::transport::{Program, binaries};
 
@@ -37,7 +37,7 @@ fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
 /// The goal for the job's ensemble, without archive and certificates.
 pub(crate) fn goal(
     job: &Job<'_>,
-    renderer: Renderer,
+    renderer: Arc<Renderer>,
     program: Arc<Program>,
     allowed: AllowedChanges,
     views: &[NodeView],
@@ -45,7 +45,7 @@ pub(crate) fn goal(
     Goal {
         cluster_id: cluster_id(&job.ensemble, views),
         ensemble: Goal::known(&job.ensemble, views),
-        renderer: Arc::new(renderer),
+        renderer,
         program,
         archive: None,
         allowed,

@@ -16,7 +16,7 @@ use super::event::{Approval, Approver, Event, Question, Reporter};
 use super::facts::{self, NodeView};
 use super::failure::{Failure, exit};
 use super::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
-use super::plan::Plan;
+use super::plan::{Plan, view};
 use super::status::Status;
 use super::transport::{FactsTimeout, Fleet, Transport};
 use zkctl_proto::config::nearest;
@@ -46,7 +46,7 @@ pub struct Context {
 /// The result of a command that changes an ensemble.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    pub plan: Plan,
+    pub plan: view::Plan,
     /// Whether the plan was executed.
     pub done: bool,
     /// The status afterwards; absent after `--dry-run` and refusals.
@@ -56,8 +56,8 @@ pub struct Outcome {
 
 impl Outcome {
     /// The outcome of a plan that was refused, or only shown.
-    pub(crate) fn not_run(plan: Plan) -> Outcome {
-        Outcome { refused: Failure::refused(&plan.refusals), plan, done: false, status: None }
+    pub(crate) fn not_run(plan: &Plan) -> Outcome {
+        Outcome { refused: Failure::refused(&plan.refusals), plan: plan.view(), done: false, status: None }
     }
 }
 
@@ -124,26 +124,23 @@ impl Context {
     ) {
         texts.into_iter().for_each(|text| self.reporter.report(&event(text)));
     }
+}
 
-    /// Asks a yes-or-no question, and turns anything but yes into a failure.
-    pub fn agree(&self, text: &str) -> Result<(), Failure> {
-        self.agree_to(&Question::plain(text))
-    }
-
-    /// Asks, and turns anything but yes into a failure.
-    pub fn agree_to(&self, question: &Question) -> Result<(), Failure> {
-        match self.approver.approve(question) {
-            Approval::Yes => Ok(()),
-            Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
-            Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
-            Approval::CannotAsk => {
-                let (needed, flag) = match question.typed.as_ref().filter(|_| question.certain) {
-                    Some(name) => (format!(" with the exact name `{name}`"), format!("--confirm {name}")),
-                    None => (String::new(), "--yes".into()),
-                };
-                let what = format!("this needs a confirmation{needed}, and there is no terminal");
-                Err(Failure::new(exit::DECLINED, what).next(format!("pass {flag} to agree beforehand")))
-            }
+/// Asks the operator, and turns any answer but yes into a failure.
+pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
+    match context.approver.approve(question) {
+        Approval::Yes => Ok(()),
+        Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
+        Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
+        Approval::CannotAsk => {
+            let (needed, flag) = match &question.typed {
+                Some(name) if question.certain => {
+                    (format!(" with the exact name `{name}`"), format!("--confirm {name}"))
+                }
+                _ => (String::new(), "--yes".into()),
+            };
+            let what = format!("this needs a confirmation{needed}, and there is no terminal");
+            Err(Failure::new(exit::DECLINED, what).next(format!("pass {flag} to agree beforehand")))
         }
     }
 }
@@ -160,6 +157,11 @@ impl Job<'_> {
     pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
         let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
         Job { context, ensemble: Arc::new(ensemble), fleet, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// A job for another inventory of the same ensemble. It shares this job's connections.
+    pub(crate) fn with_ensemble(&self, ensemble: Ensemble) -> Job<'_> {
+        Job { fleet: Arc::clone(&self.fleet), ..Job::new(self.context, ensemble) }
     }
 
     /// A job for the context's inventory, and the nodes with these names (all if none is named).

@@ -12,7 +12,7 @@ use crate::finding::{Finding, Severity, Verdict};
 use crate::inventory::{ApacheStart, Commands, Scope, quoted};
 use crate::job::{Job, in_order};
 use crate::jvm_settings;
-use crate::plan::{Action, Plan, Step};
+use crate::plan::{Plan, Step};
 use crate::transport::Target;
 
 /// What a plan does to a node.
@@ -25,7 +25,7 @@ struct Handling<'a> {
 impl<'a> Handling<'a> {
     fn of(view: &'a NodeView, plan: &Plan) -> Handling<'a> {
         let steps = || plan.steps.iter().filter(|step| step.nodes.contains(&view.node.name));
-        let stops = view.is_running() && steps().any(|step| step.stops() || step.action == Action::Restart);
+        let stops = view.is_running() && steps().any(|step| step.stops() || step.restarts());
         Handling { view, stops, starts: steps().any(|step| step.starts()) }
     }
 
@@ -170,10 +170,11 @@ impl<'a> Handling<'a> {
             format!("run `systemctl start {units}` there; if it is to stay down, `stop` and `reset-failed`");
         let finding = Finding::error(Some(&self.view.node.name), what, fix);
         let any = |is: fn(&Step) -> bool| plan.steps.iter().any(is);
-        let restarts = any(|step| step.stops() || step.action == Action::Restart) && any(Step::starts);
-        match restarts || plan.steps.is_empty() {
-            true => verdict.refuse(exit::PREFLIGHT, [finding]),
-            false => verdict.warn([Finding { severity: Severity::Warning, ..finding }]),
+        let restarts = any(|step| step.stops() || step.restarts()) && any(Step::starts);
+        if restarts || plan.is_empty() {
+            verdict.refuse(exit::PREFLIGHT, [finding]);
+        } else {
+            verdict.warn([Finding { severity: Severity::Warning, ..finding }]);
         }
     }
 

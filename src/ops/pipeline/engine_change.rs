@@ -28,7 +28,7 @@ fn is_predictable(view: &NodeView) -> bool {
 }
 
 /// Warns of what others will see differently after the plan, and refuses one that would turn authentication off.
-pub(super) async fn announcements(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Verdict {
+pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Verdict {
     let mut out = Verdict::default();
     for view in views.iter().filter(|view| plan.steps.iter().any(|step| changes(view, step))) {
         let title = view.node.engine.profile().title;
@@ -104,8 +104,10 @@ impl EngineChange {
             |old: &NodeView| views.iter().find(|view| view.node.name == old.node.name && view.facts.is_ok());
         let pairs = self.before.iter().filter_map(|(old, seen)| Some((old, seen, now(old)?)));
         let Err(mut failure) = result else {
-            for (old, seen, view) in pairs.filter(|_| self.serves) {
-                compare(executor, (old, view), seen).await?;
+            if self.serves {
+                for (old, seen, view) in pairs {
+                    compare(executor, old, view, seen).await?;
+                }
             }
             return Ok(());
         };
@@ -142,7 +144,8 @@ async fn put_back(executor: &Executor, old: &NodeView, serves: bool) -> Option<S
 /// launcher, so its differences are reported. A server of either engine that drops authentication is replaced again.
 async fn compare(
     executor: &Executor,
-    (old, view): (&NodeView, &NodeView),
+    old: &NodeView,
+    view: &NodeView,
     before: &Surface,
 ) -> Result<(), Failure> {
     let (name, title) = (&view.node.name, view.node.engine.profile().title);

@@ -4,43 +4,55 @@ use super::operation::{Facts, Operation};
 use crate::execute::AGAIN;
 use crate::facts::{NodeView, Service};
 use crate::failure::{Failure, exit};
-use crate::plan::{Action, Plan, Step};
+use crate::plan::{Plan, Step};
 
 const LOOK: &str = "`zkctl status` and `zkctl logs` show why; then run the command again";
 
-/// Checks that the servers are as the `done` steps left them, and the operation's goal. `rest` is the plan that has no steps
-/// left. Returns what it postpones.
-pub(super) fn judge<O: Operation>(
+/// Fails unless the servers are as the `done` steps left them, and the facts show the operation's goal.
+pub(super) fn goal_is_reached<O: Operation>(
     operation: &O,
     facts: &O::Facts,
     done: &[Step],
-    rest: &Plan,
-) -> Result<Vec<String>, Failure> {
-    let views = facts.views();
-    for view in views {
-        let controls = |step: &&Step| (step.starts() || step.stops()) && step.nodes.contains(&view.node.name);
-        match done.iter().rfind(controls) {
-            Some(step) if step.serves => serves(view, views)?,
-            Some(step) if step.starts() => runs(view)?,
-            Some(_) if view.is_running() => {
-                let what = format!("{}: its server was stopped, and runs again", view.node.name);
-                return Err(
-                    Failure::new(exit::FAILED, what).next("find out what starts it, such as a supervisor")
-                );
-            }
-            _ => {}
-        }
-    }
-    operation.verify(facts).map(|()| rest.later.clone())
+) -> Result<(), Failure> {
+    steps_still_hold(facts.views(), done)?;
+    operation.verify(facts)
 }
 
-/// A failed final check adds to what a plan postpones, since that may be its cause. Otherwise it fails the command.
-pub(super) fn defer(rest: &Plan, failure: Failure) -> Result<Vec<String>, Failure> {
-    if rest.later.is_empty() {
-        Err(failure)
-    } else {
-        Ok([&rest.later[..], std::slice::from_ref(&failure.what)].concat())
+fn steps_still_hold(views: &[NodeView], done: &[Step]) -> Result<(), Failure> {
+    for view in views {
+        let controls = |step: &&Step| (step.starts() || step.stops()) && step.nodes.contains(&view.node.name);
+        let Some(last_step) = done.iter().rfind(controls) else { continue };
+        if last_step.serves {
+            serves(view, views)?;
+        } else if last_step.starts() {
+            runs(view)?;
+        } else {
+            stays_stopped(view)?;
+        }
     }
+    Ok(())
+}
+
+/// Fails if a server runs that a step has stopped.
+fn stays_stopped(view: &NodeView) -> Result<(), Failure> {
+    if view.is_running() {
+        let what = format!("{}: its server was stopped, and runs again", view.node.name);
+        return Err(Failure::new(exit::FAILED, what).next("find out what starts it, such as a supervisor"));
+    }
+    Ok(())
+}
+
+/// The changes that `rest`, a plan without steps, postpones. These may be the cause of a missed goal, which is then listed with
+/// them. If nothing is postponed, a missed goal fails the command.
+pub(super) fn postponed(rest: &Plan, goal_is_reached: Result<(), Failure>) -> Result<Vec<String>, Failure> {
+    let mut postponed = rest.later.clone();
+    if let Err(failure) = goal_is_reached {
+        if postponed.is_empty() {
+            return Err(failure);
+        }
+        postponed.push(failure.what.clone());
+    }
+    Ok(postponed)
 }
 
 /// Fails if a node's server is known not to run.
@@ -68,15 +80,16 @@ pub(crate) fn serves(view: &NodeView, views: &[NodeView]) -> Result<(), Failure>
     Err(Failure::new(code, format!("{}: its server runs, but {what}", view.node.name)).next(LOOK))
 }
 
-/// A failure for the planned nodes whose hosts do not respond now. A new plan has no steps for them, whether they are done or
-/// not.
-pub(super) fn unconfirmed(agreed: &Plan, views: &[NodeView]) -> Option<Failure> {
+/// Fails if the host of a planned node does not respond now. A new plan has no steps for such a node, whether it is done or not.
+pub(super) fn hosts_answer(agreed: &Plan, views: &[NodeView]) -> Result<(), Failure> {
     // A reconfig is confirmed by the leader, not by the servers that it concerns.
-    let steps = || agreed.steps.iter().filter(|step| step.action != Action::Reconfigure);
-    let planned = views.iter().filter(|view| steps().any(|step| step.nodes.contains(&view.node.name)));
-    let silent: Vec<String> = planned.filter_map(NodeView::why_unknown).collect();
-    (!silent.is_empty()).then(|| {
-        let failure = Failure::new(exit::PARTIAL, silent.join("\n"));
-        failure.state("what was to be done there may not be done").next(AGAIN)
-    })
+    let has_step = |view: &&NodeView| {
+        agreed.steps.iter().any(|step| !step.reconfigures() && step.nodes.contains(&view.node.name))
+    };
+    let silent: Vec<String> = views.iter().filter(has_step).filter_map(NodeView::why_unknown).collect();
+    if silent.is_empty() {
+        return Ok(());
+    }
+    let failure = Failure::new(exit::PARTIAL, silent.join("\n"));
+    Err(failure.state("what was to be done there may not be done").next(AGAIN))
 }

@@ -7,6 +7,7 @@
 //! ```
 
 mod bystanders;
+mod consent;
 mod engine_change;
 mod final_check;
 mod lock;
@@ -14,17 +15,19 @@ mod operation;
 pub(crate) mod restartable;
 mod steps;
 
+pub(crate) use consent::changed_since;
 pub(crate) use final_check::{runs, serves};
-pub(crate) use operation::{Facts, Operation};
-pub(crate) use steps::{changed_since, execute};
+pub(crate) use operation::{Facts, Operation, reachable_nodes};
+pub(crate) use steps::execute;
 
 use std::sync::Arc;
 
+use self::steps::Completion;
 use crate::event::{Event, Question};
 use crate::execute::Executor;
 use crate::failure::{Failure, exit};
-use crate::job::{Job, Outcome, program};
-use crate::plan::Plan;
+use crate::job::{Job, Outcome, confirm, program};
+use crate::plan::{Plan, view};
 use crate::status::status;
 
 /// Runs the operation that `goal` makes from the first facts, and ends the job. `command` names it to other operators.
@@ -35,7 +38,10 @@ pub(crate) async fn run<O: Operation>(
     goal: impl FnOnce(&O::Facts) -> Result<O, Failure>,
 ) -> Result<Outcome, Failure> {
     let outcome = stages(job, command, dry_run, goal).await;
-    let failure = outcome.as_ref().map_or_else(|failure| Some(failure.clone()), |it| left_over(&it.plan));
+    let failure = match &outcome {
+        Ok(outcome) => left_over(&outcome.plan),
+        Err(failure) => Some(failure.clone()),
+    };
     let _ = job.end(failure.map_or(Ok(()), Err)).await;
     outcome
 }
@@ -46,48 +52,75 @@ async fn stages<O: Operation>(
     dry_run: bool,
     goal: impl FnOnce(&O::Facts) -> Result<O, Failure>,
 ) -> Result<Outcome, Failure> {
-    let (context, executor) = (job.context, executor(job)?);
+    let executor = executor(job)?;
     let facts = O::Facts::gather(&executor).await;
     let mut operation = goal(&facts)?;
+    let plan = checked_plan(job, &operation, &facts).await?;
 
-    let mut verdict = operation.check(&facts).await?;
-    let mut plan = operation.plan(&facts);
+    let is_refused = !plan.refusals.is_empty();
+    let question = if is_refused { None } else { operation.question(&plan, &facts) };
+    if question.is_some() {
+        job.context.reporter.report(&Event::Plan(&plan.view()));
+    } else if !dry_run {
+        operation.announce(job.context, &plan);
+    }
+    if dry_run || is_refused {
+        return Ok(Outcome::not_run(&plan));
+    }
+
+    if let Some(question) = &question {
+        confirm(job.context, question)?;
+    }
+    let completion = if plan.is_empty() && question.is_none() {
+        // An earlier run may have failed at the final check.
+        let goal_is_reached = final_check::goal_is_reached(&operation, &facts, &[]);
+        Completion {
+            postponed: final_check::postponed(&plan, goal_is_reached)?,
+            views: facts.views().to_vec(),
+        }
+    } else {
+        let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
+        run_locked(executor, &mut operation, &plan, question.as_ref()).await?
+    };
+    Ok(Outcome {
+        done: !plan.is_empty(),
+        plan: Plan { later: completion.postponed, ..plan }.view(),
+        status: Some(status(&job.ensemble, &completion.views)),
+        refused: None,
+    })
+}
+
+/// The plan to show to the operator, with the refusals of all checks. Reports their warnings.
+async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Facts) -> Result<Plan, Failure> {
+    let mut verdict = operation.check(facts).await?;
+    let mut plan = operation.plan(facts);
     if verdict.includes_planner {
         plan.refusals.clear();
     }
     verdict.append(restartable::check(job, &plan, facts.views()).await);
     plan.refusals.extend(verdict.refusals());
-    context.report_all(verdict.warnings(), Event::Warning);
+    job.context.report_all(verdict.warnings(), Event::Warning);
+    Ok(plan)
+}
 
-    let question = operation.question(&plan, &facts).filter(|_| plan.refusals.is_empty());
-    match question {
-        Some(_) => context.reporter.report(&Event::Plan(&plan)),
-        None if dry_run => {}
-        None => operation.announce(context, &plan),
+/// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.
+async fn run_locked<O: Operation>(
+    executor: Executor,
+    operation: &mut O,
+    agreed: &Plan,
+    answered: Option<&Question>,
+) -> Result<Completion, Failure> {
+    // The facts from before the question and the locks may be minutes old.
+    let facts = operation.observe(&executor).await;
+    let plan = steps::plan(operation, &facts);
+    consent::check_plan(agreed, &plan)?;
+    consent::check_question(answered, operation.question(&plan, &facts).as_ref())?;
+
+    operation.begin(&facts)?;
+    match execute(&executor, operation, agreed, facts).await {
+        Ok(completion) => Ok(completion),
+        Err(failure) => Err(operation.recover(operation.equip(executor), failure).await),
     }
-    if dry_run || !plan.refusals.is_empty() {
-        return Ok(Outcome::not_run(plan));
-    }
-    let (later, facts) = if plan.is_empty() && question.is_none() {
-        let judged = final_check::judge(&operation, &facts, &[], &plan);
-        (judged.or_else(|failure| final_check::defer(&plan, failure))?, facts)
-    } else {
-        question.as_ref().map_or(Ok(()), |question| context.agree_to(question))?;
-        let nodes = facts.views().iter().filter(|view| view.facts.is_ok() && operation.locks(view));
-        let nodes = nodes.map(|view| view.node.clone()).collect();
-        let _locks = lock::take(job, nodes, command, &plan).await?;
-        // The facts from before the question and the locks may be minutes old.
-        let facts = O::Facts::gather(&executor).await;
-        still_agreed(&operation, &plan, question.as_ref(), &facts)?;
-        operation.begin(&facts)?;
-        let executor = operation.equip(executor);
-        match execute(&executor, &mut operation, &plan, facts).await {
-            Ok(done) => done,
-            Err(failure) => return Err(operation.recover(executor, failure).await),
-        }
-    };
-    let status = Some(status(&job.ensemble, facts.views()));
-    Ok(Outcome { done: !plan.is_empty(), plan: Plan { later, ..plan }, status, refused: None })
 }
 
 fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
@@ -95,8 +128,6 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
     Ok(Executor {
         ensemble: Arc::clone(&job.ensemble),
         fleet: Arc::clone(&job.fleet),
-        // The operation plans.
-        planner: Arc::new(|_| Plan::default()),
         goal: None,
         program: Arc::clone(&agent),
         archive: None,
@@ -106,25 +137,8 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
     })
 }
 
-/// Fails unless the consent to `agreed` covers the plan that fresh facts lead to.
-fn still_agreed<O: Operation>(
-    operation: &O,
-    agreed: &Plan,
-    question: Option<&Question>,
-    facts: &O::Facts,
-) -> Result<(), Failure> {
-    let plan = steps::plan(operation, facts);
-    Failure::refused(&plan.refusals).map_or(Ok(()), Err)?;
-    if let Some(step) = plan.steps.iter().find(|step| !agreed.allows(step)) {
-        return Err(steps::disagreed(agreed, step).state("nothing was changed"));
-    }
-    let weight = |question: Option<&Question>| question.map(|it| (it.certain, it.typed.is_some()));
-    let needs_more = weight(operation.question(&plan, facts).as_ref()) > weight(question);
-    if needs_more || !agreed.covers(&plan) { Err(changed_since()) } else { Ok(()) }
-}
-
 /// A failure for the changes that the plan had to postpone, such as those on unreachable hosts.
-pub fn left_over(plan: &Plan) -> Option<Failure> {
+pub fn left_over(plan: &view::Plan) -> Option<Failure> {
     let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
     (!plan.later.is_empty()).then(|| failure.next("run the same command again when that has changed"))
 }

@@ -7,6 +7,7 @@ use crate::execute::Executor;
 use crate::facts::NodeView;
 use crate::failure::Failure;
 use crate::finding::Verdict;
+use crate::inventory::Node;
 use crate::job::Context;
 use crate::plan::{Plan, Step};
 
@@ -27,7 +28,8 @@ impl Facts for Vec<NodeView> {
     }
 }
 
-/// A change of an ensemble. Only `begin`, `perform` and `recover` may change anything; they run after consent, under the locks.
+/// A change of an ensemble. The executor executes its steps. Of its own methods, only `begin`, `before_step` and `recover` may
+/// change anything; they run after consent, under the locks.
 pub(crate) trait Operation {
     type Facts: Facts;
 
@@ -51,15 +53,20 @@ pub(crate) trait Operation {
 
     /// Shows a plan about which no question is asked.
     fn announce(&self, context: &Context, plan: &Plan) {
-        context.reporter.report(&Event::Plan(plan));
+        context.reporter.report(&Event::Plan(&plan.view()));
     }
 
-    /// Whether a reachable node is locked. By default all are, since a change to one affects the others.
-    fn locks(&self, _view: &NodeView) -> bool {
-        true
+    /// Gathers fresh facts.
+    async fn observe(&mut self, executor: &Executor) -> Self::Facts {
+        Self::Facts::gather(executor).await
     }
 
-    /// Gives the executor the files and binaries that the steps need.
+    /// The nodes that must be locked. All reachable nodes are, since a change to one affects the others.
+    fn nodes_to_lock(&self, facts: &Self::Facts) -> Vec<Node> {
+        reachable_nodes(facts.views())
+    }
+
+    /// Gives the executor the files and binaries that the next step needs.
     fn equip(&self, executor: Executor) -> Executor {
         executor
     }
@@ -69,12 +76,13 @@ pub(crate) trait Operation {
         Ok(())
     }
 
-    /// Whether `perform` executes this step, instead of the executor.
-    fn owns(&self, _step: &Step, _facts: &Self::Facts) -> bool {
-        false
+    /// Runs directly before a step. If it fails, the step does not begin.
+    fn before_step(&mut self, _step: &Step, _facts: &Self::Facts) -> Result<(), Failure> {
+        Ok(())
     }
 
-    async fn perform(&mut self, _step: &Step, _facts: &Self::Facts) -> Result<(), Failure> {
+    /// Notes that a step has succeeded, where the facts will not show that.
+    fn after_step(&mut self, _step: &Step) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -82,4 +90,9 @@ pub(crate) trait Operation {
     async fn recover(&mut self, _executor: Executor, failure: Failure) -> Failure {
         failure
     }
+}
+
+/// The nodes whose facts are known.
+pub(crate) fn reachable_nodes(views: &[NodeView]) -> Vec<Node> {
+    views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect()
 }

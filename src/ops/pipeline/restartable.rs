@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use super::{bystanders, engine_change};
+use super::bystanders;
+use super::engine_change::check_engine_change;
 use crate::agent::ExtraFacts;
 use crate::engine::Installation;
 use crate::facts::{NodeView, named_files};
@@ -13,8 +14,8 @@ use crate::failure::exit;
 use crate::finding::{Finding, Severity, Verdict};
 use crate::inventory::{ApacheStart, Node};
 use crate::job::Job;
-use crate::plan::converge::lacks_java;
-use crate::plan::{Action, Plan, Step, other_id};
+use crate::plan::fitness::lacks_java;
+use crate::plan::{Plan, Step, other_id};
 use crate::support::keyed_lines;
 use crate::transport::{Command, Output};
 use zkctl_proto::config::{Draft, MyId};
@@ -33,8 +34,8 @@ struct Stopped<'a> {
 fn stopped<'a>(plan: &'a Plan, views: &'a [NodeView]) -> impl Iterator<Item = Stopped<'a>> {
     views.iter().filter(|view| view.is_running()).filter_map(|view| {
         let own = plan.steps.iter().filter(|step| step.nodes.contains(&view.node.name));
-        let mut own = own.skip_while(|step| !step.stops() && step.action != Action::Restart).peekable();
-        let is_retired = own.peek()?.action == Action::Retire;
+        let mut own = own.skip_while(|step| !step.stops() && !step.restarts()).peekable();
+        let is_retired = own.peek()?.retires();
         Some(Stopped { view, start: own.find(|step| step.starts() && !is_retired) })
     })
 }
@@ -42,11 +43,13 @@ fn stopped<'a>(plan: &'a Plan, views: &'a [NodeView]) -> impl Iterator<Item = St
 impl Stopped<'_> {
     /// Whether the server gets its files and its release before it starts.
     fn is_redeployed(&self) -> bool {
-        self.view.in_inventory && self.start.is_some_and(|step| step.members.is_some())
+        self.view.in_inventory
+            && self.start.and_then(Step::update).is_some_and(|update| update.members.is_some())
     }
 
     fn keeps_release(&self) -> bool {
-        !self.is_redeployed() && self.start.is_none_or(|step| step.release.is_none())
+        !self.is_redeployed()
+            && self.start.and_then(Step::update).is_none_or(|update| update.release.is_none())
     }
 
     /// What the facts show to be missing for a start, and the fix.
@@ -192,6 +195,6 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
     let restarted: Vec<Node> = servers.iter().filter_map(Stopped::as_deployed).collect();
     verdict.refuse(exit::PREFLIGHT, named_files::look(&job.fleet, &job.ensemble, &restarted).await);
     verdict.append(bystanders::check(job, plan, views).await);
-    verdict.append(engine_change::announcements(job, plan, views).await);
+    verdict.append(check_engine_change(job, plan, views).await);
     verdict
 }

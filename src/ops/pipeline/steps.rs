@@ -8,17 +8,29 @@ use tokio::time::Instant;
 
 use super::engine_change::EngineChange;
 use super::operation::{Facts, Operation};
-use super::{final_check, restartable};
+use super::{consent, final_check, restartable};
 use crate::clock::utc_now;
 use crate::event::Event;
 use crate::execute::{AGAIN, Executor, keeps_locks};
 use crate::facts::member_history::MemberHistory;
-use crate::facts::{self, ANSWER};
+use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
+use crate::inventory::Node;
 use crate::operator::operator_here;
-use crate::plan::{Action, Plan, Step};
+use crate::plan::{Plan, Step};
 use crate::status::{Health, status};
 use crate::transport::FactsTimeout;
+
+/// The pause before a failed final check is repeated.
+const FINAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The result of a run that has no steps left.
+pub(crate) struct Completion {
+    /// The changes that must wait for a later run, each with the reason.
+    pub(super) postponed: Vec<String>,
+    /// The facts of the final check.
+    pub(super) views: Vec<NodeView>,
+}
 
 /// The operation's plan, refused if it would stop a server that it cannot start again.
 pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts) -> Plan {
@@ -27,108 +39,162 @@ pub(super) fn plan<O: Operation>(operation: &O, facts: &O::Facts) -> Plan {
     plan
 }
 
-/// Executes a plan that the operator agreed to, given facts gathered since, and makes the final check. Returns what must wait for
-/// a later run, and the last facts.
+/// Executes a plan that the operator agreed to, and makes the final check. `facts` must have been gathered under the locks.
 pub(crate) async fn execute<O: Operation>(
     executor: &Executor,
     operation: &mut O,
     agreed: &Plan,
     mut facts: O::Facts,
-) -> Result<(Vec<String>, O::Facts), Failure> {
-    let history = MemberHistory::after(&executor.ensemble, facts.views(), operator_here(), utc_now());
-    let is_interrupted = || executor.interrupted.load(Ordering::Relaxed);
-    let (mut number, mut on_servers) = (0, Vec::new());
-    let (mut failing_since, mut may_reconfigure) = (None, false);
-    // An election at the wrong moment can cost an extra restart or two; this bounds them.
-    let most = agreed.steps.len() * 2 + 4;
+) -> Result<Completion, Failure> {
+    let mut run = Run::new(operation.equip(executor.clone()), agreed, facts.views());
     loop {
-        let (plan, views) = (plan(operation, &facts), facts.views());
+        let plan = plan(operation, &facts);
         if let Some(failure) = Failure::refused(&plan.refusals) {
-            return Err(failure.state(state(executor, &plan).await).next(AGAIN));
+            return Err(failure.state(run.describe_state(&plan).await).next(AGAIN));
         }
-        let Some(step) = plan.steps.first() else {
-            let silent = final_check::unconfirmed(agreed, views);
-            let failure = match final_check::judge(operation, &facts, &on_servers, &plan) {
-                Ok(later) if silent.is_none() => return Ok((later, facts)),
-                judged => judged.err(),
-            };
-            if failing_since.get_or_insert_with(Instant::now).elapsed() > O::FINAL_WAIT || is_interrupted() {
-                silent.map_or(Ok(()), Err)?;
-                let later = failure.map_or(Ok(Vec::new()), |failure| final_check::defer(&plan, failure))?;
-                return Ok((later, facts));
+
+        if let Some(step) = plan.steps.first() {
+            run.admit(step, &plan, facts.views(), &operation.nodes_to_lock(&facts)).await?;
+            run.announce(step, &plan);
+            if let Err(failure) = run.take_step(operation, step, &plan, &facts).await {
+                return Err(run.explain(failure, step, &plan).await);
             }
-            tokio::time::sleep(Duration::from_millis(500)).await;
-            facts = O::Facts::gather(executor).await;
-            continue;
-        };
-        if is_interrupted() {
-            let failure = Failure::new(exit::INTERRUPTED, "interrupted between two steps").next(AGAIN);
-            return Err(failure.state(state(executor, &plan).await));
-        }
-        let risks_more =
-            (plan.may_lose_writes && !agreed.may_lose_writes) || (plan.initialize && !agreed.initialize);
-        if !agreed.allows(step) || risks_more || number == most {
-            return Err(disagreed(agreed, step).state(state(executor, &plan).await));
-        }
-        let nodes = views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone());
-        keeps_locks(&executor.fleet, &executor.ensemble, &nodes.collect::<Vec<_>>()).await?;
-        // The check needs an agent, so uploads come first.
-        if step.action != Action::Upload && !may_reconfigure {
-            executor.may_reconfigure(&plan, views).await?;
-            may_reconfigure = true;
-        }
-        number += 1;
-        let of = (number + plan.steps.len() - 1).max(agreed.steps.len());
-        executor.reporter.report(&Event::Step { number, of, text: step.title() });
-        let result = if operation.owns(step, &facts) {
-            operation.perform(step, &facts).await
+        } else if let Some(postponed) = run.try_to_finish(operation, &plan, &facts)? {
+            return Ok(Completion { postponed, views: facts.views().to_vec() });
         } else {
-            on_servers.push(step.clone());
-            let change = EngineChange::begin(executor, step, views).await;
-            change.end(executor, executor.carry_out(step, &plan, views, &history).await).await
-        };
-        if let Err(mut failure) = result {
-            failure.step.get_or_insert_with(|| step.title());
-            if failure.state.is_none() {
-                failure.state = Some(state(executor, &plan).await);
-            }
-            return Err(failure);
+            tokio::time::sleep(FINAL_CHECK_INTERVAL).await;
         }
-        failing_since = None;
-        facts = O::Facts::gather(executor).await;
+
+        facts = operation.observe(&run.executor).await;
     }
 }
 
-/// Whether writes are acknowledged, and which nodes are not done.
-async fn state(executor: &Executor, plan: &Plan) -> String {
-    let Executor { fleet, ensemble, .. } = executor;
-    let views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(ANSWER)).await;
-    let writes = match status(ensemble, &views).health {
-        Health::Healthy | Health::Degraded => "the ensemble still acknowledges writes",
-        Health::Unknown => "whether the ensemble acknowledges writes is not known",
-        Health::NoQuorum => "the ensemble does not acknowledge writes now",
-    };
-    match Vec::from_iter(plan.touched()).join(", ") {
-        left if left.is_empty() => writes.to_owned(),
-        left => format!("{writes}; not yet done: {left}"),
-    }
+/// What the loop remembers from one step to the next.
+struct Run<'a> {
+    executor: Executor,
+    /// The plan that the operator agreed to.
+    agreed: &'a Plan,
+    /// The record of member lists that the nodes' cluster files get.
+    history: MemberHistory,
+    /// The steps that have succeeded, in their order.
+    done: Vec<Step>,
+    has_checked_reconfig_permission: bool,
+    /// When the final check first failed after the latest step.
+    failing_since: Option<Instant>,
 }
 
-/// The failure when a step is not covered by the plan that the operator agreed to.
-pub(super) fn disagreed(agreed: &Plan, step: &Step) -> Failure {
-    let title = step.title();
-    if step.writes > agreed.worst() && step.action != Action::Stop {
-        let what =
-            format!("{title} would stop writes now, and the plan did not say so: a voter has gone since");
-        return Failure::new(exit::QUORUM, what)
-            .next("`zkctl status` shows which one; bring it back first, then run this again");
+impl<'a> Run<'a> {
+    fn new(executor: Executor, agreed: &'a Plan, views: &[NodeView]) -> Run<'a> {
+        let history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
+        Run {
+            executor,
+            agreed,
+            history,
+            done: Vec::new(),
+            has_checked_reconfig_permission: false,
+            failing_since: None,
+        }
     }
-    let what = format!("something changed on the hosts since the plan was made: a step would be to {title}");
-    Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
-}
 
-/// The failure when the facts gathered under the locks lead to another plan than was agreed to.
-pub(crate) fn changed_since() -> Failure {
-    let what = "something changed on the hosts since the plan was made; nothing was done";
-    Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
+    /// Fails unless the step may begin: the operator has agreed to it and has not interrupted, and the locks are still held.
+    async fn admit(
+        &mut self,
+        step: &Step,
+        plan: &Plan,
+        views: &[NodeView],
+        locked: &[Node],
+    ) -> Result<(), Failure> {
+        if self.is_interrupted() {
+            let failure = Failure::new(exit::INTERRUPTED, "interrupted between two steps").next(AGAIN);
+            return Err(failure.state(self.describe_state(plan).await));
+        }
+        if let Err(failure) = consent::check_step(self.agreed, plan, step, self.done.len()) {
+            return Err(failure.state(self.describe_state(plan).await));
+        }
+        keeps_locks(&self.executor.fleet, &self.executor.ensemble, locked).await?;
+        // This check needs an agent, so it comes after the uploads.
+        if !step.uploads() && !self.has_checked_reconfig_permission {
+            self.executor.check_reconfig_permission(plan, views).await?;
+            self.has_checked_reconfig_permission = true;
+        }
+        Ok(())
+    }
+
+    fn announce(&self, step: &Step, plan: &Plan) {
+        let number = self.done.len() + 1;
+        let total = (self.done.len() + plan.steps.len()).max(self.agreed.steps.len());
+        self.executor.reporter.report(&Event::Step { number, of: total, text: step.title() });
+    }
+
+    async fn take_step<O: Operation>(
+        &mut self,
+        operation: &mut O,
+        step: &Step,
+        plan: &Plan,
+        facts: &O::Facts,
+    ) -> Result<(), Failure> {
+        operation.before_step(step, facts)?;
+
+        let engine_change = EngineChange::begin(&self.executor, step, facts.views()).await;
+        let result = self.executor.execute(step, plan, facts.views(), &self.history).await;
+        engine_change.end(&self.executor, result).await?;
+
+        operation.after_step(step)?;
+        // A step that edits the inventory changes the goal of the following steps.
+        self.executor = operation.equip(self.executor.clone());
+        self.done.push(step.clone());
+        self.failing_since = None;
+        Ok(())
+    }
+
+    /// Makes the final check for `rest`, a plan without steps, and returns the postponed changes. Returns `None` if the check has
+    /// failed, but may still pass in time.
+    fn try_to_finish<O: Operation>(
+        &mut self,
+        operation: &O,
+        rest: &Plan,
+        facts: &O::Facts,
+    ) -> Result<Option<Vec<String>>, Failure> {
+        let hosts_answer = final_check::hosts_answer(self.agreed, facts.views());
+        let goal_is_reached = final_check::goal_is_reached(operation, facts, &self.done);
+        if hosts_answer.is_err() || goal_is_reached.is_err() {
+            let waited = self.failing_since.get_or_insert_with(Instant::now).elapsed();
+            if waited <= O::FINAL_WAIT && !self.is_interrupted() {
+                return Ok(None);
+            }
+        }
+        hosts_answer?;
+        final_check::postponed(rest, goal_is_reached).map(Some)
+    }
+
+    /// Adds the step and the ensemble's state to a step's failure, unless the failure names them.
+    async fn explain(&self, mut failure: Failure, step: &Step, plan: &Plan) -> Failure {
+        if failure.step.is_none() {
+            failure.step = Some(step.title());
+        }
+        if failure.state.is_none() {
+            failure.state = Some(self.describe_state(plan).await);
+        }
+        failure
+    }
+
+    /// Says whether writes are acknowledged now, and which nodes still have steps.
+    async fn describe_state(&self, plan: &Plan) -> String {
+        let Executor { fleet, ensemble, .. } = &self.executor;
+        let views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(ANSWER)).await;
+        let writes = match status(ensemble, &views).health {
+            Health::Healthy | Health::Degraded => "the ensemble still acknowledges writes",
+            Health::Unknown => "whether the ensemble acknowledges writes is not known",
+            Health::NoQuorum => "the ensemble does not acknowledge writes now",
+        };
+        let unfinished = Vec::from_iter(plan.touched());
+        if unfinished.is_empty() {
+            return writes.to_owned();
+        }
+        format!("{writes}; not yet done: {}", unfinished.join(", "))
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.executor.interrupted.load(Ordering::Relaxed)
+    }
 }

@@ -27,25 +27,24 @@ fn is_refused(new: &NodeView, views: &[NodeView]) -> bool {
     new.in_inventory && new.facts.is_ok() && !new.is_running() && views.iter().any(refuses)
 }
 
-/// The moves as steps, and the state after them. While the new hosts count as unreachable, the others get lists in which those
-/// observe.
-pub(super) fn steps(seen: &mut Observation, views: &[NodeView]) -> (Vec<Step>, Change) {
+/// The remaining moves of `change` as steps. Advances `change` to the state after these steps.
+///
+/// The new hosts count as unreachable at first, so that the other servers get lists in which the new servers observe.
+pub(super) fn steps(seen: &Observation, views: &[NodeView], change: &mut Change) -> Vec<Step> {
     let new = seen.set_of(views.iter().filter(|view| is_refused(view, views)));
-    if new == 0 || seen.change.live {
-        return seen.steps(views);
+    if new == 0 || change.live {
+        return seen.steps(views, change);
     }
-    let start = seen.change.clone();
-    seen.change.unreachable |= new;
-    if seen.change.model.leader().is_none() && seen.change.model.serving() != 0 {
-        // They follow the server that is being replaced, which is stopped first.
-        seen.change.model.elect(None);
+    let unreachable = change.unreachable;
+    change.unreachable |= new;
+    if change.model.leader().is_none() && change.model.serving() != 0 {
+        // The servers follow the one that is being replaced, which is stopped first.
+        change.model.elect(None);
     }
-    let (mut steps, listed) = seen.steps(views);
-    seen.change = Change { unreachable: start.unreachable, ..listed };
-    let (more, end) = seen.steps(views);
-    steps.extend(more);
-    seen.change = start;
-    (steps, end)
+    let mut steps = seen.steps(views, change);
+    change.unreachable = unreachable;
+    steps.extend(seen.steps(views, change));
+    steps
 }
 
 /// With `reconfigEnabled`, a host is listed only after its server has joined.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::converge::{Certificate, Goal};
-use super::{Action, Obstacle, Plan};
+use super::goal::{Certificate, Goal};
+use super::{Obstacle, Plan};
 use crate::agent::protocol::NodeFacts;
 use crate::agent::{settings_sha256, sha256};
 use crate::facts::NodeView;
@@ -127,6 +127,15 @@ fn value<'a>(lines: &'a [Entry], key: &str) -> Option<&'a str> {
     lines.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.as_str())
 }
 
+/// Whether a node has a zoo.cfg, and no server runs there that was started with other settings.
+pub(crate) fn uses_its_zoo_cfg(facts: &NodeFacts) -> bool {
+    let Some(zoo_cfg) = &facts.zoo_cfg else { return false };
+    facts.process.as_ref().is_none_or(|process| match &process.settings_sha256 {
+        Some(settings) => *settings == settings_sha256(zoo_cfg),
+        None => process.config_sha256 == sha256(zoo_cfg.as_bytes()),
+    })
+}
+
 /// The current stages of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ServerStages {
@@ -139,10 +148,7 @@ struct ServerStages {
 impl ServerStages {
     fn of(facts: &NodeFacts) -> Option<ServerStages> {
         let zoo_cfg = facts.zoo_cfg.as_deref()?;
-        let is_certain = facts.process.as_ref().is_none_or(|process| match &process.settings_sha256 {
-            Some(settings) => *settings == settings_sha256(zoo_cfg),
-            None => process.config_sha256 == sha256(zoo_cfg.as_bytes()),
-        });
+        let is_certain = uses_its_zoo_cfg(facts);
         Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
     }
 
@@ -237,8 +243,7 @@ impl Progress {
     /// Notes for the operator if the plan restarts servers more than once.
     pub(super) fn notes(&self, plan: &Plan) -> Vec<String> {
         let restarts = |name: &str| {
-            let steps =
-                plan.steps.iter().filter(|step| matches!(step.action, Action::Start | Action::Restart));
+            let steps = plan.steps.iter().filter(|step| step.starts());
             steps.filter(|step| step.nodes.iter().any(|node| node == name)).count()
         };
         let more = plan.touched().into_iter().map(restarts).max().unwrap_or(0).saturating_sub(1);

@@ -1,11 +1,14 @@
 //! The plans of `start`, `stop`, `restart`, `upgrade` and `rollback`. They change no configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::Serialize;
 
 use super::identity::refuse_other_clusters;
+use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
+use super::step::{Backup, Update};
 use super::{Action, Observation, Obstacle, Plan, Refusal, Step, first_on_each_host};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
@@ -106,7 +109,7 @@ impl Control {
 }
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
-pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
     let chosen = || views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
     let mut plan = Plan { later: chosen().filter_map(NodeView::why_unknown).collect(), ..Plan::default() };
     plan.refusals = refuse_other_clusters(&wanted.ensemble.name, chosen());
@@ -126,8 +129,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
     match wanted.verb {
         Verb::Start => plan.steps.push(start(&seen, views, due)),
         Verb::Stop => stop(wanted, &seen, views, due, &mut plan),
-        Verb::Restart => restart(&seen, views, due, &mut plan),
-        Verb::Upgrade => upgrade(wanted, &seen, views, due, &mut plan),
+        Verb::Restart | Verb::Upgrade => restart(wanted, &seen, views, due, &mut plan),
         Verb::Lead => lead(&seen, views, due, &mut plan),
     }
     // A leadership transfer is requested from the current leader.
@@ -191,7 +193,7 @@ fn start(seen: &Observation, views: &[NodeView], due: Set) -> Step {
     let own = |i: usize| seen.change.model.list(i).map_or_else(|| seen.change.goal.clone(), Clone::clone);
     after.restart_together(due, own);
     let serves = due & !after.serving() == 0;
-    Step { serves, ..Step::new(Action::Start, seen.names(views, due)) }
+    Step { serves, ..Step::new(Action::Start(Update::default()), seen.names(views, due)) }
 }
 
 /// Stops observers, then followers, then the leader. A partial stop needs `--force` if it loses the quorum.
@@ -242,8 +244,8 @@ fn unasked(views: &[NodeView]) -> String {
     }
 }
 
-/// A rolling restart with the leader last. If no writes are served, all nodes restart at once.
-fn restart(seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
+/// A rolling restart with the leader last. If no writes are served, all nodes restart at once. Nodes that are down are started.
+fn restart(wanted: &Control, seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan) {
     let mut change = seen.change.clone();
     if change.model.leader().is_none() && change.model.running() & due != 0 {
         plan.notes.push("no writes are served now, so these nodes are restarted at once".into());
@@ -258,7 +260,13 @@ fn restart(seen: &Observation, views: &[NodeView], mut due: Set, plan: &mut Plan
                 before.list(i).map_or_else(|| next.list.clone(), Clone::clone)
             });
         }
-        plan.steps.push(seen.step(views, &next, &change.model, false));
+        let mut update = Update::default();
+        if wanted.verb == Verb::Upgrade {
+            let nodes = seen.names(views, next.servers);
+            update.release = nodes.first().and_then(|node| wanted.releases.get(node)).cloned();
+        }
+        let action = if next.act == Act::Start { Action::Start(update) } else { Action::Restart(update) };
+        plan.steps.push(seen.step_with(action, views, &next, &change.model));
     }
     if plan.worst() >= Effect::Gap {
         let note = "with so few voters up, writes stop for a moment while each voter restarts";
@@ -299,16 +307,8 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     plan.refusals.push(Refusal { exit: exit::QUORUM, message });
 }
 
-/// A rolling restart with new releases. Nodes that are down are started too.
-fn upgrade(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
-    restart(seen, views, due, plan);
-    for step in &mut plan.steps {
-        step.release = step.nodes.first().and_then(|node| wanted.releases.get(node)).cloned();
-    }
-}
-
 /// The plan that stops all servers and removes what deploy made.
-pub fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
+pub(crate) fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
     let refusals = refuse_other_clusters(cluster, views);
     let mut plan = Plan { refusals, ..Plan::default() };
     if !plan.refusals.is_empty() {
@@ -356,7 +356,7 @@ fn foreign(view: &NodeView) -> Option<Obstacle> {
 
 /// Plans a restore of the nodes that `wanted` starts. An unreachable host is skipped if the others form a quorum: its server syncs
 /// from them when it returns.
-pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
+pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]) -> Plan {
     let name = &wanted.ensemble.name;
     let mut plan = Plan { refusals: refuse_other_clusters(name, views), ..Plan::default() };
     let (known, outside): (Vec<&NodeView>, Vec<&NodeView>) = views.iter().partition(|view| view.in_inventory);
@@ -393,17 +393,17 @@ pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
         first_on_each_host(known.iter().filter(here).copied().filter(|view| wanted.lacks_program(view)));
     let steps = [
         Step::new(Action::Upload, no_agent),
-        Step::new(Action::CopyBackup, all.clone()),
+        Step::new(Action::CopyBackup(Arc::clone(backup)), all.clone()),
         Step { writes: Effect::Gap, ..Step::new(Action::Stop, running) },
-        Step::new(Action::Restore, all.clone()),
-        Step { serves: true, ..Step::new(Action::Start, all) },
+        Step::new(Action::Restore(Arc::clone(backup)), all.clone()),
+        Step { serves: true, ..Step::new(Action::Start(Update::default()), all) },
     ];
     plan.steps.extend(steps.into_iter().filter(|step| !step.nodes.is_empty()));
     plan
 }
 
 /// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
-pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
+pub(crate) fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     let refusals = refuse_other_clusters(cluster, views.iter().filter(|view| view.node.name == name));
     let mut plan = Plan { refusals, ..Plan::default() };
     if !plan.refusals.is_empty() {
@@ -415,7 +415,9 @@ pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     let seen = Observation::of(views);
     let server = seen.set_of([view]);
     let mut model = seen.change.model.clone();
-    if let Some((up, needed)) = model.missing_without(server).filter(|_| model.leader().is_some()) {
+    if model.leader().is_some()
+        && let Some((up, needed)) = model.missing_without(server)
+    {
         let message = format!("{}; start other voters first", writes_stop(&[name.to_owned()], up, needed));
         plan.refusals.push(Refusal { exit: exit::QUORUM, message });
     }

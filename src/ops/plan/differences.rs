@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use similar::TextDiff;
 
-use super::converge::Goal;
+use super::goal::Goal;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::agent::{settings_sha256, sha256};
 use crate::facts::{ClusterFile, NodeView};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::converge::Goal;
+use super::goal::Goal;
 use super::{Obstacle, Refusal};
 use crate::agent::configuration;
 use crate::engine::base_of;

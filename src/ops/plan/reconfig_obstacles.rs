@@ -4,7 +4,7 @@
 //! `reconfigEnabled=true` they keep their members in dynamic files, which only a reconfig may change.
 
 use super::Obstacle;
-use super::converge::Goal;
+use super::goal::Goal;
 use crate::agent::allows_reconfig;
 use crate::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;

@@ -5,15 +5,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::control::{Control, Verb, control};
-use super::converge::{AllowedChanges, Goal, converge};
+use super::converge::converge;
+use super::goal::{AllowedChanges, Goal};
 use super::*;
 use crate::agent::protocol::{Answer, HostFacts, NodeFacts, ProcessFacts, TakenPort};
-use crate::agent::{Srvr, sha256};
+use crate::agent::{Mode, Srvr, sha256};
 use crate::facts::Unreachable;
 use crate::inventory::{Node, parse};
 use crate::render::Renderer;
 use crate::transport::Program;
 use zkctl_proto::config::Role;
+use zkctl_proto::ids::Sid;
 
 const PROD: &str = include_str!("../../../inventories/prod.yaml");
 
@@ -103,7 +105,7 @@ fn facts_mut<'a>(views: &'a mut [NodeView], name: &str) -> &'a mut NodeFacts {
 
 fn shown(plan: &Plan) -> Vec<String> {
     let step = |step: &Step| {
-        let action = format!("{:?}", step.action).to_lowercase();
+        let action = format!("{:?}", step.view().action).to_lowercase();
         let gap = if step.writes >= Effect::Gap { " gap" } else { "" };
         format!("{action} {}{gap}", step.nodes.join(" "))
     };
@@ -155,7 +157,8 @@ fn a_second_deploy_does_nothing() {
     let plan = converge(&goal, &running(&goal, "zk2"));
     assert!(
         plan.is_empty() && plan.refusals.is_empty() && plan.later.is_empty() && !plan.initialize,
-        "{plan:?}"
+        "{:?}",
+        plan.view()
     );
 }
 
@@ -319,6 +322,35 @@ fn a_plan_for_all_at_once_allows_no_more_than_it_said() {
     assert_eq!(shown(&together), ["restart zk1 zk2 zk3"]);
     let gap = Step { writes: Effect::Gap, ..rolls.steps[0].clone() };
     assert!(!rolls.allows(&gap) && !together.allows(&gap));
+}
+
+/// The library's view shows all of these steps as `Configure`.
+#[test]
+fn consent_to_one_step_covers_no_step_of_another_kind_or_with_other_data() {
+    use super::step::{AuthorityFile, CertificatePurpose, Update};
+    let file = |path: &str| AuthorityFile { path: path.into(), text: "key".into() };
+    let user = |name: &str| Action::CreateUsers([(name.to_owned(), vec!["zk1".to_owned()])].into());
+    let certificates = |purpose| Action::WriteCertificates { purpose, files: Vec::new() };
+    let actions = [
+        Action::Configure(Update::default()),
+        user("zookeeper"),
+        user("other"),
+        Action::CreateAuthority(file("ca.pem")),
+        Action::CreateAuthority(file("other.pem")),
+        Action::AddAuthority(file("ca.pem")),
+        Action::RemoveAuthority(file("ca.pem")),
+        certificates(CertificatePurpose::Renew),
+        certificates(CertificatePurpose::DropOldAuthority),
+        certificates(CertificatePurpose::Revoke { subject: "CN=app".into() }),
+        certificates(CertificatePurpose::Revoke { subject: "CN=other".into() }),
+    ];
+    let steps = actions.map(|action| Step::new(action, vec!["zk1".into()]));
+    for agreed in &steps {
+        let plan = Plan { steps: vec![agreed.clone()], ..Plan::default() };
+        let allowed: Vec<String> = steps.iter().filter(|step| plan.allows(step)).map(Step::title).collect();
+        assert_eq!(allowed, [agreed.title()]);
+        assert_eq!((agreed.view().action, agreed.view().title()), (view::Action::Configure, agreed.title()));
+    }
 }
 
 fn wanted(verb: Verb, goal: &Goal, names: &[&str]) -> Control {

@@ -7,8 +7,10 @@ use super::sources::{Common, Opener, Sides};
 use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
+use zkctl_ops::commands::confirm;
 use zkctl_ops::data::{self, Action, ExtraOptions, Location, Plan, PlanOptions, Undo, counted};
 use zkctl_ops::event::Event;
+use zkctl_ops::event::Question;
 use zkctl_ops::inventory;
 
 #[derive(Args)]
@@ -91,7 +93,8 @@ async fn transfer(
     refusal.map_or(Ok(()), Err)?;
     let writes = !is_dry_run && actions > 0;
     if writes {
-        context.agree(&format!("Make {} to {}?", counted(actions, "change"), name(target, &top)))?;
+        let question = format!("Make {} to {}?", counted(actions, "change"), name(target, &top));
+        confirm(context, &Question::plain(question))?;
         if let Some(undo) = undo {
             let command = undo_command(context, &undo, &name(target, &top), named.is_none());
             outcome["undo"] = json!({ "file": undo.file.to_string_lossy(), "command": command });

@@ -49,7 +49,7 @@ fn apache_is_installed_and_upgraded_after_any_fault() {
 
 #[test]
 fn apache_servers_with_kerberos_learn_of_a_new_host_before_its_server_starts() {
-    use crate::plan::Action;
+    use crate::plan::view::Action;
     let world = World::new("apache-kerberos", "zk1 zk2 zk3");
     with(&world, "3.9.6");
     world.write(&(std::fs::read_to_string(world.file()).unwrap() + "kerberos: { keytab: /keytab }\n"));

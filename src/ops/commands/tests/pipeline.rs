@@ -1,15 +1,16 @@
 //! The rules of the pipeline, for every command that changes an ensemble.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::Invocation::*;
-use super::lost::{Asked, Begun};
+use super::lost::Begun;
 use super::older::{convert, remove};
 use super::*;
 use crate::agent::Srvr;
 use crate::agent::protocol::{ProcessFacts, TakenPort};
 use crate::plan::model::Effect;
-use crate::plan::{Plan, Step};
+use crate::plan::view::{Action, Plan, Step};
 use crate::simulated::Distortion;
 
 /// The commands that change no server or file on a host by a plan.
@@ -29,34 +30,71 @@ const UNTRUSTING: Distortion = |facts| facts.authority = Some(String::new());
 /// It follows, in the first epoch.
 const STALE: Distortion = |facts| facts.answer = Answer::Serving(Srvr::example(Mode::Follower));
 
-/// A command's name; whether it asks; a function that prepares a deployed ensemble of three and returns the command; a node and
-/// a change of its facts by which the goal is missed; and the servers afterwards.
-struct Row(&'static str, bool, fn(&World) -> Invocation, (&'static str, Distortion), &'static str);
+/// A command in a situation.
+struct Row {
+    asks: bool,
+    /// Prepares a deployed ensemble of three, and returns the command.
+    prepare: fn(&World) -> Invocation,
+    /// The goal is missed if the facts of `victim` are changed by `miss`.
+    victim: &'static str,
+    miss: Distortion,
+    /// The servers afterwards, as `World::shown` lists them.
+    result: &'static str,
+}
 
-#[rustfmt::skip]
-const TABLE: &[Row] = &[
-    Row("deploy", true, |w| with(w, "zk1 zk2 zk3", "# Another secret.\n", Deploy), ("zk1", STUCK), THREE),
-    Row("deploy", true, |w| with(w, "zk1 zk2 zk3", TLS, Deploy), ("zk1", STUCK), THREE),
-    Row("start", false, |w| after(w, "", Control(Verb::Stop, &["zk1"]), Control(Verb::Start, &[])), ("zk1", STUCK), THREE),
-    Row("stop", true, |_| Control(Verb::Stop, &["zk1"]), ("zk1", RUNS), "zk2/3 zk3/3"),
-    Row("restart", false, |_| Control(Verb::Restart, &[]), ("zk1", |facts| facts.process = None), THREE),
-    Row("lead", false, |_| Control(Verb::Lead, &["zk1"]), ("zk1", STALE), THREE),
-    Row("add", true, |_| add("zk4", 4, Role::Participant), ("zk4", STUCK), FOUR),
-    Row("add-observer", true, |_| add("zk4", 4, Role::Observer), ("zk4", STALE), "zk1/3 zk2/3 zk3/3 zk4o/3"),
-    Row("promote", true, |w| after(w, "", add("zk4", 4, Role::Observer), convert("zk4", Role::Participant)), ("zk4", STUCK), FOUR),
-    Row("remove", true, |_| remove("zk1"), ("zk2", |facts| facts.cluster_file = None), "zk2/2 zk3/2"),
-    Row("replace", true, |_| replace("zk3", "10.0.0.9"), ("zk3", STUCK), THREE),
-    Row("move", true, |w| with(w, "zk4 zk5 zk6", "", Move(false)), ("zk4", STUCK), "zk4/3 zk5/3 zk6/3"),
-    Row("upgrade", true, |w| Upgrade(Some(other_program(&w.place))), ("zk1", STUCK), THREE),
-    Row("rollback", true, |w| after(w, "", Upgrade(Some(other_program(&w.place))), Rollback), ("zk1", STUCK), THREE),
-    Row("migrate", true, |w| after(w, INSTALLED, Deploy, Migrate(Engine::Apache)), ("zk1", STUCK), apache::APACHE),
-    Row("migrate", true, |w| after(w, INSTALLED, Deploy, FinishMigration), ("zk1", STUCK), THREE),
-    Row("restore", true, |w| Restore(w.hosts.clone()), ("zk1", STALE), THREE),
-    Row("destroy", true, |_| Destroy, ("zk1", |facts| facts.zoo_cfg = Some(String::new())), ""),
-    Row("tls rotate", true, |w| after(w, TLS, Deploy, Rotate(false)), ("zk1", UNTRUSTING), THREE),
-    Row("tls rotate", true, |w| after(w, TLS, Rotate(false), Rotate(true)), ("zk1", UNTRUSTING), THREE),
-    Row("tls revoke", true, |w| after(w, TLS, Deploy, Revoke), ("zk1", UNTRUSTING), THREE),
-];
+/// Makes a test of each row, which holds its command against all rules. To run one row alone:
+/// `cargo test -p zkctl-ops --lib follows_the_rules::lead`.
+macro_rules! table {
+    ($($test:ident: $command:literal, $asks:literal, $prepare:expr, $victim:literal, $miss:expr, $result:expr;)*) => {
+        const COMMANDS: &[&str] = &[$($command),*];
+
+        mod follows_the_rules {
+            use super::*;
+            $(
+                #[test]
+                fn $test() {
+                    check_rules(&Row { asks: $asks, prepare: $prepare, victim: $victim, miss: $miss, result: $result });
+                }
+            )*
+        }
+    };
+}
+
+table! {
+    deploy_settings: "deploy", true, |w| with(w, "zk1 zk2 zk3", "# Another secret.\n", Deploy), "zk1", STUCK, THREE;
+    deploy_tls: "deploy", true, |w| with(w, "zk1 zk2 zk3", TLS, Deploy), "zk1", STUCK, THREE;
+    start: "start", false, |w| after(w, "", Control(Verb::Stop, &["zk1"]), Control(Verb::Start, &[])), "zk1", STUCK, THREE;
+    stop: "stop", true, |_| Control(Verb::Stop, &["zk1"]), "zk1", RUNS, "zk2/3 zk3/3";
+    restart: "restart", false, |_| Control(Verb::Restart, &[]), "zk1", |facts| facts.process = None, THREE;
+    lead: "lead", false, |_| Control(Verb::Lead, &["zk1"]), "zk1", STALE, THREE;
+    add_voter: "add", true, |_| add("zk4", 4, Role::Participant), "zk4", STUCK, FOUR;
+    add_observer: "add-observer", true, |_| add("zk4", 4, Role::Observer), "zk4", STALE, "zk1/3 zk2/3 zk3/3 zk4o/3";
+    promote: "promote", true, |w| after(w, "", add("zk4", 4, Role::Observer), convert("zk4", Role::Participant)), "zk4", STUCK, FOUR;
+    remove_node: "remove", true, |_| remove("zk1"), "zk2", |facts| facts.cluster_file = None, "zk2/2 zk3/2";
+    replace_node: "replace", true, |_| replace("zk3", "10.0.0.9"), "zk3", STUCK, THREE;
+    replace_follower: "replace", true, |_| replace("zk1", "10.0.0.9"), "zk1", STUCK, THREE;
+    move_ensemble: "move", true, |w| with(w, "zk4 zk5 zk6", "", Move(false)), "zk4", STUCK, "zk4/3 zk5/3 zk6/3";
+    upgrade: "upgrade", true, |w| Upgrade(Some(other_program(&w.place))), "zk1", STUCK, THREE;
+    rollback: "rollback", true, |w| after(w, "", Upgrade(Some(other_program(&w.place))), Rollback), "zk1", STUCK, THREE;
+    migrate_engine: "migrate", true, |w| after(w, INSTALLED, Deploy, Migrate(Engine::Apache)), "zk1", STUCK, apache::APACHE;
+    migrate_finish: "migrate", true, |w| after(w, INSTALLED, Deploy, FinishMigration), "zk1", STUCK, THREE;
+    restore: "restore", true, |w| Restore(w.hosts.clone()), "zk1", STALE, THREE;
+    destroy: "destroy", true, |_| Destroy, "zk1", |facts| facts.zoo_cfg = Some(String::new()), "";
+    tls_rotate_begin: "tls rotate", true, |w| after(w, TLS, Deploy, Rotate(false)), "zk1", UNTRUSTING, THREE;
+    tls_rotate_finish: "tls rotate", true, |w| after(w, TLS, Rotate(false), Rotate(true)), "zk1", UNTRUSTING, THREE;
+    tls_revoke: "tls revoke", true, |w| after(w, TLS, Deploy, Revoke), "zk1", UNTRUSTING, THREE;
+}
+
+fn check_rules(row: &Row) {
+    nothing_changes_without_consent_or_the_locks(row);
+    the_steps_of_the_dry_run_are_run_under_the_locks_and_audited(row);
+    there_is_one_plan_one_question_one_lock_and_one_audit_entry(row);
+    a_run_can_end_after_any_step_and_be_resumed(row);
+    no_step_goes_by_the_facts_from_before_the_locks(row);
+    a_voter_that_fails_before_the_locks_costs_no_quorum(row);
+    success_means_that_the_goal_was_observed(row);
+    no_server_is_stopped_that_cannot_be_started(row);
+}
 
 /// Writes an inventory with a secret, keeps the previous one as `old.yaml`, and returns `then`.
 fn with(world: &World, nodes: &str, more: &str, then: Invocation) -> Invocation {
@@ -83,7 +121,7 @@ impl World {
     }
 
     /// Runs a command, and calls `at` with the number of each step as it begins.
-    fn run_steps(
+    pub(super) fn run_steps(
         &self,
         verb: &Invocation,
         at: impl Fn(usize, &Context) + Send + Sync + 'static,
@@ -94,7 +132,32 @@ impl World {
         self.run_in(&Context { reporter: Arc::new(begun), ..context }, verb)
     }
 
-    fn last_entry(&self) -> crate::audit::Entry {
+    /// The number of entries in the project's audit log. An entry has a line for its beginning, and one for its end.
+    fn audit_entries(&self) -> usize {
+        let log = std::fs::read_to_string(self.place.join(".zkctl/audit.log")).unwrap();
+        let ids = log.lines().map(|line| serde_json::from_str::<crate::audit::Entry>(line).unwrap().id);
+        ids.collect::<BTreeSet<_>>().len()
+    }
+
+    /// Runs a command, and asserts that it shows one plan, asks once, locks each host once and before its first step, and makes
+    /// one audit entry. A command that does not ask shows no plan.
+    #[track_caller]
+    pub(super) fn run_as_one(&self, verb: &Invocation, asks: bool) -> Result<Outcome, Failure> {
+        let entries = self.audit_entries();
+        self.hosts.take_granted_locks();
+        let counts = Arc::new(Counts { hosts: self.hosts.clone(), ..Counts::default() });
+        let result = self
+            .run_in(&Context { reporter: counts.clone(), approver: counts.clone(), ..self.context() }, verb);
+        assert_eq!(counts.plans.load(Ordering::Relaxed), usize::from(asks), "plans");
+        assert_eq!(counts.questions.load(Ordering::Relaxed), usize::from(asks), "questions");
+        let locked = self.hosts.take_granted_locks();
+        assert_eq!(locked.len(), BTreeSet::from_iter(&locked).len(), "{locked:?}");
+        assert_eq!(*counts.locks_during_steps.lock().unwrap(), BTreeSet::from([locked.len()]));
+        assert_eq!(self.audit_entries(), entries + 1, "audit entries");
+        result
+    }
+
+    pub(super) fn last_entry(&self) -> crate::audit::Entry {
         let log = std::fs::read_to_string(self.place.join(".zkctl/audit.log")).unwrap();
         serde_json::from_str(log.lines().last().unwrap()).unwrap()
     }
@@ -108,13 +171,44 @@ impl World {
     }
 }
 
+/// Agrees to every question, and counts what a command does.
+#[derive(Default)]
+struct Counts {
+    hosts: Hosts,
+    plans: AtomicUsize,
+    questions: AtomicUsize,
+    /// The numbers of locks that were held when a step began.
+    locks_during_steps: Mutex<BTreeSet<usize>>,
+}
+
+impl Reporter for Counts {
+    fn report(&self, event: &Event<'_>) {
+        match event {
+            Event::Plan(_) => {
+                self.plans.fetch_add(1, Ordering::Relaxed);
+            }
+            Event::Step { .. } => {
+                self.locks_during_steps.lock().unwrap().insert(self.hosts.locks_held());
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Approver for Counts {
+    fn approve(&self, _: &Question) -> Approval {
+        self.questions.fetch_add(1, Ordering::Relaxed);
+        Approval::Yes
+    }
+}
+
 impl Row {
     /// A world before the command, the command, and the plan of its dry run.
     fn fresh(&self) -> (World, Invocation, Plan) {
         let world = World::new("pipeline", "zk1");
         world.hosts.answer_commands(|_, _| Output::example(0, "", ""));
         world.run(&with(&world, "zk1 zk2 zk3", "", Deploy)).unwrap();
-        let verb = (self.2)(&world);
+        let verb = (self.prepare)(&world);
         let before = world.contents();
         world.told();
         let plan = world.block_on(verb.run_as(&world.context(), true)).unwrap().plan;
@@ -123,7 +217,7 @@ impl Row {
     }
 }
 
-fn titles(plan: &Plan) -> Vec<String> {
+pub(super) fn titles(plan: &Plan) -> Vec<String> {
     plan.steps.iter().map(Step::title).collect()
 }
 
@@ -133,7 +227,7 @@ fn nothing_changes_without_consent_or_the_locks(row: &Row) {
     world.hosts.lock_for_another();
     let approver = Arc::new(older::Answers { approval: || Approval::No, allows_older: false });
     let failure = world.run_in(&Context { approver, ..world.context() }, &verb).unwrap_err();
-    assert_eq!(failure.exit, if row.1 { exit::DECLINED } else { exit::LOCKED });
+    assert_eq!(failure.exit, if row.asks { exit::DECLINED } else { exit::LOCKED });
     let told = world.told();
     assert!(told == of_dry_run && !told.contains(SECRET), "{told}\n--dry-run:\n{of_dry_run}");
     assert_eq!((world.run(&verb).unwrap_err().exit, world.contents()), (exit::LOCKED, before));
@@ -145,12 +239,8 @@ fn the_steps_of_the_dry_run_are_run_under_the_locks_and_audited(row: &Row) {
     let seen = Arc::clone(&steps);
     let reporter = Arc::new(Begun(move |text: &str| seen.lock().unwrap().push(text.to_owned())));
     let outcome = world.run_in(&Context { reporter, ..world.context() }, &verb).unwrap();
-    // Which server leads after an election is not known beforehand, and `migrate --finish` plans one rolling restart at a time.
-    let kind = |title: &String| title.split(' ').next().map(str::to_owned);
-    let kinds = |titles: &[String]| titles.iter().map(kind).collect::<Vec<_>>();
-    let rounds = if matches!(verb, FinishMigration) { 2 } else { 1 };
-    assert_eq!(kinds(&steps.lock().unwrap()), kinds(&vec![titles(&plan); rounds].concat()));
-    assert_eq!((world.shown().as_str(), world.hosts.changed_without_lock()), (row.4, [].into()));
+    assert_eq!(*steps.lock().unwrap(), titles(&plan));
+    assert_eq!((world.shown().as_str(), world.hosts.changed_without_lock()), (row.result, [].into()));
     let entry = world.last_entry();
     assert!(
         entry.ended.is_some() && entry.failure.is_none() && entry.steps == titles(&outcome.plan),
@@ -173,23 +263,55 @@ fn a_run_can_end_after_any_step_and_be_resumed(row: &Row) {
         assert!(world.last_entry().failure.is_some());
         world.is_safe(&plan);
         world.run(&verb).unwrap_or_else(|failure| panic!("after step {last}: {failure}"));
-        assert_eq!(world.shown(), row.4, "after step {last}");
+        assert_eq!(world.shown(), row.result, "after step {last}");
     }
 }
 
-/// A voter fails while the operator is asked.
+fn there_is_one_plan_one_question_one_lock_and_one_audit_entry(row: &Row) {
+    let (world, verb, _) = row.fresh();
+    world.run_as_one(&verb, row.asks).unwrap();
+}
+
+/// Just before the command gets its locks, the nodes become those of another cluster, with another CA.
 fn no_step_goes_by_the_facts_from_before_the_locks(row: &Row) {
+    let (world, verb, _) = row.fresh();
+    let hosts = world.hosts.clone();
+    world.hosts.at_next_lock(move || {
+        for name in ["zk1", "zk2", "zk3"] {
+            hosts.change(name, |facts| {
+                facts.cluster_file =
+                    facts.cluster_file.as_ref().map(|text| text.replace("\"prod\"", "\"other\""));
+                UNTRUSTING(facts);
+            });
+        }
+    });
+    let result = world.run_steps(&verb, |_, _| panic!("a step went by stale facts"));
+    assert!(result.is_err());
+}
+
+fn a_voter_that_fails_before_the_locks_costs_no_quorum(row: &Row) {
     let (world, verb, plan) = row.fresh();
     let hosts = world.hosts.clone();
-    let approver = Arc::new(Asked(move || hosts.change("zk2", |facts| facts.process = None)));
-    let _ = world.run_in(&Context { approver, ..world.context() }, &verb);
-    world.is_safe(&plan);
+    let has_failed = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&has_failed);
+    world.hosts.at_next_lock(move || {
+        hosts.change("zk2", |facts| facts.process = None);
+        flag.store(true, Ordering::Relaxed);
+    });
+    let result = world.run(&verb);
+    assert!(has_failed.load(Ordering::Relaxed));
+    if matches!(verb, Control(Verb::Start, _)) {
+        // zk1 was down already, so the failure itself has cost the quorum. The plan did not start zk2.
+        assert!(result.unwrap_err().what.contains("a step would be to start zk1, zk2"));
+    } else {
+        world.is_safe(&plan);
+    }
 }
 
 /// All steps succeed, but the goal is missed, or it is not known to be reached.
 fn success_means_that_the_goal_was_observed(row: &Row) {
-    let (node, miss) = row.3;
-    for miss in [miss, |facts| facts.unknown = Some("unreadable".into())] {
+    let node = row.victim;
+    for miss in [row.miss, |facts| facts.unknown = Some("unreadable".into())] {
         let (world, verb, plan) = row.fresh();
         let hosts = world.hosts.clone();
         let outcome = world.run_steps(&verb, move |number, _| {
@@ -215,39 +337,22 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
         result.unwrap();
         assert_eq!(
             told.contains("cannot start its server again"),
-            plan.steps.iter().any(Step::stops),
+            plan.steps.iter().any(|step| matches!(step.action, Action::Stop | Action::Retire)),
             "{told}"
         );
     }
 }
 
 #[test]
-fn every_command_follows_the_rules_of_the_pipeline() {
+fn every_command_that_changes_an_ensemble_has_a_row() {
     let reference = include_str!("../../../../docs/reference/commands.md").lines();
     for (_, command) in reference.filter_map(|line| line.strip_prefix("##")?.split_once(" zkctl ")) {
-        let is_known =
-            TABLE.iter().any(|row| row.0 == command) != OTHERS.split(", ").any(|other| other == command);
+        let is_known = COMMANDS.contains(&command) != OTHERS.split(", ").any(|other| other == command);
         assert!(
             is_known,
-            "`zkctl {command}` needs a row in TABLE, or a place in OTHERS if it changes no ensemble"
+            "`zkctl {command}` needs a row in the table, or a place in OTHERS if it changes no ensemble"
         );
     }
-    let rules: [fn(&Row); 6] = [
-        nothing_changes_without_consent_or_the_locks,
-        the_steps_of_the_dry_run_are_run_under_the_locks_and_audited,
-        a_run_can_end_after_any_step_and_be_resumed,
-        no_step_goes_by_the_facts_from_before_the_locks,
-        success_means_that_the_goal_was_observed,
-        no_server_is_stopped_that_cannot_be_started,
-    ];
-    // The name of a thread is in its panic.
-    let fails = |row: &'static Row, rule: fn(&Row)| {
-        let thread = std::thread::Builder::new().name(format!("zkctl {}", row.0)).spawn(move || rule(row));
-        thread.unwrap().join().is_err()
-    };
-    let failed: Vec<_> =
-        TABLE.iter().flat_map(|row| rules.map(|rule| fails(row, rule).then_some(row.0))).flatten().collect();
-    assert_eq!(failed, [""; 0]);
 }
 
 /// `import` finds neither a unit nor a script for a server that was started with `nohup java ...`.

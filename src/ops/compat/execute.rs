@@ -1,0 +1,80 @@
+//! The library's `Executor`, which runs the plans of a program's own planner.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::event::{Question, Reporter};
+use crate::execute::{self, needs_client_reconfig};
+use crate::facts::NodeView;
+use crate::facts::member_history::MemberHistory;
+use crate::failure::Failure;
+use crate::inventory::Ensemble;
+use crate::pipeline::{self, Operation};
+use crate::plan::goal::Goal;
+use crate::plan::view::Plan;
+use crate::transport::{Fleet, Program};
+
+/// Plans the remaining steps from fresh facts.
+pub type Planner = Arc<dyn Fn(&[NodeView]) -> Plan + Send + Sync>;
+
+#[derive(Clone)]
+pub struct Executor {
+    pub ensemble: Arc<Ensemble>,
+    pub fleet: Arc<Fleet>,
+    pub planner: Planner,
+    /// The desired state of the nodes' files; absent for commands that change none.
+    pub goal: Option<Arc<Goal>>,
+    /// The binary for hosts without an agent.
+    pub agent: Arc<Program>,
+    /// The binary for servers: `agent`, unless the operator named another.
+    pub program: Arc<Program>,
+    /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
+    pub archive: Option<Arc<Program>>,
+    pub reporter: Arc<dyn Reporter>,
+    /// Set when the operator wants to stop after the present step.
+    pub interrupted: Arc<AtomicBool>,
+}
+
+impl Executor {
+    /// Executes a plan that the operator agreed to, given facts gathered since. Succeeds only if, in the end, every host with a
+    /// step in the plan responds and has nothing left to do.
+    pub async fn run(&self, agreed: &Plan, views: Vec<NodeView>) -> Result<(), Failure> {
+        let mut planner = Arc::clone(&self.planner);
+        pipeline::execute(&self.to_executor(), &mut planner, &agreed.to_plan(), views).await.map(drop)
+    }
+
+    /// Checks that Apache ZooKeeper permits the plan's reconfigs. The check needs an agent, so uploads run first.
+    pub async fn prepare(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
+        let executor = self.to_executor();
+        let plan = plan.to_plan();
+        if let Some(step) = plan.steps.first()
+            && step.uploads()
+            && needs_client_reconfig(views)
+        {
+            executor.execute(step, &plan, views, &MemberHistory::default()).await?;
+        }
+        executor.check_reconfig_permission(&plan, views).await
+    }
+
+    fn to_executor(&self) -> execute::Executor {
+        let Executor { ensemble, fleet, planner: _, goal, agent, program, archive, reporter, interrupted } =
+            self.clone();
+        execute::Executor { ensemble, fleet, goal, agent, program, archive, reporter, interrupted }
+    }
+}
+
+impl Operation for Planner {
+    type Facts = Vec<NodeView>;
+
+    fn plan(&self, views: &Vec<NodeView>) -> crate::plan::Plan {
+        self(views).to_plan()
+    }
+
+    fn question(&self, _: &crate::plan::Plan, _: &Vec<NodeView>) -> Option<Question> {
+        None
+    }
+
+    fn verify(&self, _: &Vec<NodeView>) -> Result<(), Failure> {
+        Ok(())
+    }
+}

@@ -1,0 +1,34 @@
+//! The library's planners, which return views of their plans.
+
+use std::sync::Arc;
+
+use crate::facts::NodeView;
+use crate::plan;
+use crate::plan::control::Control;
+use crate::plan::goal::Goal;
+use crate::plan::view::Plan;
+
+/// Plans a deploy.
+pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
+    plan::converge::converge(goal, views).view()
+}
+
+/// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
+pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+    plan::control::control(wanted, views).view()
+}
+
+/// The plan that stops all servers and removes what `deploy` made.
+pub fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
+    plan::control::destroy(cluster, data, views).view()
+}
+
+/// Plans the permanent stop of one server.
+pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
+    plan::control::leave(cluster, name, views).view()
+}
+
+/// Plans a restore of the nodes that `wanted` starts.
+pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
+    plan::control::restore(wanted, &Arc::default(), views).view()
+}
