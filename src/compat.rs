@@ -124,7 +124,8 @@ pub(crate) mod run {
 }
 
 pub(crate) mod plan {
-    use zkctl_ops::facts::{NodeView, Service};
+    use zkctl_ops::compat::facts::NodeView;
+    use zkctl_ops::facts::Service;
     use zkctl_ops::inventory::Ensemble;
     use zkctl_ops::plan::view::{Plan, Step};
     use zkctl_ops::plan::{control, goal};
@@ -134,7 +135,7 @@ pub(crate) mod plan {
         pub type Permits = goal::AllowedChanges;
         pub type ControlPlan = Plan;
         pub type ControlStep = Step;
-        pub use zkctl_ops::facts::acknowledges_writes as serves_writes;
+        pub use zkctl_ops::compat::facts::acknowledges_writes as serves_writes;
         pub fn member_list(ensemble: &Ensemble) -> zkctl_proto::config::MemberList {
             ensemble.members()
         }

@@ -33,8 +33,17 @@ pub(super) enum Handshake {
 
 pub(super) struct Refusal {
     pub(super) reason: String,
-    /// Whether there was a connection, and the server ended it or answered something else.
-    pub(super) was_connected: bool,
+    pub(super) cause: RefusalCause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RefusalCause {
+    /// There was no connection, or no answer in time.
+    Unreachable,
+    /// The server closed the connection instead of opening a session.
+    Closed,
+    /// The connection failed in another way, or the server answered something else.
+    Other,
 }
 
 /// Connects to one server and opens the session, or continues it there.
@@ -66,18 +75,21 @@ pub(super) async fn handshake(
     let (stream, body) = match timeout(within, attempt).await {
         Err(_) => {
             let reason = format!("{name}: no answer within {} ms", within.as_millis());
-            return Err(Refusal { reason, was_connected: false });
+            return Err(Refusal { reason, cause: RefusalCause::Unreachable });
         }
         Ok(Err(error)) => {
-            let was_connected =
-                !matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable);
-            return Err(Refusal { reason: format!("{name}: {}", explain(error)), was_connected });
+            let cause = match error.kind() {
+                ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => RefusalCause::Unreachable,
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => RefusalCause::Closed,
+                _ => RefusalCause::Other,
+            };
+            return Err(Refusal { reason: format!("{name}: {}", explain(error)), cause });
         }
         Ok(Ok(done)) => done,
     };
     let response = ConnectResponse::decode(&body).map_err(|error| Refusal {
         reason: format!("{name}: {}", refusal(&body, error)),
-        was_connected: true,
+        cause: RefusalCause::Other,
     })?;
     if response.timeout_ms <= 0 {
         return Ok(Handshake::Expired);
@@ -97,8 +109,7 @@ fn refusal(body: &[u8], error: jute::Error) -> String {
 }
 
 /// What `ClientError::TimedOut` says of a server that takes no clients.
-pub const NO_SESSION: &str =
-    "the server closed the connection instead of opening a session (it is not serving)";
+const NO_SESSION: &str = "the server closed the connection instead of opening a session (it is not serving)";
 
 fn explain(error: std::io::Error) -> String {
     match error.kind() {

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::batch;
-use super::connection::{Handshake, Identity, Refusal, framed, handshake};
+use super::connection::{Handshake, Identity, Refusal, RefusalCause, framed, handshake};
 use super::error::ClientError;
 use super::port::mismatch;
 use super::sasl::{Sasl, SaslError};
@@ -168,6 +168,8 @@ pub(super) struct Driver {
     pub(super) watches: SharedWatches,
     /// A mismatch of TLS mode, which no retry can fix, and how many servers have shown it.
     mismatch: Option<(&'static str, usize)>,
+    /// Whether the last server closed the connection instead of opening a session, though the TLS mode fits.
+    pub(super) refuses_sessions: bool,
 }
 
 impl Driver {
@@ -192,6 +194,7 @@ impl Driver {
             renews_ticket: false,
             watches,
             mismatch: None,
+            refuses_sessions: false,
         }
     }
 
@@ -213,6 +216,7 @@ impl Driver {
             match handshake(server, &self.identity, &self.options).await {
                 Ok(Handshake::Attached(mut stream, response)) => {
                     self.mismatch = None;
+                    self.refuses_sessions = false;
                     self.identity.session = response.session;
                     self.identity.password = response.password;
                     self.granted_ms = response.timeout_ms;
@@ -231,15 +235,16 @@ impl Driver {
                     return Ok(stream);
                 }
                 Ok(Handshake::Expired) => return Err(ClientError::Expired),
-                Err(Refusal { reason, was_connected }) => {
+                Err(Refusal { reason, cause }) => {
                     // Each server is asked once. Later its connections end for other reasons.
                     let is_new = self.identity.session == 0 && self.next <= self.servers.len();
-                    if was_connected
+                    if cause != RefusalCause::Unreachable
                         && is_new
                         && let Some(why) = mismatch(server, self.options.tls.is_some()).await
                     {
                         self.mismatch = Some((why, self.mismatch.map_or(1, |(_, servers)| servers + 1)));
                     }
+                    self.refuses_sessions = cause == RefusalCause::Closed && self.mismatch.is_none();
                     let reason = self.mismatch.map_or(reason, |(why, _)| format!("{server_name}: {why}"));
                     if self.mismatch.is_none_or(|(_, servers)| servers < self.servers.len()) {
                         self.link.send_replace(Link::Connecting(reason));

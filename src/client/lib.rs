@@ -30,7 +30,6 @@ mod tests;
 mod watches;
 mod word;
 
-pub use connection::NO_SESSION;
 pub use driver::{Event, Link};
 pub use error::ClientError;
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
@@ -40,7 +39,7 @@ pub use routes::Route;
 #[doc(hidden)]
 pub use sasl::Sasl;
 pub use servers::ServerList;
-pub use session::{Client, Events, Options};
+pub use session::{Client, ConnectFailure, Events, Options, connect_with_cause};
 pub use stream::Tls;
 pub use watches::WatchKind;
 pub use word::{WordError, four_letter_word};

@@ -61,6 +61,35 @@ pub struct Client {
     connection_wait: Option<Duration>,
 }
 
+/// Why no session was opened.
+#[derive(Debug)]
+pub struct ConnectFailure {
+    pub error: ClientError,
+    /// Whether the last server closed the connection instead of answering the handshake, as a server that takes no clients does.
+    pub refuses_sessions: bool,
+}
+
+/// Like `Client::connect_as`, with a cause that `ClientError` has only as text.
+pub async fn connect_with_cause(
+    servers: Vec<(String, u16)>,
+    options: Options,
+    sasl: Option<Sasl>,
+) -> Result<Client, ConnectFailure> {
+    let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
+    let watches = SharedWatches::default();
+    let open = options.open;
+    let mut driver = Driver::new(servers, options, state, watches.clone());
+    driver.sasl = sasl;
+    let attached =
+        timeout(open, driver.attach()).await.unwrap_or_else(|_| Err(timed_out(open, &link.borrow())));
+    let stream =
+        attached.map_err(|error| ConnectFailure { error, refuses_sessions: driver.refuses_sessions })?;
+    let (requests, queue) = mpsc::channel(QUEUE);
+    let session = driver.identity.session;
+    tokio::spawn(driver.run(Some(stream), queue));
+    Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
+}
+
 impl Client {
     /// Opens a session on the first server that grants one. This is a write, so it succeeds only if the ensemble has a
     /// quorum. When the connection is lost, calls in flight fail. The client ends with its session.
@@ -75,19 +104,7 @@ impl Client {
         options: Options,
         sasl: Option<Sasl>,
     ) -> Result<Client, ClientError> {
-        let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
-        let watches = SharedWatches::default();
-        let open = options.open;
-        let mut driver = Driver::new(servers, options, state, watches.clone());
-        driver.sasl = sasl;
-        let stream = match timeout(open, driver.attach()).await {
-            Ok(attached) => attached?,
-            Err(_) => return Err(timed_out(open, &link.borrow())),
-        };
-        let (requests, queue) = mpsc::channel(QUEUE);
-        let session = driver.identity.session;
-        tokio::spawn(driver.run(Some(stream), queue));
-        Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
+        connect_with_cause(servers, options, sasl).await.map_err(|failure| failure.error)
     }
 
     /// Returns at once and connects in the background. This client reports events, and opens a new session when one has

@@ -100,3 +100,22 @@ async fn ephemerals_beside_the_chroot_are_not_listed() {
     });
     assert_eq!(found.unwrap(), ["/", "/a"]);
 }
+
+#[tokio::test]
+async fn a_server_that_takes_no_clients_is_told_from_one_that_is_down() {
+    let (listener, list) = listen().await;
+    let refuses_sessions = async || {
+        let options = Options { open: Duration::from_secs(1), ..Options::default() };
+        super::connect_with_cause(list.servers.clone(), options, None).await.err().unwrap().refuses_sessions
+    };
+    let server = tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let _ = read_frame(&mut stream).await;
+        }
+    });
+    assert!(refuses_sessions().await);
+    server.abort();
+    let _ = server.await;
+    assert!(!refuses_sessions().await);
+}

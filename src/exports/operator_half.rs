@@ -44,7 +44,8 @@ pub mod ops {
             };
         }
         pub mod source {
-            pub use zkctl_ops::backup::source::{Listed, choose, last_txn, needed, zxid_of};
+            pub use zkctl_ops::backup::source::{Listed, needed};
+            pub use zkctl_ops::compat::facts::{choose, last_txn, zxid_of};
         }
         pub mod store {
             pub use zkctl_ops::backup::store::{Stage, in_background, open, purge};
@@ -61,9 +62,10 @@ pub mod ops {
     pub mod check {
         pub use crate::compat::check::Place;
         pub use zkctl_ops::check::{
-            Checked, CheckedHost, Dial, Finding, HostReport, Listener, Reach, Severity, Trouble, check,
-            clock, dial, disks, exit_code, findings, lacks_quorum, read, ways,
+            CheckedHost, Dial, HostReport, Listener, Reach, Severity, Trouble, clock, dial, disks, read, ways,
         };
+        pub use zkctl_ops::compat::facts::lacks_quorum;
+        pub use zkctl_ops::compat::finding::{Checked, Finding, check, exit_code, findings};
     }
     pub mod data {
         pub use zkctl_ops::data::{
@@ -79,10 +81,10 @@ pub mod ops {
         pub use zkctl_ops::execute::keeps_locks;
     }
     pub mod facts {
-        pub use zkctl_ops::facts::{
-            ANSWER, ClusterFile, Contact, NodeView, Service, Unreachable, acknowledges_writes, gather,
-            gather_settled, known_elsewhere, live_members, new_id,
+        pub use zkctl_ops::compat::facts::{
+            NodeView, acknowledges_writes, gather, gather_settled, known_elsewhere, live_members,
         };
+        pub use zkctl_ops::facts::{ANSWER, ClusterFile, Contact, Service, Unreachable, new_id};
     }
     pub mod failure {
         pub use zkctl_ops::failure::{Details, Failure};
@@ -118,10 +120,10 @@ pub mod ops {
     pub use agent as host;
     pub mod import {
         pub use crate::compat::import::Place;
+        pub use zkctl_ops::compat::import::{Finding, Import, Weight, findings, import};
         pub use zkctl_ops::import::{
-            Asked, Files, Finding, Found, HostReport, Import, ImportOptions, Imported, Login, Process, Seen,
-            Server, Wanted, Weight, assemble, files, findings, has_secrets, import, read_files, read_servers,
-            servers, text, version, wanted,
+            Asked, Files, Found, HostReport, ImportOptions, Imported, Login, Process, Seen, Server, Wanted,
+            assemble, files, has_secrets, read_files, read_servers, servers, text, version, wanted,
         };
     }
     pub mod inventory {
@@ -158,21 +160,23 @@ pub mod ops {
             ControlPlan, ControlStep, Goal, Permits, Verb, is_doubtful, is_led, member_list, serves_writes,
             under_systemd,
         };
-        pub use zkctl_ops::plan::view::{Action, Plan, Step};
-        pub use zkctl_ops::plan::{
-            FileChange, Need, NodePlan, Obstacle, Refusal, arithmetic, several_leaders, split,
-        };
+        pub use zkctl_ops::compat::facts::{several_leaders, split};
+        pub use zkctl_ops::compat::finding::Obstacle;
+        pub use zkctl_ops::plan::view::{Action, Plan, Refusal, Step};
+        pub use zkctl_ops::plan::{FileChange, Need, NodePlan, arithmetic};
         pub mod connections {
             pub use zkctl_ops::plan::connections::{Adopted, Adoption, PROTECTIONS, Protection, TLS};
         }
         pub mod control {
+            pub use zkctl_ops::compat::facts::leads;
             pub use zkctl_ops::compat::plan::{control, destroy, leave, restore};
-            pub use zkctl_ops::plan::control::{Control, Verb, leads};
+            pub use zkctl_ops::plan::control::{Control, Verb};
         }
         pub mod converge {
+            pub use zkctl_ops::compat::facts::{bytes_for_deploy, lacks_room};
+            pub use zkctl_ops::compat::finding::{needs_root, obstacles};
             pub use zkctl_ops::compat::plan::converge;
-            pub use zkctl_ops::plan::converge::obstacles;
-            pub use zkctl_ops::plan::fitness::{FIRST_LOG_BYTES, bytes_for_deploy, lacks_room, needs_root};
+            pub use zkctl_ops::plan::fitness::FIRST_LOG_BYTES;
             pub use zkctl_ops::plan::goal::{AllowedChanges, Certificate, Goal};
         }
         pub mod membership {
@@ -186,7 +190,8 @@ pub mod ops {
     }
     pub mod remote {
         pub use crate::compat::transport::{Patience, Release, ReleaseError};
-        pub use zkctl_ops::facts::{NodeView, Unreachable};
+        pub use zkctl_ops::compat::facts::NodeView;
+        pub use zkctl_ops::facts::Unreachable;
         pub use zkctl_ops::transport::{
             Command, Fleet, Found, Host, HostLock, Input, LockError, NoFacts, Output, OwnSsh, Program,
             ProgramError, Remote, RemoteError, Reply, SshClient, Target, Terminal, Transport, by_host,
@@ -200,7 +205,8 @@ pub mod ops {
         pub use crate::compat::run::{Runner, title};
     }
     pub mod status {
-        pub use zkctl_ops::status::{Health, NodeState, Row, Status, TlsState, TlsStates, duration, status};
+        pub use zkctl_ops::compat::facts::status;
+        pub use zkctl_ops::status::{Health, NodeState, Row, Status, TlsState, TlsStates, duration};
     }
     pub mod top {
         pub use zkctl_ops::top::{Top, View};
@@ -217,7 +223,6 @@ pub mod ops {
         pub use crate::compat::verbs::{AddObserver, ControlOutcome, Said, add_observer, promote};
         pub use zkctl_ops::backup::{Read, Write, backup, restore};
         pub use zkctl_ops::certificates::{ClientCertificate, client_certificate, client_tls};
-        pub use zkctl_ops::check::{Checked, check};
         pub use zkctl_ops::commands::{
             Builds, ClientPorts, Context, ControlOptions, ConvergeOptions, Linted, LogLine, MemberChange,
             NOT_BEGUN, NewMember, Outcome, Ports, Rendering, ServerPrincipals, Verb, audit, bring_agents,
@@ -225,7 +230,9 @@ pub mod ops {
             logs, migrate, move_ensemble, order, random_digits, render, render_monitoring, rollback, show,
             show_builds, show_through, upgrade, words,
         };
-        pub use zkctl_ops::import::{Import, ImportOptions, import};
+        pub use zkctl_ops::compat::finding::{Checked, check};
+        pub use zkctl_ops::compat::import::{Import, import};
+        pub use zkctl_ops::import::ImportOptions;
     }
 }
 

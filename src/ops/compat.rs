@@ -1,6 +1,9 @@
 //! Names that methods had in earlier releases, and the shapes that those gave an inventory.
 
 pub mod execute;
+pub mod facts;
+pub mod finding;
+pub mod import;
 pub mod plan;
 
 use std::path::{Path, PathBuf};

@@ -3,24 +3,41 @@
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
+use crate::advice::{Advice, Arguments};
 pub use zkctl_reports::exit;
 
 /// The name of a local node's host. Messages leave it out.
 pub(crate) const THIS_MACHINE: &str = "this machine";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure(Box<Details>);
+#[derive(Clone, Debug, Eq)]
+pub struct Failure {
+    details: Box<Details>,
+    /// The commands that the message advises.
+    pub(crate) commands: Vec<Arguments>,
+}
+
+/// The zkctl commands that a failure advises. A method would become a part of the public library.
+pub fn advised_commands(failure: &Failure) -> &[Arguments] {
+    &failure.commands
+}
+
+/// Compares only what programs can build.
+impl PartialEq for Failure {
+    fn eq(&self, other: &Failure) -> bool {
+        self.details == other.details
+    }
+}
 
 impl Deref for Failure {
     type Target = Details;
     fn deref(&self) -> &Details {
-        &self.0
+        &self.details
     }
 }
 
 impl DerefMut for Failure {
     fn deref_mut(&mut self) -> &mut Details {
-        &mut self.0
+        &mut self.details
     }
 }
 
@@ -44,7 +61,8 @@ pub struct Details {
 
 impl Failure {
     pub fn new(exit: u8, what: impl Into<String>) -> Failure {
-        Failure(Box::new(Details { exit, what: what.into(), ..Details::default() }))
+        let details = Box::new(Details { exit, what: what.into(), ..Details::default() });
+        Failure { details, commands: Vec::new() }
     }
 
     pub fn state(mut self, state: impl Into<String>) -> Failure {
@@ -52,9 +70,20 @@ impl Failure {
         self
     }
 
-    pub fn next(mut self, next: impl Into<String>) -> Failure {
-        self.next = Some(next.into());
+    pub fn next(self, next: impl Into<String>) -> Failure {
+        self.advise(Advice::from(next.into()))
+    }
+
+    /// Like `next`, for advice that may hold commands.
+    pub(crate) fn advise(mut self, advice: Advice) -> Failure {
+        self.next = Some(advice.to_string());
+        self.commands = advice.commands().to_vec();
         self
+    }
+
+    /// The text of `next`, with the advised commands.
+    pub(crate) fn advice(&self) -> Advice {
+        Advice::new(self.next.clone().unwrap_or_default(), self.commands.clone())
     }
 
     /// Appends text to `next`.

@@ -1,8 +1,11 @@
 //! Findings of checks, and which of them refuse a plan.
 
+use std::fmt;
+
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::advice::Advice;
+use crate::failure::{Failure, exit};
 
 /// Severity of a finding, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -16,6 +19,17 @@ pub enum Severity {
     Warning,
 }
 
+impl Severity {
+    /// The exit code of `check` if no finding is more severe.
+    pub(crate) fn exit_code(self) -> u8 {
+        match self {
+            Severity::Error => exit::PREFLIGHT,
+            Severity::Unreachable => exit::PARTIAL,
+            Severity::Warning => 0,
+        }
+    }
+}
+
 /// The result of a check that has found something: its cause, and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
@@ -27,90 +41,111 @@ pub struct Finding {
     /// For network problems, the nodes from whose hosts the problem was observed.
     pub from: Vec<String>,
     pub what: String,
-    pub fix: String,
+    pub fix: Advice,
 }
 
 impl Finding {
-    /// An error on a node, or of the whole ensemble.
-    pub(crate) fn error(node: Option<&str>, what: impl Into<String>, fix: impl Into<String>) -> Finding {
-        Finding { nodes: Vec::from_iter(node.map(str::to_owned)), ..error(what, fix) }
+    /// A finding about the whole ensemble, until `on` names a node.
+    pub(crate) fn new(severity: Severity, what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding {
+            severity,
+            nodes: Vec::new(),
+            hosts: Vec::new(),
+            from: Vec::new(),
+            what: what.into(),
+            fix: fix.into(),
+        }
     }
 
-    pub(crate) fn warning(node: Option<&str>, what: impl Into<String>, fix: impl Into<String>) -> Finding {
-        Finding { severity: Severity::Warning, ..Finding::error(node, what, fix) }
+    pub(crate) fn error(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding::new(Severity::Error, what, fix)
+    }
+
+    pub(crate) fn warning(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding::new(Severity::Warning, what, fix)
     }
 
     /// An error that prevents any deploy and concerns no particular host.
-    pub fn of_ensemble(why: &Failure) -> Finding {
-        Finding::error(None, &why.what, why.next.clone().unwrap_or_default())
+    pub(crate) fn of_ensemble(why: &Failure) -> Finding {
+        Finding::error(&why.what, why.advice())
+    }
+
+    /// Adds an affected node.
+    pub(crate) fn on(mut self, node: &str) -> Finding {
+        self.nodes.push(node.to_owned());
+        self
+    }
+
+    /// Puts a text, such as the subject of the sentence, in front of `what`.
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Finding {
+        self.what.insert_str(0, prefix);
+        self
+    }
+
+    /// Whether the findings differ at most in the affected nodes and hosts.
+    pub(crate) fn is_like(&self, other: &Finding) -> bool {
+        self.severity == other.severity
+            && self.from == other.from
+            && self.what == other.what
+            && self.fix == other.fix
+    }
+
+    /// The failure of a command that the finding stops.
+    pub(crate) fn into_failure(self, exit: u8) -> Failure {
+        let failure = Failure::new(exit, self.cause());
+        if self.fix.is_empty() { failure } else { failure.advise(self.fix) }
+    }
+
+    fn cause(&self) -> String {
+        let Finding { nodes, what, .. } = self;
+        if nodes.is_empty() { what.clone() } else { format!("{}: {what}", nodes.join(", ")) }
     }
 }
 
-pub(crate) fn new(severity: Severity, what: impl Into<String>, fix: impl Into<String>) -> Finding {
-    let (nodes, hosts, from) = Default::default();
-    Finding { severity, nodes, hosts, from, what: what.into(), fix: fix.into() }
+/// The finding for a log, or for a list of warnings. After a `what` that ends its line, the fix begins the next line.
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.fix.is_empty() || self.what.ends_with('\n') { "" } else { "; " };
+        write!(f, "{}{separator}{}", self.cause(), self.fix)
+    }
 }
 
-pub(crate) fn error(what: impl Into<String>, fix: impl Into<String>) -> Finding {
-    new(Severity::Error, what, fix)
-}
-
-pub(crate) fn warning(what: impl Into<String>, fix: impl Into<String>) -> Finding {
-    new(Severity::Warning, what, fix)
-}
-
-/// The finding for a log, or for a list of warnings.
-pub(crate) fn line(finding: &Finding) -> String {
-    let fix = if finding.fix.is_empty() { String::new() } else { format!("; {}", finding.fix) };
-    cause(finding) + &fix
-}
-
-/// The failure of a command that the finding stops.
-pub(crate) fn refusal(exit: u8, finding: Finding) -> Failure {
-    let mut failure = Failure::new(exit, cause(&finding));
-    failure.next = Some(finding.fix).filter(|fix| !fix.is_empty());
-    failure
-}
-
-fn cause(Finding { nodes, what, .. }: &Finding) -> String {
-    if nodes.is_empty() { what.clone() } else { format!("{}: {what}", nodes.join(", ")) }
-}
-
-/// An error that the planner finds in the facts.
+/// A finding that keeps a plan from running, with the command's exit code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Obstacle {
-    /// Absent if it is about a member that the inventory does not name.
-    pub node: Option<String>,
-    pub what: String,
-    pub fix: String,
+pub(crate) struct Refusal {
+    pub(crate) exit: u8,
+    pub(crate) finding: Finding,
 }
 
-impl Obstacle {
-    pub(crate) fn new(node: &str, what: String, fix: impl Into<String>) -> Obstacle {
-        Obstacle { node: Some(node.to_owned()), what, fix: fix.into() }
+impl Refusal {
+    pub(crate) fn new(exit: u8, finding: Finding) -> Refusal {
+        Refusal { exit, finding }
     }
-}
 
-impl From<Obstacle> for Finding {
-    fn from(Obstacle { node, what, fix }: Obstacle) -> Finding {
-        Finding::error(node.as_deref(), what, fix)
-    }
-}
-
-/// Why a plan must not run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Refusal {
-    pub exit: u8,
     /// The problem and its fix.
-    pub message: String,
+    pub(crate) fn message(&self) -> String {
+        self.finding.to_string()
+    }
 }
 
 impl Failure {
     /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
     pub(crate) fn refused(refusals: &[Refusal]) -> Option<Failure> {
         let exit = refusals.first()?.exit;
-        let lines: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
-        Some(Failure::new(exit, lines.join("\n")).state("nothing was changed"))
+        let findings = refusals.iter().map(|refusal| &refusal.finding);
+        Some(Failure::listing(exit, findings).state("nothing was changed"))
+    }
+
+    /// A failure with one line for each finding and its fix.
+    pub(crate) fn listing<'a>(exit: u8, findings: impl IntoIterator<Item = &'a Finding>) -> Failure {
+        let (mut lines, mut commands) = (Vec::new(), Vec::new());
+        for finding in findings {
+            lines.push(finding.to_string());
+            commands.extend_from_slice(finding.fix.commands());
+        }
+        let mut failure = Failure::new(exit, lines.join("\n"));
+        failure.commands = commands;
+        failure
     }
 }
 
@@ -123,19 +158,19 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn refusing(exit: u8, findings: impl IntoIterator<Item = impl Into<Finding>>) -> Verdict {
+    pub(crate) fn refusing(exit: u8, findings: impl IntoIterator<Item = Finding>) -> Verdict {
         let mut verdict = Verdict::default();
         verdict.refuse(exit, findings);
         verdict
     }
 
-    pub(crate) fn refuse(&mut self, exit: u8, findings: impl IntoIterator<Item = impl Into<Finding>>) {
-        findings.into_iter().for_each(|finding| self.add(finding.into(), Some(exit)));
+    pub(crate) fn refuse(&mut self, exit: u8, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| self.add(finding, Some(exit)));
     }
 
     /// Adds findings that do not refuse the plan. One that refuses it for other nodes stays a refusal.
-    pub(crate) fn warn(&mut self, findings: impl IntoIterator<Item = impl Into<Finding>>) {
-        findings.into_iter().for_each(|finding| self.add(finding.into(), None));
+    pub(crate) fn warn(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| self.add(finding, None));
     }
 
     pub(crate) fn append(&mut self, other: Verdict) {
@@ -143,9 +178,7 @@ impl Verdict {
     }
 
     fn add(&mut self, new: Finding, exit: Option<u8>) {
-        let key = |finding: &Finding| Finding { nodes: Vec::new(), hosts: Vec::new(), ..finding.clone() };
-        let Some((known, refuses)) = self.findings.iter_mut().find(|(known, _)| key(known) == key(&new))
-        else {
+        let Some((known, refuses)) = self.findings.iter_mut().find(|(known, _)| known.is_like(&new)) else {
             return self.findings.push((new, exit));
         };
         let nodes: Vec<String> = new.nodes.into_iter().filter(|node| !known.nodes.contains(node)).collect();
@@ -159,16 +192,21 @@ impl Verdict {
 
     /// Consecutive refusals with the same fix state it once.
     pub(crate) fn refusals(&self) -> Vec<Refusal> {
-        let all: Vec<_> = self.findings().filter_map(|(finding, exit)| Some((finding, (*exit)?))).collect();
-        let refusal = |(at, &(finding, exit)): (usize, &(&Finding, u8))| {
-            let with_fix = all.get(at + 1).is_none_or(|(next, _)| next.fix != finding.fix);
-            Refusal { exit, message: if with_fix { line(finding) } else { cause(finding) } }
-        };
-        all.iter().enumerate().map(refusal).collect()
+        let mut refusals: Vec<Refusal> = Vec::new();
+        for (finding, exit) in self.findings() {
+            let Some(exit) = *exit else { continue };
+            if let Some(previous) = refusals.last_mut()
+                && previous.finding.fix == finding.fix
+            {
+                previous.finding.fix = Advice::default();
+            }
+            refusals.push(Refusal::new(exit, finding.clone()));
+        }
+        refusals
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let others = self.findings().filter(|(_, exit)| exit.is_none());
-        others.map(|(finding, _)| line(finding))
+        others.map(|(finding, _)| finding.to_string())
     }
 }

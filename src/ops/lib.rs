@@ -14,6 +14,7 @@
 //! This crate neither prints nor prompts. It keeps no private state to decide by: the inventory and the hosts are the only
 //! sources of truth.
 
+pub mod advice;
 pub mod agent;
 pub mod audit;
 pub mod backup;
@@ -32,7 +33,7 @@ pub mod execute;
 pub mod facts;
 pub mod failure;
 pub mod files;
-mod finding;
+pub mod finding;
 pub mod git_ignore;
 pub mod import;
 pub mod inventory;

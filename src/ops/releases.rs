@@ -1,7 +1,9 @@
 //! Refuses beforehand what the servers of earlier releases cannot do: `deploy` and the like leave their release as it is.
 
+use crate::advice::{advice, zkctl};
 use crate::agent::server_release::{AFTER_FIRST, is_before, is_first, lacks, upgrade_first};
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::Engine;
 use zkctl_proto::config::Properties;
 
@@ -36,28 +38,32 @@ const SINCE: &[(&str, &str)] = &[
 
 /// Why a node cannot do what came with `version`, if its server is an earlier zkctl.
 pub(crate) fn too_old(view: &NodeView, version: &str) -> Option<String> {
-    view.facts.as_ref().ok().filter(|facts| is_before(facts, version)).map(|f| upgrade_first(f, version))
+    view.facts
+        .as_ref()
+        .ok()
+        .filter(|facts| is_before(facts, version))
+        .map(|f| upgrade_first(f, version).to_string())
 }
 
-/// The first of these nodes that runs the first release, and the message for what that cannot do.
-pub(crate) fn first_release<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Option<(&'a str, String)> {
+/// The finding for the first of these nodes that runs the first release.
+pub(crate) fn first_release<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Option<Finding> {
     views.into_iter().filter(|view| view.is_running()).find_map(|view| {
         let facts = view.facts.as_ref().ok().filter(|facts| is_first(facts))?;
-        Some((view.node.name.as_str(), upgrade_first(facts, AFTER_FIRST)))
+        Some(upgrade_first(facts, AFTER_FIRST).on(&view.node.name))
     })
 }
 
 /// As `first_release`, if that release would not answer this four-letter word whatever its whitelist says.
-pub(crate) fn lacks_word<'a>(
-    views: impl IntoIterator<Item = &'a NodeView>,
-    word: &str,
-) -> Option<(&'a str, String)> {
-    first_release(views).filter(|_| !WORDS_OF_FIRST.contains(&word))
+pub(crate) fn lacks_word<'a>(views: impl IntoIterator<Item = &'a NodeView>, word: &str) -> Option<Finding> {
+    if WORDS_OF_FIRST.contains(&word) { None } else { first_release(views) }
 }
 
-/// A new setting that the node's server would not apply: the problem and its fix.
-pub(crate) fn unknown_settings(view: &NodeView) -> Option<(String, &'static str)> {
-    let facts = view.facts.as_ref().ok().filter(|_| view.node.engine == Engine::Zkctl)?;
+/// A new setting that the node's server would not apply.
+pub(crate) fn unknown_settings(view: &NodeView) -> Option<Finding> {
+    if view.node.engine != Engine::Zkctl {
+        return None;
+    }
+    let facts = view.facts.as_ref().ok()?;
     let deployed = Properties::parse("zoo.cfg", facts.zoo_cfg.as_deref()?).ok()?.entries;
     let needs = |key: &str| {
         let since = SINCE.iter().find(|(start, version)| key.starts_with(start) && is_before(facts, version));
@@ -69,8 +75,9 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<(String, &'static str)
         .find_map(|(key, _)| Some((key, needs(key)?)))?;
     let is_tls = key.starts_with("ssl") || key.ends_with("Unification") || key.starts_with("secure");
     let subject = if is_tls { "TLS".to_owned() } else { format!("`{key}`") };
-    let fix = "run `zkctl upgrade` with the inventory as it was deployed, then deploy this one";
-    Some((lacks(facts, &subject, version), fix))
+    let fix =
+        advice!("run `{}` with the inventory as it was deployed, then deploy this one", zkctl!("upgrade"));
+    Some(Finding::error(lacks(facts, &subject, version), fix))
 }
 
 #[cfg(test)]
@@ -104,7 +111,7 @@ mod tests {
             let ensemble = crate::inventory::parse("f", &text, std::path::Path::new("/")).unwrap().0;
             let found = unknown_settings(&NodeView::example(&ensemble.nodes[0], running(release)));
             assert_eq!(found.is_some(), refused.is_some(), "{release} {line}");
-            assert!(found.is_none_or(|(what, _)| what.contains(refused.unwrap())), "{release} {line}");
+            assert!(found.is_none_or(|finding| finding.what.contains(refused.unwrap())), "{release} {line}");
         }
     }
 }

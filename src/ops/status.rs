@@ -1,57 +1,80 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
 use super::agent::protocol::{Answer, NodeFacts, NodeSpec};
-use super::agent::{ExtraFacts, Mode, Srvr, configuration};
-use super::facts::{NodeView, OLD_UNIT_FIX, Service, live_members};
+use super::agent::{Mode, Srvr, configuration};
+use super::facts::{NodeView, Service, live_members};
 use super::inventory::{Ensemble, Node};
 use super::plan::connections::{self, Adoption};
 use super::plan::{several_leaders, split};
+use crate::advice::{Advice, advice, zkctl};
+use crate::finding::Finding;
 use zkctl_proto::config::{MemberList, Role};
 use zkctl_proto::ids::Sid;
 pub use zkctl_reports::ensemble::{Health, NodeState, Row, Status, TlsState, TlsStates};
 
 const DAY_S: i64 = 24 * 60 * 60;
 
+/// The status of an ensemble, and the advice that its texts contain.
+pub struct Diagnosis {
+    pub status: Status,
+    /// `Status::summary` with its commands.
+    pub summary: Advice,
+    /// The remarks of the rows, but for those on the serving state.
+    pub findings: Vec<Finding>,
+}
+
 /// Computes the ensemble's health, its summary line and a row for each node.
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
+    diagnose(ensemble, views).status
+}
+
+/// Like `status`, and keeps the advised commands.
+pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
     let live = live_members(views);
-    let mut nodes: Vec<Row> = views.iter().map(|view| row(ensemble, view, live.as_ref())).collect();
-    if let Some(text) = several_leaders(views) {
-        let leaders = views.iter().zip(&mut nodes).filter(|(view, _)| view.says_it_leads());
-        leaders.for_each(|(_, row)| add_remark(row, &text));
-    }
-    let leader = views.iter().find(|view| view.says_it_leads());
-    if let Some((leader, count)) = leader.and_then(|leader| Some((leader, unknown_learners(leader, views)?)))
-        && let Some(row) = nodes.iter_mut().find(|row| row.id == leader.node.sid.0)
-    {
-        let (servers, follow) = if count == 1 { ("server", "follows") } else { ("servers", "follow") };
-        add_remark(
-            row,
-            &format!(
-                "{count} {servers} {follow} it that no inventory or host here knows of, such as one that was removed with --gone \
-             and has come back; `zkctl logs {}` names them",
-                leader.node.name
-            ),
-        );
+    let leader = views.iter().position(NodeView::says_it_leads);
+    let (mut nodes, mut findings) = (Vec::new(), Vec::new());
+    for (at, view) in views.iter().enumerate() {
+        let mut of_node = problems(ensemble, view, live.as_ref());
+        if view.says_it_leads() {
+            of_node.extend(several_leaders(views).map(|what| Finding::warning(what, "")));
+        }
+        if leader == Some(at) {
+            of_node.extend(unknown_learners(view, views));
+        }
+        let mut row = row(view);
+        for finding in of_node {
+            add_remark(&mut row, &finding.to_string());
+            findings.push(finding.on(&view.node.name));
+        }
+        nodes.push(row);
     }
     // Prefer the servers' own member list to the inventory's: a client may have changed it with `reconfig`.
     let list = live.unwrap_or_else(|| ensemble.members());
-    let health = health(views, &nodes, &list);
-    let summary = summary(health, views, &nodes, &list);
-    let split = split(views);
-    let health = if split.is_some() && health == Health::Healthy { Health::Degraded } else { health };
-    let summary = match split {
-        None => summary,
-        Some((a, b)) => format!(
-            "{summary}\nDANGER: {a} and {b} count by different member lists, and each could have a majority without the \
-             other's; `zkctl deploy` gives all the same list"
-        ),
-    };
+    let mut health = health(views, &nodes, &list);
+    let mut summary = summary(health, views, &nodes, &list);
+    if let Some((a, b)) = split(views) {
+        if health == Health::Healthy {
+            health = Health::Degraded;
+        }
+        summary = advice!(
+            "{}\nDANGER: {a} and {b} count by different member lists, and each could have a majority without the \
+             other's; `{}` gives all the same list",
+            summary,
+            zkctl!("deploy")
+        );
+    }
     let mut trusted = views.iter().filter_map(|view| view.facts.as_ref().ok()?.authority.as_ref());
-    let rotates = trusted.any(|pem| pem.contains(crate::pem::NEXT_AUTHORITY));
-    let summary = summary
-        + if rotates { "\na CA rotation is under way; `zkctl tls rotate` shows what is left" } else { "" };
-    Status { schema: 1, cluster: ensemble.name.clone(), health, summary, tls: tls_states(views), nodes }
+    if trusted.any(|pem| pem.contains(crate::pem::NEXT_AUTHORITY)) {
+        summary = advice!(
+            "{}\na CA rotation is under way; `{}` shows what is left",
+            summary,
+            zkctl!("tls", "rotate")
+        );
+    }
+    let cluster = ensemble.name.clone();
+    let status =
+        Status { schema: 1, cluster, health, summary: summary.to_string(), tls: tls_states(views), nodes };
+    Diagnosis { status, summary, findings }
 }
 
 /// What the answers prove. A quorum is lost only if it would be so with every server that could not be asked.
@@ -69,7 +92,7 @@ fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
     if list.is_quorum(may_serve) { Health::Unknown } else { Health::NoQuorum }
 }
 
-fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> String {
+fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> Advice {
     let serves = |sid: Sid| nodes.iter().any(|row| row.id == sid.0 && row.state == NodeState::Serving);
     let (up, voters) = (list.voters().filter(|member| serves(member.sid)).count(), list.voters().count());
     let leader = views.iter().find(|view| view.says_it_leads());
@@ -80,7 +103,7 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
         names => format!("; {names} could not be asked"),
     };
     let word = if health == Health::Healthy { "healthy" } else { "degraded" };
-    match health {
+    let text = match health {
         Health::Unknown if up == 0 => {
             format!("unknown: whether writes are acknowledged is not known{unasked}")
         }
@@ -97,11 +120,14 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
             format!("{word}: {up} of {voters} voters serve{leads}; writes are acknowledged{weight}{unasked}")
         }
         Health::NoQuorum if views.iter().any(NodeView::is_half_restored) => {
-            "NO QUORUM: a restore was interrupted; run the same `zkctl restore` again, which completes it"
-                .into()
+            return advice!(
+                "NO QUORUM: a restore was interrupted; run the same `{}` again, which completes it",
+                zkctl!("restore"; "FILE")
+            );
         }
-        Health::NoQuorum => no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
-    }
+        Health::NoQuorum => return no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
+    };
+    text.into()
 }
 
 /// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
@@ -129,15 +155,21 @@ fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
     (servers != TlsState::Off || clients != TlsState::Off).then_some(TlsStates { servers, clients })
 }
 
-/// The number of the leader's learners beyond the known servers; `None` if there are none.
-fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<u64> {
+/// The finding if the leader has learners beyond the known servers.
+fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let learners = leader.facts.as_ref().ok()?.learners;
     // Unreachable servers count as known learners: the leader may not have dropped them yet.
     let may_follow = |view: &&NodeView| {
         view.node.sid != leader.node.sid && (view.is_running() || view.service() != Service::No)
     };
     let known = views.iter().filter(may_follow).count() as u64;
-    learners.checked_sub(known).filter(|count| *count > 0)
+    let count = learners.checked_sub(known).filter(|count| *count > 0)?;
+    let servers_follow = if count == 1 { "server follows" } else { "servers follow" };
+    let what = format!(
+        "{count} {servers_follow} it that no inventory or host here knows of, such as one that was removed with --gone \
+         and has come back"
+    );
+    Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))))
 }
 
 /// A row with only the inventory's values.
@@ -176,22 +208,20 @@ fn fill_state(row: &mut Row, facts: &NodeFacts) {
     }
 }
 
-/// Adds remarks on problems other than the serving state.
-fn add_remarks(
-    row: &mut Row,
-    ensemble: &Ensemble,
-    view: &NodeView,
-    facts: &NodeFacts,
-    live: Option<&MemberList>,
-) {
-    if let Some(text) = view.of_other_cluster(&ensemble.name) {
-        add_remark(row, &text);
-        return;
+/// A node's problems other than its serving state.
+fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Vec<Finding> {
+    let Ok(facts) = &view.facts else { return Vec::new() };
+    if let Some(what) = view.of_other_cluster(&ensemble.name) {
+        return vec![Finding::warning(what, "")];
     }
+    let mut out = Vec::new();
     if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
-        add_remark(row, "its znodes are not the leader's; see docs/operating/disaster-recovery.md");
+        out.push(Finding::warning(
+            "its znodes are not the leader's",
+            "see docs/operating/disaster-recovery.md",
+        ));
     }
-    ExtraFacts::of(facts).remarks().for_each(|text| add_remark(row, &text));
+    out.extend(view.extra.findings());
     let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
         (Some(..0), _) => Some("has expired".to_owned()),
         (_, Some(why)) => Some(format!("cannot be used: {why}")),
@@ -200,27 +230,36 @@ fn add_remarks(
         }
         _ => None,
     };
-    if let Some(what) = certificate.filter(|_| view.uses_certificate()) {
-        let next =
-            if ensemble.makes_certificates() { "`zkctl deploy` renews it" } else { "deploy a new one" };
-        add_remark(row, &format!("its certificate {what}; {next}"));
+    if view.uses_certificate()
+        && let Some(what) = certificate
+    {
+        let next = if ensemble.makes_certificates() {
+            advice!("`{}` renews it", zkctl!("deploy"))
+        } else {
+            "deploy a new one".into()
+        };
+        out.push(Finding::warning(format!("its certificate {what}"), next));
     }
     if facts.unit_alone {
-        add_remark(
-            row,
-            "systemd starts it, but no server stays; `zkctl logs` shows why, `zkctl stop` ends it",
-        );
+        out.push(Finding::warning(
+            "systemd starts it, but no server stays",
+            advice!("`{}` shows why, `{}` ends it", zkctl!("logs"), zkctl!("stop")),
+        ));
     }
     if let Some(dir) = view.unit_elsewhere() {
-        add_remark(row, &format!("its unit runs a server in {dir}, not in {}", view.node.paths.dir));
+        out.push(Finding::warning(
+            format!("its unit runs a server in {dir}, not in {}", view.node.paths.dir),
+            "",
+        ));
     }
-    for text in deviations(ensemble, view, facts, live) {
-        add_remark(row, &text);
-    }
-    if let Some(taken) = facts.taken_ports.first().filter(|_| facts.process.is_none()) {
+    out.extend(deviations(ensemble, view, facts, live));
+    if facts.process.is_none()
+        && let Some(taken) = facts.taken_ports.first()
+    {
         let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
-        add_remark(row, &format!("port {} is taken{by}", taken.port));
+        out.push(Finding::warning(format!("port {} is taken{by}", taken.port), ""));
     }
+    out
 }
 
 pub(crate) fn fill_srvr(row: &mut Row, srvr: &Srvr) {
@@ -245,56 +284,53 @@ pub(crate) fn add_remark(row: &mut Row, text: &str) {
 }
 
 /// The summary when no write is acknowledged, with a fix where one is evident.
-fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unasked: &str) -> String {
+fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unasked: &str) -> Advice {
     let voters = list.voters().count();
     let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
     if all(NodeState::NotDeployed) {
-        return "NO QUORUM: nothing is deployed yet; `zkctl deploy` does it".into();
+        return advice!("NO QUORUM: nothing is deployed yet; `{}` does it", zkctl!("deploy"));
     }
     if all(NodeState::Stopped) {
-        return "NO QUORUM: every node is stopped; `zkctl start` starts them".into();
+        return advice!("NO QUORUM: every node is stopped; `{}` starts them", zkctl!("start"));
     }
     if is_quorum {
-        return format!(
+        return advice!(
             "NO QUORUM: {up} of {voters} voters serve, but no write is acknowledged{}",
             hung_leader_hint(nodes)
         );
     }
     let stopped: Vec<&str> =
         nodes.iter().filter(|r| r.state == NodeState::Stopped).map(|r| r.node.as_str()).collect();
-    let start = match stopped.is_empty() {
-        true if all(NodeState::NoQuorum) => {
-            "; every server runs, so look in `zkctl logs` for corrupt files or unreachable peers".into()
-        }
-        true => String::new(),
-        false => format!("; `zkctl start {}` starts what is stopped", stopped.join(" ")),
+    let start = if !stopped.is_empty() {
+        advice!("; `{}` starts what is stopped", zkctl!("start").args(stopped))
+    } else if all(NodeState::NoQuorum) {
+        advice!("; every server runs, so look in `{}` for corrupt files or unreachable peers", zkctl!("logs"))
+    } else {
+        Advice::default()
     };
     let needed = match &list.groups {
         None => format!("{} are needed", list.majority()),
         Some(_) => "which are no quorum by their groups and weights".to_owned(),
     };
-    format!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{start}")
+    advice!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{}", start)
 }
 
 /// Names the leader if it hangs: the followers wait for it until `syncLimit` expires.
-fn hung_leader_hint(nodes: &[Row]) -> String {
+fn hung_leader_hint(nodes: &[Row]) -> Advice {
     let leads = |row: &Row| row.mode.as_deref() == Some(Mode::Leader.text());
     let silent = |row: &&Row| matches!(row.state, NodeState::Silent | NodeState::Unreachable);
     match nodes.iter().filter(silent).map(|row| row.node.as_str()).collect::<Vec<_>>()[..] {
         [name] if !nodes.iter().any(leads) => {
-            format!(". {name} leads and does not answer; `zkctl restart {name}` replaces it")
+            advice!(". {name} leads and does not answer; `{}` replaces it", zkctl!("restart", name))
         }
-        _ => String::new(),
+        _ => Advice::default(),
     }
 }
 
-fn row(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Row {
+fn row(view: &NodeView) -> Row {
     let mut row = empty_row(&view.node);
     match &view.facts {
-        Ok(facts) => {
-            fill_state(&mut row, facts);
-            add_remarks(&mut row, ensemble, view, facts, live);
-        }
+        Ok(facts) => fill_state(&mut row, facts),
         Err(gone) => {
             add_remark(&mut row, &gone.reason);
             if gone.is_connected {
@@ -316,15 +352,18 @@ fn deviations(
     view: &NodeView,
     facts: &NodeFacts,
     live: Option<&MemberList>,
-) -> Vec<String> {
+) -> Vec<Finding> {
     if !view.in_inventory {
-        return vec![unlisted_remark(view, live).to_owned()];
+        return vec![unlisted_remark(view, live)];
     }
     let mut out = Vec::new();
     if facts.enabled == Some(false) {
-        out.push("systemd would not start it after a reboot; `zkctl deploy` enables it".to_owned());
+        out.push(Finding::warning(
+            "systemd would not start it after a reboot",
+            advice!("`{}` enables it", zkctl!("deploy")),
+        ));
     }
-    out.extend(view.old_unit_problem().map(|what| format!("{what}; {OLD_UNIT_FIX}")));
+    out.extend(view.old_unit_problem());
     if facts.process.is_none() {
         return out;
     }
@@ -333,37 +372,54 @@ fn deviations(
         view.last_engine().filter(|runs| *runs != view.node.engine && deployed == Some(view.node.engine))
     {
         let (runs, meant) = (runs.profile().title, view.node.engine.profile().title);
-        out.push(format!(
-            "{runs} runs in the place of {meant}; `zkctl check` says more, and `zkctl deploy` replaces it"
+        out.push(Finding::warning(
+            format!("{runs} runs in the place of {meant}"),
+            advice!("`{}` says more, and `{}` replaces it", zkctl!("check"), zkctl!("deploy")),
         ));
     }
     if live.is_some_and(|list| list.get(view.node.sid).is_none()) {
-        out.push("it is no longer a member and has no vote; `zkctl deploy` adds it again".to_owned());
+        out.push(Finding::warning(
+            "it is no longer a member and has no vote",
+            advice!("`{}` adds it again", zkctl!("deploy")),
+        ));
     } else if let Service::As(mode) = view.service()
         && (mode == Mode::Observer) != (view.node.role == Role::Observer)
     {
         let (is, role) = (mode.text(), view.node.role);
-        out.push(format!("it is {is}, the inventory says {role}; `zkctl deploy` makes it so"));
+        out.push(Finding::warning(
+            format!("it is {is}, the inventory says {role}"),
+            advice!("`{}` makes it so", zkctl!("deploy")),
+        ));
     } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(&ensemble.members())) {
-        out.push("its member list is not the inventory's; `zkctl deploy` changes it".to_owned());
+        out.push(Finding::warning(
+            "its member list is not the inventory's",
+            advice!("`{}` changes it", zkctl!("deploy")),
+        ));
     }
     let port = configuration(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
     if let Some(port) = port.filter(|port| *port != view.node.client_port) {
-        out.push(format!("its client port is {port}, the inventory says {}", view.node.client_port));
+        out.push(Finding::warning(
+            format!("its client port is {port}, the inventory says {}", view.node.client_port),
+            "",
+        ));
     }
     out
 }
 
 /// The remark for a server that is not in the inventory.
-fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> &'static str {
+fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> Finding {
     let own = view.members();
     let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
     match (is_member, view.is_running()) {
-        (true, _) => "it is a member of the ensemble, but not in the inventory",
-        (false, true) => {
-            "it serves without a vote and is not in the inventory; `zkctl deploy` stops it permanently"
-        }
-        (false, false) => "it has left the ensemble; `zkctl deploy` removes its configuration",
+        (true, _) => Finding::warning("it is a member of the ensemble, but not in the inventory", ""),
+        (false, true) => Finding::warning(
+            "it serves without a vote and is not in the inventory",
+            advice!("`{}` stops it permanently", zkctl!("deploy")),
+        ),
+        (false, false) => Finding::warning(
+            "it has left the ensemble",
+            advice!("`{}` removes its configuration", zkctl!("deploy")),
+        ),
     }
 }
 
@@ -432,7 +488,7 @@ mod tests {
         let electing = [(); 3].map(|()| Row { state: NodeState::NoQuorum, ..Row::default() });
         let list =
             MemberList::from_dynamic_text("", "server.1=a:1:2\nserver.2=b:1:2\nserver.3=d:1:2").unwrap();
-        let said = no_quorum(&electing, 0, &list, false, "");
+        let said = no_quorum(&electing, 0, &list, false, "").to_string();
         assert!(said.starts_with(&format!("{start}; every server runs, so look in `zkctl logs`")), "{said}");
     }
 
@@ -486,7 +542,7 @@ mod tests {
             let gone = crate::facts::Unreachable { is_connected, reason: "x".into(), srvr: None };
             let view =
                 NodeView { facts: Err(gone), ..NodeView::example(&ensemble.nodes[0], NodeFacts::default()) };
-            assert_eq!(row(&ensemble, &view, None).state, state);
+            assert_eq!(row(&view).state, state);
         }
     }
 

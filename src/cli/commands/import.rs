@@ -6,7 +6,9 @@ use super::init::{host, name, user, write_new};
 use super::prelude::*;
 use crate::cli::output::{plan, table};
 use zkctl_ops::agent::protocol::Answer;
-use zkctl_ops::import::{self, Finding, Found, ImportOptions, Login, Weight, has_secrets, version};
+use zkctl_ops::compat::import::weighted;
+use zkctl_ops::finding::{Finding, Severity};
+use zkctl_ops::import::{self, Found, ImportOptions, Login, has_secrets, version};
 
 /// Write the inventory of an ensemble that is already running
 #[derive(Parser)]
@@ -58,7 +60,7 @@ impl Run for Import {
         print_json(&json!({
             "schema": 1, "cluster": import.cluster, "file": (!to_stdout).then(|| shown.to_string()),
             "inventory": import.text, "nodes": import.imported.members.iter().map(node_json).collect::<Vec<_>>(),
-            "findings": findings, "plan": import.plan,
+            "findings": weighted(findings), "plan": import.plan,
         }));
     } else {
         let told =
@@ -154,11 +156,11 @@ fn others(import: &import::Import) -> String {
 /// The findings, the most serious first.
 fn findings(all: &[Finding], colour: bool) -> String {
     let mut out = String::new();
-    for (weight, head, code) in [
-        (Weight::Danger, "Can stop the service or lose data", "31"),
-        (Weight::Advice, "Could be better", "33"),
+    for (severity, head, code) in [
+        (Severity::Error, "Can stop the service or lose data", "31"),
+        (Severity::Warning, "Could be better", "33"),
     ] {
-        let mut some = all.iter().filter(|finding| finding.weight == weight).peekable();
+        let mut some = all.iter().filter(|finding| finding.severity == severity).peekable();
         if some.peek().is_some() {
             out.push_str(&format!("\n{}\n", paint(colour, code, head)));
         }

@@ -6,6 +6,8 @@ pub(crate) mod direct;
 pub(crate) mod flags;
 mod kerberos;
 pub(crate) mod sasl;
+#[cfg(test)]
+mod tests;
 pub(crate) mod time;
 
 use std::path::PathBuf;
@@ -112,7 +114,7 @@ impl Invocation {
         let (_, inventory) =
             context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
         if let Some(question) = question(&inventory.ensemble.name) {
-            zkctl_ops::commands::confirm(&context, &question)?;
+            commands::confirm(&context, &question)?;
         }
         let reached = block_on(async {
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;

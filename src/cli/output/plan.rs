@@ -97,7 +97,7 @@ fn describe(node: &NodePlan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zkctl_ops::plan::Refusal;
+    use zkctl_ops::plan::view::Refusal;
 
     #[test]
     fn what_is_refused_is_not_still_to_do_as_well() {

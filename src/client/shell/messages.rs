@@ -6,9 +6,6 @@ use crate::{ClientError, ErrorCode, Event, WatchKind};
 use zkctl_proto::container::advice;
 use zkctl_proto::wire::reply::EventKind;
 
-/// Error of every request after `close`. Apache ZooKeeper prints it on stdout.
-pub(super) const NOT_CONNECTED: &str = "Not connected";
-
 const UNKNOWN_OUTCOME: &str = "the command may have been carried out or not";
 
 /// The path in error messages about a request.
@@ -56,7 +53,7 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
         }
         ClientError::Expired => Failure::new(exit::FAILED, keeper("Session expired", path)),
         ClientError::Closed => {
-            Failure::new(exit::FAILED, NOT_CONNECTED).next("`connect` opens a session again")
+            Failure::new(exit::FAILED, "Not connected").next("`connect` opens a session again")
         }
         ClientError::Malformed(_) => Failure::new(exit::FAILED, error.to_string()).state(UNKNOWN_OUTCOME),
     }

@@ -324,7 +324,8 @@ impl Shell {
     async fn ask(&mut self, request: &Request) -> u8 {
         let client = self.client.borrow().clone();
         let Some(client) = client else {
-            return self.failed(&messages::failure(&ClientError::Closed, request));
+            let error = ClientError::Closed;
+            return self.request_failed(&error, &messages::failure(&error, request));
         };
         if let (OutputStyle::Interactive, Some(why)) = (self.style, self.trouble()) {
             let seconds = self.options.open.as_secs();
@@ -357,7 +358,7 @@ impl Shell {
                 if walk.changed > 0 {
                     failure = failure.state(&messages::partly_done(request, walk.changed, &error));
                 }
-                self.failed(&failure)
+                self.request_failed(&error, &failure)
             }
         }
     }
@@ -398,14 +399,22 @@ impl Shell {
         (self.print)(Output::Data(&text))
     }
 
+    /// Like `failed`. Apache ZooKeeper's shell reports a closed session on stdout.
+    fn request_failed(&self, cause: &ClientError, failure: &Failure) -> u8 {
+        if self.style == OutputStyle::Apache && *cause == ClientError::Closed {
+            self.out(&format!("{}\n", failure.what));
+            return exit::FAILED;
+        }
+        self.failed(failure)
+    }
+
     /// Prints a failure and returns its exit code.
     fn failed(&self, failure: &Failure) -> u8 {
         if self.style == OutputStyle::Json {
             (self.print)(Output::FailureJson(failure));
         }
         if self.style == OutputStyle::Apache {
-            let say = if failure.what == messages::NOT_CONNECTED { Shell::out } else { Shell::err };
-            say(self, &format!("{}\n", failure.what));
+            self.err(&format!("{}\n", failure.what));
             return exit::FAILED;
         }
         (self.print)(Output::Failure(failure));

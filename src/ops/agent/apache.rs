@@ -289,7 +289,7 @@ mod tests {
         };
         assert_eq!(log_elsewhere(&node("new"), pid), None);
         let log = fs::File::create(place.join("old/version-2/log.100000001")).unwrap();
-        let (what, _) = log_elsewhere(&node("new"), pid).unwrap();
+        let what = log_elsewhere(&node("new"), pid).unwrap().what;
         assert!(what.contains(&format!("writes txns to {}/old", place.display())), "{what}");
         assert_eq!(log_elsewhere(&node("old"), pid), None);
         drop(log);

@@ -5,11 +5,13 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::Path;
 
+use super::earlier_wording::missing_user;
 use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
 use super::{apache, launcher, owner, read_config, selinux, units};
 use crate::durable::{self, Access};
 use crate::engine::ARCHIVE;
+use crate::finding::Finding;
 use crate::inventory::kerberos::JAAS_FILE;
 use crate::support::names_in;
 use zkctl_proto::config::{Properties, bytes_like};
@@ -29,32 +31,15 @@ pub(super) struct Account {
     pub(super) gid: u32,
 }
 
-/// Why the server cannot run as `service.user`, and the fix.
-pub(super) struct NoAccount {
-    pub(super) what: String,
-    pub(super) fix: &'static str,
-}
-
-impl From<NoAccount> for String {
-    fn from(NoAccount { what, fix }: NoAccount) -> String {
-        format!("{what}; {fix}")
-    }
-}
-
 /// The account of `service.user`, if one is named. Only root can run the server as another user.
-pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, NoAccount> {
+pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, Box<Finding>> {
     let Some(name) = node.user.as_deref() else { return Ok(None) };
-    let user = uzers::get_user_by_name(name).ok_or_else(|| NoAccount {
-        what: format!("{}{name}` on this host", super::protocol::NO_USER),
-        fix: "create it, or change service.user",
-    })?;
+    let user = uzers::get_user_by_name(name).ok_or_else(|| missing_user(name))?;
     let me = rustix::process::geteuid();
     if !me.is_root() && me.as_raw() != user.uid() {
         let me = me.as_raw();
-        return Err(NoAccount {
-            what: format!("service.user is `{name}`, but commands run here as user {me} without root"),
-            fix: "set ssh.become: sudo, or leave service.user out",
-        });
+        let what = format!("service.user is `{name}`, but commands run here as user {me} without root");
+        return Err(Finding::error(what, "set ssh.become: sudo, or leave service.user out").into());
     }
     Ok(Some(Account { uid: user.uid(), gid: user.primary_group_id() }))
 }
@@ -62,7 +47,7 @@ pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, NoAccount> 
 /// Brings the node's files to the requested state. Returns a description of each change.
 pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
     let node = &wanted.node;
-    let owner = account_of(node)?;
+    let owner = account_of(node).map_err(|finding| finding.to_string())?;
     // The host would start this engine at its next boot.
     node.engine.profile().driver.check_database(&node.layout())?;
     let mut changed = Vec::new();

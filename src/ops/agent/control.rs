@@ -198,7 +198,8 @@ fn detached(node: &NodeSpec) -> Result<Child, String> {
 
 /// The inventory's `service.start`, or else the engine's command.
 fn start_command(node: &NodeSpec) -> Result<Command, String> {
-    let Some(line) = node.commands().and_then(|commands| commands.start).filter(|_| node.is_foreign()) else {
+    let commands = if node.is_foreign() { node.commands() } else { None };
+    let Some(line) = commands.and_then(|commands| commands.start) else {
         return node.engine.profile().driver.detached_command(&node.layout());
     };
     let mut command = Command::new("sh");
@@ -216,7 +217,11 @@ async fn stop_locked(node: &NodeSpec) -> Result<bool, String> {
     let stop_command = node.commands().and_then(|commands| commands.stop);
     let Some(state) = state::look(node)? else {
         // A supervisor may be between two attempts. Some report an error if there is nothing to stop.
-        let _ = stop_command.filter(|_| node.is_foreign()).map(|line| launcher::run("stop", &line));
+        if node.is_foreign()
+            && let Some(line) = stop_command
+        {
+            let _ = launcher::run("stop", &line);
+        }
         // systemd may be between two restart attempts, or the state file of a running server was deleted.
         let unit = units::of_node(node);
         let active = under_systemd(node) && units::is_active(&unit);

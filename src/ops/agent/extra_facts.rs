@@ -1,5 +1,5 @@
-//! Facts that need an operator, and for which `NodeFacts` has no field: a tree near its limit, copies of truncated writes, and an old
-//! unit that is still in use.
+//! Facts that the released `NodeFacts` has no field for: a tree near its limit, copies of truncated writes, and an old unit that
+//! is still in use. A new fact of a node gets its field here, and in `extra_facts_wire`.
 
 use std::fs;
 use std::path::Path;
@@ -8,102 +8,99 @@ use serde::{Deserialize, Serialize};
 
 use super::configuration;
 use super::protocol::{NodeFacts, NodeSpec};
+use crate::advice::{advice, zkctl};
+use crate::finding::Finding;
 use crate::inventory::Engine;
 use crate::support::names_in;
 use zkctl_proto::format::files::TRUNCATED;
 use zkctl_proto::memory;
 
-/// `NodeFacts` is released and gets no more fields. So these facts travel as JSON among its files, under this name.
-const NAME: &str = "zkctl-facts.json";
-/// The memory of a znode beside its path and data, for servers that do not report that of their tree.
+/// The memory of a znode beside its path and data, for servers that do not report the size of their tree.
 const ZNODE_BYTES: u64 = 64;
 
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ExtraFacts {
     /// The directories with writes that a leader lacked.
-    truncated: Vec<String>,
-    /// The tree's bytes and their limit, from 80 % of it on.
-    full_tree: Option<(u64, u64)>,
-    /// Whether the server is of an earlier release, which gets that limit only by an upgrade.
-    is_unlimited: bool,
-    /// Why the unit of a replaced Apache ZooKeeper may start it again: `enabled` or `required`. The operator's side adds it.
-    pub(crate) old_unit: Option<String>,
+    pub(crate) truncated: Vec<String>,
+    pub(crate) full_tree: Option<FullTree>,
+    /// The operator's side adds this fact.
+    pub(crate) old_unit: Option<OldUnit>,
+}
+
+/// A tree that takes 80 % of its limit or more.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct FullTree {
+    pub(super) bytes: u64,
+    pub(super) limit: u64,
+    /// False for a server of an earlier release, which gets the limit only by an upgrade.
+    pub(super) is_enforced: bool,
+}
+
+/// Why the unit of a replaced Apache ZooKeeper may start that server again.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum OldUnit {
+    Enabled,
+    /// Another unit depends on the old unit.
+    Required,
 }
 
 impl ExtraFacts {
-    pub(crate) fn of(facts: &NodeFacts) -> ExtraFacts {
-        facts.apache_files.get(NAME).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    /// The findings that `status` shows.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let fix = "see docs/operating/disaster-recovery.md";
+        let copy = |dir| Finding::warning(format!("{dir} holds writes that a leader lacked"), fix);
+        let tree = self.full_tree.filter(|tree| tree.is_enforced).map(FullTree::finding);
+        self.truncated.iter().map(copy).chain(tree).collect()
+    }
+}
+
+impl FullTree {
+    /// The tree by the server's own figures. `metric` reads the server's `mntr`.
+    pub(crate) fn reported(metric: impl Fn(&str) -> Option<u64>) -> Option<FullTree> {
+        FullTree { bytes: metric("zk_tree_bytes")?, limit: metric("zk_tree_limit_bytes")?, is_enforced: true }
+            .if_near_limit()
     }
 
-    /// The entries of `NodeFacts::apache_files` that are files on the host.
-    pub(crate) fn files(facts: &NodeFacts) -> impl Iterator<Item = (&String, &String)> {
-        facts.apache_files.iter().filter(|(name, _)| *name != NAME)
-    }
-
-    pub(crate) fn change(facts: &mut NodeFacts, change: impl FnOnce(&mut ExtraFacts)) {
-        let mut all = ExtraFacts::of(facts);
-        change(&mut all);
-        if let Some(json) = serde_json::to_string(&all).ok().filter(|_| all != ExtraFacts::default()) {
-            facts.apache_files.insert(NAME.to_owned(), json);
+    /// Like `reported`, with an estimate for an earlier release of zkctl. Runs on the server's host.
+    pub(super) fn find(facts: &NodeFacts, metric: impl Fn(&str) -> Option<u64>) -> Option<FullTree> {
+        if metric("zk_tree_bytes").is_some() && metric("zk_tree_limit_bytes").is_some() {
+            return FullTree::reported(metric);
         }
-    }
-
-    /// What is wrong with the size of the tree, and the fix.
-    pub(crate) fn full_tree(&self) -> Option<(String, &'static str)> {
-        let (bytes, limit) = self.full_tree?;
-        let (bytes, limit) = (bytes >> 20, limit >> 20);
-        let what = match self.is_unlimited {
-            true => format!("its tree takes about {bytes} MB, and this release limits it to {limit} MB"),
-            false => format!(
-                "its tree takes {bytes} MB, and cannot grow beyond {limit} MB: writes that would exceed that fail"
-            ),
-        };
-        Some((what, "`zkctl data du` shows the largest subtrees, and zkctl.treeLimitMb sets the limit"))
-    }
-
-    /// The facts that a server's `mntr` has, which `metric` reads.
-    pub(crate) fn reported(metric: impl Fn(&str) -> Option<u64>) -> ExtraFacts {
-        ExtraFacts { full_tree: reported_tree(metric).filter(is_near_limit), ..ExtraFacts::default() }
-    }
-
-    pub(crate) fn remarks(&self) -> impl Iterator<Item = String> {
-        let see = "see docs/operating/disaster-recovery.md";
-        let copies =
-            self.truncated.iter().map(move |dir| format!("{dir} holds writes that a leader lacked; {see}"));
-        copies.chain(
-            self.full_tree().filter(|_| !self.is_unlimited).map(|(what, fix)| format!("{what}; {fix}")),
-        )
-    }
-}
-
-pub(super) fn add_copies(facts: &mut NodeFacts, node: &NodeSpec) {
-    let dir = format!("{}/version-2", node.data);
-    let names = names_in(&dir).unwrap_or_default().into_iter().filter(|name| name.starts_with(TRUNCATED));
-    ExtraFacts::change(facts, |all| all.truncated = names.map(|name| format!("{dir}/{name}")).collect());
-}
-
-fn reported_tree(metric: impl Fn(&str) -> Option<u64>) -> Option<(u64, u64)> {
-    metric("zk_tree_bytes").zip(metric("zk_tree_limit_bytes"))
-}
-
-fn is_near_limit(&(bytes, limit): &(u64, u64)) -> bool {
-    bytes >= limit / 5 * 4
-}
-
-/// `metric` reads the server's `mntr`. For an earlier release of zkctl, the limit is the one that it gets by an upgrade.
-pub(super) fn add_tree(facts: &mut NodeFacts, metric: impl Fn(&str) -> Option<u64>) {
-    let estimated = || {
         let process = facts.process.as_ref().filter(|process| process.engine == Engine::Zkctl)?;
         let capacity =
             memory::capacity(&process.pid.to_string(), |file: &Path| fs::read_to_string(file).ok());
         let limit = memory::tree_limit(&configuration(facts.zoo_cfg.as_deref())?, capacity)?;
-        Some((metric("zk_approximate_data_size")? + metric("zk_znode_count")? * ZNODE_BYTES, limit))
-    };
-    let reported = reported_tree(&metric);
-    if let Some(tree) = reported.or_else(estimated).filter(is_near_limit) {
-        ExtraFacts::change(facts, |all| (all.full_tree, all.is_unlimited) = (Some(tree), reported.is_none()));
+        let bytes = metric("zk_approximate_data_size")? + metric("zk_znode_count")? * ZNODE_BYTES;
+        FullTree { bytes, limit, is_enforced: false }.if_near_limit()
     }
+
+    fn if_near_limit(self) -> Option<FullTree> {
+        (self.bytes >= self.limit / 5 * 4).then_some(self)
+    }
+
+    pub(crate) fn finding(self) -> Finding {
+        let (bytes, limit) = (self.bytes >> 20, self.limit >> 20);
+        let what = if self.is_enforced {
+            format!(
+                "its tree takes {bytes} MB, and cannot grow beyond {limit} MB: writes that would exceed that fail"
+            )
+        } else {
+            format!("its tree takes about {bytes} MB, and this release limits it to {limit} MB")
+        };
+        let fix = advice!(
+            "`{}` shows the largest subtrees, and zkctl.treeLimitMb sets the limit",
+            zkctl!("data", "du")
+        );
+        Finding::warning(what, fix)
+    }
+}
+
+/// The node's directories with writes that a leader lacked.
+pub(super) fn truncated_copies(node: &NodeSpec) -> Vec<String> {
+    let dir = format!("{}/version-2", node.data);
+    let names = names_in(&dir).unwrap_or_default().into_iter().filter(|name| name.starts_with(TRUNCATED));
+    names.map(|name| format!("{dir}/{name}")).collect()
 }
 
 #[cfg(test)]
@@ -115,12 +112,12 @@ mod tests {
     fn the_tree_of_an_earlier_release_is_estimated_only_for_an_upgrade() {
         let warning = |znodes: u64| {
             let zoo_cfg = Some("dataDir=/d\nclientPort=1\nzkctl.treeLimitMb=100\n".to_owned());
-            let mut facts =
-                NodeFacts { zoo_cfg, process: Some(ProcessFacts::example()), ..NodeFacts::default() };
+            let facts = NodeFacts { zoo_cfg, process: Some(ProcessFacts::example()), ..NodeFacts::default() };
             let mntr = [("zk_approximate_data_size", 50 << 20), ("zk_znode_count", znodes)];
-            add_tree(&mut facts, |name| Some(mntr.iter().find(|(known, _)| *known == name)?.1));
-            assert_eq!((ExtraFacts::of(&facts).remarks().count(), ExtraFacts::files(&facts).count()), (0, 0));
-            ExtraFacts::of(&facts).full_tree().map(|(what, _)| what)
+            let full_tree =
+                FullTree::find(&facts, |name| Some(mntr.iter().find(|(known, _)| *known == name)?.1));
+            assert_eq!(ExtraFacts { full_tree, ..ExtraFacts::default() }.findings(), []);
+            full_tree.map(|tree| tree.finding().what)
         };
         assert_eq!(warning(1000), None);
         assert_eq!(

@@ -93,7 +93,9 @@ pub(super) fn settle(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
     let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
     let was_foreign = deployed.is_none_or(|deployed| deployed.is_foreign());
     let is_wanted = node.engine.profile().may_be_foreign;
-    if let Some(commands) = node.commands().filter(|_| was_foreign != is_wanted) {
+    if was_foreign != is_wanted
+        && let Some(commands) = node.commands()
+    {
         let (key, line) = if is_wanted { ("enable", commands.enable) } else { ("disable", commands.disable) };
         if let Some(line) = line {
             run(key, &line)?;
@@ -182,7 +184,9 @@ fn remove_stand_in(node: &NodeSpec, unit: &Unit, changed: &mut Vec<String>) -> D
 
 /// Keeps the host from starting Apache ZooKeeper at boot, for a node that is removed. A stand-in stays for its dependants.
 pub(super) fn release(node: &NodeSpec, changed: &mut Vec<String>) -> Done<()> {
-    if let Some(line) = node.commands().and_then(|commands| commands.disable).filter(|_| node.is_foreign()) {
+    if node.is_foreign()
+        && let Some(line) = node.commands().and_then(|commands| commands.disable)
+    {
         run("disable", &line)?;
     }
     let Some(unit) = apache::unit(node).filter(|unit| ownership(node, unit) == Ownership::Own) else {

@@ -13,6 +13,7 @@ mod dependants;
 mod drop_in;
 pub mod earlier_wording;
 mod extra_facts;
+mod extra_facts_wire;
 mod java;
 mod launcher;
 mod logs;
@@ -44,7 +45,7 @@ pub use drop_in::{DropIn, client_address_of, drop_in};
 pub use drop_in::{
     JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
 };
-pub(crate) use extra_facts::ExtraFacts;
+pub(crate) use extra_facts::{ExtraFacts, FullTree, OldUnit};
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub(crate) use owner::is_server_file;

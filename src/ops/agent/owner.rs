@@ -85,7 +85,7 @@ fn remove_database(dir: &Path) -> Done<()> {
 /// Changes the owner of a node's directories and server files to `service.user`, if one is named and the agent is root. Returns
 /// how many entries changed.
 pub(super) fn settle(node: &NodeSpec) -> Done<usize> {
-    let Some(account) = account_of(node)? else { return Ok(0) };
+    let Some(account) = account_of(node).map_err(|finding| finding.to_string())? else { return Ok(0) };
     if !rustix::process::geteuid().is_root() {
         return Ok(0);
     }
@@ -157,7 +157,7 @@ fn chown_entry(path: &Path, account: Account) -> Done<bool> {
 
 /// Spawns a server, as `service.user` if one is named and the agent is root.
 pub(super) fn spawn(node: &NodeSpec, command: &mut Command) -> Done<Child> {
-    let spawned = match (account_of(node)?, &node.user) {
+    let spawned = match (account_of(node).map_err(|finding| finding.to_string())?, &node.user) {
         (Some(account), Some(user)) if rustix::process::geteuid().is_root() => {
             spawn_as(command, user, account)
         }

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use tokio::task::{JoinError, spawn_blocking};
 
-use super::apply::{NoAccount, account_of, retired};
+use super::apply::{account_of, retired};
 use super::client_port::ClientPort;
+use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
 use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, extra_facts, java, process, read_config, units};
+use super::{Mode, apache, java, process, read_config, units};
 use crate::clock::unix_seconds;
 use crate::engine::{ARCHIVE, JVM_OPTIONS};
 use crate::inventory::Apache;
@@ -67,11 +68,13 @@ async fn node_facts(
     // This is slow on a busy host. On the runtime's thread it would use up the timeouts of the queries below.
     let looked = spawn_blocking(move || {
         let (mut facts, server) = local_facts(&node);
-        facts.peer_identity = facts.zoo_cfg.as_deref().filter(|_| certificates).and_then(peer_identity);
-        extra_facts::add_copies(&mut facts, &node);
-        (facts, server)
+        if certificates {
+            facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
+        }
+        (facts, server, truncated_copies(&node))
     });
-    let (mut facts, server) = looked.await?;
+    let (mut facts, server, truncated) = looked.await?;
+    let mut extra = ExtraFacts { truncated, ..ExtraFacts::default() };
     facts.answer = server.ask(within).await;
     if session
         && matches!(facts.answer, Answer::Serving(_))
@@ -84,12 +87,13 @@ async fn node_facts(
             value.and_then(|count| count.trim().parse::<u64>().ok())
         };
         facts.digest_mismatches = count("zk_digest_mismatches_count").unwrap_or(0);
-        extra_facts::add_tree(&mut facts, count);
+        extra.full_tree = FullTree::find(&facts, count);
         facts.learners = count("zk_learners").unwrap_or(0);
         // The connection on which `mntr` was asked may be one of them.
         let own = u64::from(!server.only_tls());
         facts.plain_clients = count("zk_connections_without_tls").map(|count| count.saturating_sub(own));
     }
+    extra.encode_into(&mut facts);
     Ok(facts)
 }
 
@@ -102,12 +106,10 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
     let of_server = state.as_ref().and_then(|state| {
         state.engine.profile().driver.problem(&node.layout(), &mut process::open_files(state.pid))
     });
-    let of_account = || account_of(node).err().map(|NoAccount { what, fix }| (what, fix.to_owned()));
-    let (problem, problem_fix) = of_server.or_else(of_account).unzip();
     let zoo_cfg = read_config(node.zoo_cfg()).ok();
     let is_foreign = node.is_foreign();
     // zkctl did not write the unit of a foreign server, so there is nothing to compare it with.
-    let unit = fs::read_to_string(unit_file(node)).ok().filter(|_| !is_foreign);
+    let unit = if is_foreign { None } else { fs::read_to_string(unit_file(node)).ok() };
     let pem = fs::read_to_string(node.certificate()).ok();
     let authority = fs::read_to_string(node.authority()).ok();
     let certificate = pem.as_deref().map(certificates_in);
@@ -135,8 +137,6 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         unit,
         node_file: fs::read_to_string(node.node_file()).ok(),
         cluster_file: fs::read_to_string(node.cluster_file()).ok(),
-        problem,
-        problem_fix: problem_fix.unwrap_or_default(),
         unknown,
         has_data: has_data(&node.data) || has_data(&node.txlog),
         free_bytes: free_bytes(node),
@@ -145,6 +145,9 @@ fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
         taken_ports: process::taken_ports(node, state.as_ref().map(|s| s.pid)),
         ..NodeFacts::default()
     };
+    if let Some(finding) = of_server.or_else(|| Some(*account_of(node).err()?)) {
+        facts.set_finding(finding);
+    }
     let server = ClientPort::of(node, state.as_ref(), zoo_cfg.as_deref());
     facts.retired = zoo_cfg.is_none() && Path::new(&retired(&node.zoo_cfg())).exists();
     facts.zoo_cfg = zoo_cfg;

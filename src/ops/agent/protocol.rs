@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::java::Java;
 use crate::engine::{Installation, Layout};
+use crate::finding::Finding;
 use crate::inventory::{
-    ApacheStart, Commands, Engine, Ensemble, Manager, Node, Scope, may_clash, one_address,
+    ApacheStart, Commands, Engine, Ensemble, Manager, Node, Scope, StartMethod, may_clash, one_address,
 };
 
 /// The version of these types. An agent of an earlier one is still asked, but it ignores fields that it does not know, so plans
@@ -85,22 +86,27 @@ impl NodeSpec {
         self.engine.installation(self.zoo_cfg.is_some()) == Installation::Foreign
     }
 
+    pub(crate) fn start_method(&self) -> Option<StartMethod> {
+        self.apache.as_ref().map(StartMethod::from)
+    }
+
     /// The inventory's commands for a foreign Apache ZooKeeper, whichever engine the node has now.
-    pub(super) fn commands(&self) -> Option<Commands> {
-        Commands::of(self.apache.as_ref())
+    pub(crate) fn commands(&self) -> Option<Commands> {
+        self.start_method()?.commands()
     }
 
     /// The node as its engine's driver sees it.
     pub(crate) fn layout(&self) -> Layout<'_> {
-        let script = match &self.apache {
-            _ if !self.is_foreign() => Some(format!("{}/bin/zkServer.sh", self.dir)),
-            Some(ApacheStart::Script(script)) if self.commands().is_none() => Some(script.clone()),
-            _ => None,
+        let script = if self.is_foreign() {
+            self.start_method().and_then(StartMethod::script)
+        } else {
+            Some(format!("{}/bin/zkServer.sh", self.dir))
         };
         let NodeSpec { dir, data, txlog, logs, user, .. } = self;
         let (zoo_cfg, state_file) = (self.zoo_cfg(), self.state_file());
         let (user, is_adopted) = (user.as_deref(), self.zoo_cfg.is_some());
-        let foreign_unit = self.apache.as_ref().and_then(ApacheStart::unit).filter(|_| !self.user_unit);
+        let foreign_unit =
+            if self.user_unit { None } else { self.apache.as_ref().and_then(ApacheStart::unit) };
         Layout { dir, data, txlog, logs, zoo_cfg, state_file, script, user, is_adopted, foreign_unit }
     }
 
@@ -307,12 +313,15 @@ pub struct NodeFacts {
     pub session: Option<Result<u64, String>>,
 }
 
-/// How `NodeFacts::problem` begins if the service's user does not exist. It is part of the protocol of all releases.
-pub(crate) const NO_USER: &str = "there is no user `";
-
 impl NodeFacts {
-    pub(crate) fn lacks_user(&self) -> bool {
-        self.problem.as_ref().is_some_and(|problem| problem.starts_with(NO_USER))
+    /// What keeps the server from running here.
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        Some(Finding::error(self.problem.as_ref()?, self.problem_fix.as_str()))
+    }
+
+    pub(crate) fn set_finding(&mut self, finding: Finding) {
+        self.problem = Some(finding.what);
+        self.problem_fix = finding.fix.to_string();
     }
 }
 

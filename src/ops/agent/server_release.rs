@@ -4,6 +4,8 @@
 
 use super::earlier_wording::is_unknown_command;
 use super::protocol::NodeFacts;
+use crate::advice::{advice, zkctl};
+use crate::finding::Finding;
 
 /// The version that followed the first release.
 pub(crate) const AFTER_FIRST: &str = "0.2.0";
@@ -37,15 +39,18 @@ pub(crate) fn lacks(facts: &NodeFacts, subject: &str, version: &str) -> String {
     format!("its server is {release}, and {subject} needs release {version} or later")
 }
 
-pub(crate) fn upgrade_first(facts: &NodeFacts, version: &str) -> String {
-    format!("{}; `zkctl upgrade` installs it", lacks(facts, "this", version))
+pub(crate) fn upgrade_first(facts: &NodeFacts, version: &str) -> Finding {
+    Finding::error(lacks(facts, "this", version), advice!("`{}` installs it", zkctl!("upgrade")))
 }
 
 /// Why the node's running server takes no admin commands, if it has no control socket.
-pub(crate) fn without_control_socket(facts: &NodeFacts) -> Option<String> {
+pub(crate) fn without_control_socket(facts: &NodeFacts) -> Option<Finding> {
     let engine = facts.process.as_ref()?.engine.profile();
     if !engine.takes_admin_commands {
-        return Some(format!("{} takes no admin commands; this needs zkctl's server", engine.title));
+        return Some(Finding::error(
+            format!("{} takes no admin commands", engine.title),
+            "this needs zkctl's server",
+        ));
     }
     is_first(facts).then(|| upgrade_first(facts, AFTER_FIRST))
 }
@@ -56,7 +61,7 @@ pub(crate) fn not_known(facts: &NodeFacts, said: &str) -> Option<String> {
         Some(release) => format!(
             "its server is release {release}, an earlier build that cannot do this; `zkctl upgrade` installs this one"
         ),
-        None => upgrade_first(facts, if is_first(facts) { AFTER_FIRST } else { OWN }),
+        None => upgrade_first(facts, if is_first(facts) { AFTER_FIRST } else { OWN }).to_string(),
     })
 }
 
@@ -101,7 +106,7 @@ pub(crate) mod tests {
             assert!(not_known(&running(FIRST), said).unwrap().contains("needs release 0.2.0"), "{said}");
         }
         assert_eq!(not_known(&running(SECOND), "the server is busy"), None);
-        assert!(without_control_socket(&running(FIRST)).unwrap().contains("needs release 0.2.0"));
+        assert!(without_control_socket(&running(FIRST)).unwrap().what.contains("needs release 0.2.0"));
         assert_eq!(without_control_socket(&running(SECOND)), None);
     }
 }

@@ -11,6 +11,7 @@ use super::archive::unpack;
 use super::fetch;
 use super::source::{Listed, choose, last_txn, needed, serves};
 use super::store::Stage;
+use crate::advice::{Advice, advice, zkctl};
 use crate::event::Event;
 use crate::facts::{self, NodeView};
 use crate::failure::{Failure, exit};
@@ -361,7 +362,8 @@ async fn survey(job: &Job<'_>) -> Vec<NodeView> {
 /// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
 async fn of_any_node<T>(
     context: &Context,
-    (what, next): (&str, &str),
+    what: &str,
+    next: Advice,
     read: impl AsyncFn(History<'_>, Option<Zxid>) -> Result<T, String>,
 ) -> Result<(String, T), Failure> {
     let (job, _) = Job::open(context, &[])?;
@@ -374,7 +376,8 @@ async fn of_any_node<T>(
                 Err(why) => reasons += &format!("\n  {}: {why}", node.name),
             }
         }
-        Err(Failure::new(exit::FAILED, format!("{what} could not be read from any host{reasons}")).next(next))
+        Err(Failure::new(exit::FAILED, format!("{what} could not be read from any host{reasons}"))
+            .advise(next))
     };
     let found = found.await;
     job.fleet.close().await;
@@ -387,9 +390,11 @@ pub(crate) async fn of_ensemble(
     moment: Moment,
     rebuild: Rebuild,
 ) -> Result<(String, Rebuilt), Failure> {
-    let words = ("that moment", "choose a moment that a host keeps, or name a backup as the source");
-    of_any_node(context, words, async |history, newest| of_node(history, (moment, newest), rebuild).await)
-        .await
+    let next = Advice::from("choose a moment that a host keeps, or name a backup as the source");
+    of_any_node(context, "that moment", next, async |history, newest| {
+        of_node(history, (moment, newest), rebuild).await
+    })
+    .await
 }
 
 /// The same for the moment before the last deletion of `top`.
@@ -398,9 +403,12 @@ pub(crate) async fn before_removal_in_ensemble(
     top: &str,
     rebuild: Rebuild,
 ) -> Result<(String, (Removal, Rebuilt)), Failure> {
-    let next = "`zkctl txnlog dump --path` lists the changes, and --to-zxid chooses a moment; or name a backup as the source";
+    let next = advice!(
+        "`{}` lists the changes, and --to-zxid chooses a moment; or name a backup as the source",
+        zkctl!("txnlog", "dump", "--path"; "/PATH")
+    );
     let read = async |history: History<'_>, newest| history.before_removal(top, newest, rebuild).await;
-    of_any_node(context, ("the subtree before its deletion", next), read).await
+    of_any_node(context, "the subtree before its deletion", next, read).await
 }
 
 /// `newest` is the last txn of the ensemble. A node that lacks it cannot tell that nothing was written before the moment.

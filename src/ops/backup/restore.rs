@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use super::manifest::Manifest;
 use super::source::zxid_of;
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::Answer;
 use crate::event::Question;
 use crate::execute::Executor;
@@ -58,7 +59,7 @@ fn lacking_room(views: &[NodeView], contents: &Contents) -> Vec<Finding> {
     let lacks = |view: &NodeView| {
         let free = view.facts.as_ref().ok()?.free_bytes.filter(|free| view.in_inventory && *free < needed)?;
         let fix = "make room: the present database stays beside the new one";
-        Some(Finding::error(Some(&view.node.name), lacks_room(view, free, needed), fix))
+        Some(Finding::error(lacks_room(view, free, needed), fix).on(&view.node.name))
     };
     views.iter().filter_map(lacks).collect()
 }
@@ -212,7 +213,9 @@ impl Operation for Restore<'_> {
             {
                 failure
             }
-            Progress::Replaced => failure.next("`zkctl start` starts the servers with what was restored"),
+            Progress::Replaced => {
+                failure.advise(advice!("`{}` starts the servers with what was restored", zkctl!("start")))
+            }
         }
     }
 }

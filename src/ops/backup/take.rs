@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::fetch::{self, Fetched, fetch};
 use super::manifest::{Manifest, VERSION};
 use super::source::{choose, last_txn, older, serves};
+use crate::advice::{advice, zkctl};
 use crate::clock::utc_now;
 use crate::event::Event;
 use crate::facts::NodeView;
@@ -48,7 +49,7 @@ pub async fn backup_with(
     job.settled_facts().await;
     let views = job.facts().await;
     let source = source(node, &views);
-    let hangs = views.iter().filter_map(NodeView::hang).map(|finding| crate::finding::line(&finding));
+    let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
     for missing in hangs.chain(views.iter().filter_map(NodeView::why_unknown)).filter(|_| source.is_ok()) {
         context.warning(missing);
     }
@@ -72,14 +73,20 @@ pub async fn backup_with(
 fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
     let Some(name) = node else {
         return choose(views).ok_or_else(|| {
-
             let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
             if unasked.len() * 2 > views.len() {
-                let what = format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
-                return Failure::new(exit::PARTIAL, what).next("`zkctl check` says what is in the way");
+                let what =
+                    format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
+                return Failure::new(exit::PARTIAL, what)
+                    .advise(advice!("`{}` says what is in the way", zkctl!("check")));
             }
+            let next = advice!(
+                "`{}` shows each server's state; `{}` reads the files of one that is down",
+                zkctl!("status"),
+                zkctl!("backup", "NODE"; "--to", "DIR")
+            );
             Failure::new(exit::NO_QUORUM, "no server serves, so none is known to have the newest data")
-                .next("`zkctl status` shows each server's state; `zkctl backup NODE` reads the files of one that is down")
+                .advise(next)
         });
     };
     let view = views.iter().find(|view| view.node.name == name);
@@ -194,5 +201,5 @@ fn failed(view: &NodeView, why: String) -> Failure {
     let mut failure = Failure::new(exit::FAILED, "its database could not be copied");
     failure.at = Some((view.node.name.clone(), view.node.host.clone()));
     failure.answer = Some(why);
-    failure.next("`zkctl backup NODE` takes the files of another node")
+    failure.advise(advice!("`{}` takes the files of another node", zkctl!("backup", "NODE"; "--to", "DIR")))
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::in_use;
+use crate::advice::{advice, zkctl};
 use crate::engine::release_numbers;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
@@ -110,10 +111,13 @@ pub(crate) async fn check_upgrade(
     let job = Job::new(context, ensemble.clone());
     let (addresses, views) = (Addresses::find(&job, archive).await, job.facts().await);
     job.fleet.close().await;
-    let next =
-        if ensemble.makes_certificates() { "run `zkctl deploy` first, which renews it" } else { ADD_ADDRESS };
+    let next = if ensemble.makes_certificates() {
+        advice!("run `{}` first, which renews it", zkctl!("deploy"))
+    } else {
+        ADD_ADDRESS.into()
+    };
     match views.iter().find_map(|view| addresses.refusal(&view.node, in_use(view)?.0)) {
-        Some(what) => Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").next(next)),
+        Some(what) => Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").advise(next)),
         None => Ok(()),
     }
 }
@@ -125,7 +129,7 @@ fn renewal<'a>(goal: &'a Goal, view: &NodeView) -> Option<&'a str> {
     }
     let (_, trusted) = in_use(view)?;
     let own = view.node.paths.certificate();
-    let (_, pem, _) = goal.certificate_files(view).0.into_iter().find(|(path, ..)| *path == own)?;
+    let (_, pem, _) = goal.missing_certificates(view).0.into_iter().find(|(path, ..)| *path == own)?;
     check_chain(pem, trusted).is_ok().then_some(pem)
 }
 

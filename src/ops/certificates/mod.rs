@@ -26,6 +26,7 @@ use tokio::time::timeout;
 use self::authority::{Authority, Holder, reason_to_renew};
 use self::keyring::Keyring;
 use self::trust::{Consensus, Trust};
+use crate::advice::{advice, zkctl};
 use crate::clock::unix_seconds;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
@@ -100,9 +101,10 @@ pub(crate) fn issue(
     if let (Some(node), Some(subject)) = (apache, revoked.keys().next()) {
         let what =
             format!("tls: {subject} is revoked, and Apache ZooKeeper on {} would accept it", node.name);
-        return Err(
-            invalid(what).next("first replace the CA that has signed its certificate: `zkctl tls rotate`")
-        );
+        return Err(invalid(what).advise(advice!(
+            "first replace the CA that has signed its certificate: `{}`",
+            zkctl!("tls", "rotate")
+        )));
     }
     match &tls.certificates {
         Certificates::Given { cert, key, ca } => {
@@ -233,10 +235,12 @@ fn made(
                     "{}: {why}, and the key of the cluster's certificate authority is not in `{place}`",
                     node.name
                 );
-                return Err(invalid(what).next(
+                let next = advice!(
                     "get the current file from the operator who deployed this cluster or rotated its CA, or name its place in \
-                     `tls: { authority: ... }`. If the key is lost, `zkctl tls rotate --force` replaces the CA",
-                ));
+                     `tls: {{ authority: ... }}`. If the key is lost, `{}` replaces the CA",
+                    zkctl!("tls", "rotate", "--force")
+                );
+                return Err(invalid(what).advise(next));
             }
         };
         let trust =
@@ -248,10 +252,13 @@ fn made(
 
 /// The refusal of a CA file that has none of the nodes' CAs.
 fn outdated(place: &str) -> Failure {
-    invalid(format!("tls: the nodes trust another certificate authority than the one in `{place}`")).next(
+    let next = advice!(
         "if the CA was rotated, get the current file from the operator who did it. If its key is lost, move this file away and \
-         run `zkctl tls rotate --force`",
-    )
+         run `{}`",
+        zkctl!("tls", "rotate", "--force")
+    );
+    invalid(format!("tls: the nodes trust another certificate authority than the one in `{place}`"))
+        .advise(next)
 }
 
 /// A client's key and certificate, and the CA certificate, as PEM.

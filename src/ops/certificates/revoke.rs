@@ -9,6 +9,7 @@ use super::authority::expiry_if_issued;
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
 use super::trust::{self, Trust};
 use super::{check_client_name, own_place};
+use crate::advice::{advice, zkctl};
 use crate::clock::unix_seconds;
 use crate::event::Question;
 use crate::execute::unfinished;
@@ -134,8 +135,9 @@ fn refuse_apache(survey: &Survey) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!("{}: Apache ZooKeeper cannot revoke a client by its name", names.join(", "));
-    let next = "replace the CA with `zkctl tls rotate`, and give that client no new certificate";
-    Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").next(next))
+    let next =
+        advice!("replace the CA with `{}`, and give that client no new certificate", zkctl!("tls", "rotate"));
+    Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").advise(next))
 }
 
 /// For each connection of this subject, when its certificate expires.

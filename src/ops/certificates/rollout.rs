@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use super::in_use;
 use super::trust::Trust;
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::{NodeSpec, Request, Response};
 use crate::execute::{Executor, unfinished};
 use crate::facts::{NodeView, live_members};
 use crate::failure::{Failure, exit};
+use crate::finding::{Finding, Refusal};
 use crate::inventory::Node;
 use crate::job::Job;
 use crate::pem::certificates_in;
 use crate::pipeline::{Facts, changed_since};
 use crate::plan::control::{Control, Verb, control};
 use crate::plan::step::{AuthorityFile, CertificateFile, CertificatePurpose};
-use crate::plan::{Action, Plan, Refusal, Step};
+use crate::plan::{Action, Plan, Step};
 use zkctl_proto::config::Member;
 use zkctl_reports::certificates::{COMMAND, Report, TlsClient};
 
@@ -113,16 +115,17 @@ impl Survey {
         }
         if let Some(view) = self.views.iter().find(|view| view.is_deployed() && in_use(view).is_none()) {
             let what = format!("{} does not use the certificates of `tls` yet", view.node.name);
-            return Err(refuse(what).next("run `zkctl deploy` first"));
+            return Err(refuse(what).advise(advice!("run `{}` first", zkctl!("deploy"))));
         }
         if let Some(what) = self.servers.iter().find_map(Server::problem) {
-            return Err(refuse(what).next("`zkctl deploy` replaces corrupt and expired files"));
+            return Err(
+                refuse(what).advise(advice!("`{}` replaces corrupt and expired files", zkctl!("deploy")))
+            );
         }
         match (self.servers.is_empty(), self.unreachable().join("\n")) {
             (false, _) => Ok(()),
-            (true, why) if why.is_empty() => {
-                Err(refuse(format!("cluster {cluster} is not deployed")).next("run `zkctl deploy` first"))
-            }
+            (true, why) if why.is_empty() => Err(refuse(format!("cluster {cluster} is not deployed"))
+                .advise(advice!("run `{}` first", zkctl!("deploy")))),
             (true, why) => Err(Failure::new(exit::PARTIAL, why).state("nothing was changed")),
         }
     }
@@ -197,7 +200,7 @@ impl<'a> Rollout<'a> {
     pub(super) fn plan(&self, survey: &Survey) -> Plan {
         let mut plan = Plan::default();
         if self.has_begun() {
-            let refusal = |message| Refusal { exit: exit::PARTIAL, message };
+            let refusal = |what| Refusal::new(exit::PARTIAL, Finding::error(what, ""));
             plan.refusals.extend(self.unsettled(survey).into_iter().map(refusal));
         }
         let restart = |plan: &mut Plan, is_due: &dyn Fn(&Server) -> bool| {

@@ -18,18 +18,25 @@ use super::keyring::{Keyring, file_of};
 use super::rollout::{NodeFiles, Rollout, Server, Stage, Survey};
 use super::trust::{Consensus, Trust};
 use super::{base, hosts, invalid, issue_to, outdated, own_place};
+use crate::advice::{Advice, advice, zkctl};
 use crate::clock::unix_seconds;
 use crate::event::Question;
 use crate::failure::{Failure, exit};
+use crate::finding::{Finding, Refusal};
 use crate::git_ignore;
 use crate::job::{Context, Job, Outcome};
 use crate::pem::NEXT_AUTHORITY;
 use crate::pipeline::{self, Operation, changed_since};
 use crate::plan::step::{AuthorityFile, CertificatePurpose};
-use crate::plan::{Action, Plan, Refusal, Step};
+use crate::plan::{Action, Plan, Step};
 use zkctl_security::{check_chain, pem_certificates, subject};
 
-const RENEW: &str = "give each client new files with `zkctl tls client NAME --to DIR`, and let it reconnect";
+fn renew_clients() -> Advice {
+    advice!(
+        "give each client new files with `{}`, and let it reconnect",
+        zkctl!("tls", "client", "NAME", "--to", "DIR")
+    )
+}
 
 /// Options of `tls rotate`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,7 +94,8 @@ fn common_trust(job: &Job<'_>, survey: &Survey, keyring: Option<&Keyring>) -> Re
     let fit = |all: &Consensus| survey.servers.iter().all(|server| all.fits(&server.trust));
     let common = Consensus::of(&survey.views, keyring, unix_seconds()).filter(fit);
     common.map(|common| common.trust).ok_or_else(|| {
-        refuse(exit::PREFLIGHT, "the nodes trust different CAs".into()).next("run `zkctl deploy` first")
+        refuse(exit::PREFLIGHT, "the nodes trust different CAs".into())
+            .advise(advice!("run `{}` first", zkctl!("deploy")))
     })
 }
 
@@ -130,11 +138,10 @@ impl Operation for Rotating<'_> {
         } else if trust.next.is_some() && !self.rollout.has_begun() {
             let clients = old_clients(survey, &self.new);
             if !options.force && !clients.is_empty() {
-                let message = format!(
-                    "{}\n{RENEW}; or add --force to drop the old CA all the same",
-                    clients.join("\n")
-                );
-                plan.refusals.push(Refusal { exit: exit::PREFLIGHT, message });
+                let force = zkctl!("tls", "rotate", "--finish", "--force").worded("add --force");
+                let fix = advice!("{}; or {} to drop the old CA all the same", renew_clients(), force);
+                plan.refusals
+                    .push(Refusal::new(exit::PREFLIGHT, Finding::error(clients.join("\n") + "\n", fix)));
             }
             if options.force {
                 plan.notes.extend(clients);
@@ -169,8 +176,9 @@ impl Operation for Rotating<'_> {
             return Ok(());
         }
         let what = format!("zkctl cannot write to `{place}`, so the new CA is in {}", file.path.display());
-        let next = "append that file to the secret, delete it, and run `zkctl tls rotate` again";
-        Err(Failure::new(exit::PARTIAL, what).state("no host was changed").next(next))
+        let next =
+            advice!("append that file to the secret, delete it, and run `{}` again", zkctl!("tls", "rotate"));
+        Err(Failure::new(exit::PARTIAL, what).state("no host was changed").advise(next))
     }
 
     fn verify(&self, survey: &Survey) -> Result<(), Failure> {
@@ -313,7 +321,7 @@ impl<'a> Rotation<'a> {
         if let Some(server) = survey.servers.iter().find(|server| !server.trust.has(new)) {
             let what = format!("{} does not trust the new CA yet", server.node.name);
             let failure = Failure::new(exit::PREFLIGHT, what).state("nothing was changed");
-            return Err(failure.next("run `zkctl tls rotate` without --finish first"));
+            return Err(failure.advise(advice!("run `{}` without --finish first", zkctl!("tls", "rotate"))));
         }
         let mut stages = Vec::new();
         if self.trust.next.is_some() {
@@ -408,6 +416,6 @@ fn remaining(survey: &Survey, new: &str) -> Vec<String> {
     if lines.is_empty() {
         lines.push("no client that is connected now shows a certificate of the old CA".into());
     }
-    lines.push(format!("next: {RENEW}; then run `zkctl tls rotate --finish`"));
+    lines.push(format!("next: {}; then run `zkctl tls rotate --finish`", renew_clients()));
     lines
 }

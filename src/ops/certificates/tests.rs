@@ -26,7 +26,7 @@ fn cluster(dir: &Path, files: &[&(String, String)]) -> (Ensemble, Vec<NodeView>)
             ..NodeFacts::default()
         });
         let facts = Ok(facts.unwrap_or_default());
-        NodeView { node: node.clone(), in_inventory: true, host: HostFacts::default(), facts }
+        NodeView::new(node.clone(), HostFacts::default(), facts)
     };
     let views = ensemble.nodes.iter().enumerate().map(view).collect();
     (ensemble, views)

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Findings;
-use super::host::{NO_SYSTEMD, unwritable};
+use super::host::{no_systemd, unwritable};
 use super::kerberos_script::KerberosReport;
 use crate::agent::is_server_file;
 use crate::facts::NodeView;
@@ -29,7 +29,7 @@ pub(super) struct Conditions {
     of_node: BTreeMap<String, Vec<Condition>>,
     /// The nodes whose service user the deploy creates.
     pub(super) new_users: Vec<Node>,
-    /// Of the nodes that use Kerberos.
+    /// Kerberos reports by node name.
     pub(super) kerberos: BTreeMap<String, KerberosReport>,
 }
 
@@ -95,7 +95,8 @@ impl Conditions {
     fn unit(&self, out: &mut Findings<'_>, view: &NodeView) {
         let node = &view.node;
         if view.under_systemd() && !view.host.systemd && self.has(node, "no_manager") {
-            out.blocks_files(node, NO_SYSTEMD.0.to_owned(), NO_SYSTEMD.1);
+            let finding = no_systemd();
+            out.blocks_files(node, finding.what, finding.fix);
         }
         if !view.under_systemd() || !view.host.systemd {
             return;

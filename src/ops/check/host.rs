@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
-use super::{CheckedDirectory, CheckedHost, Findings, HostReport, Severity};
+use super::{CheckedDirectory, CheckedHost, Findings, HostReport};
 use crate::facts::NodeView;
+use crate::finding::{Finding, Severity};
 use crate::inventory::{Manager, Node, Scope, one_address};
 use crate::plan::fitness::{bytes_for_deploy, needs_root};
 
@@ -23,9 +24,6 @@ const OPEN_FILES_MIN: u64 = 10_000;
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 /// Network file systems.
 const REMOTE: [&str; 7] = ["nfs", "cifs", "smb", "smb2", "v9fs", "ceph", "lustre"];
-/// The problem and its fix.
-pub(super) const NO_SYSTEMD: (&str, &str) =
-    ("service.manager is systemd, and this host does not run it", "set service.manager: auto");
 /// Number of scripts that a host must finish: `disks` and `ways`.
 const SCRIPT_COUNT: usize = 2;
 
@@ -62,7 +60,7 @@ fn programs(out: &mut Findings<'_>, here: &CheckedHost, report: &HostReport) {
         };
         let (what, fix) = (format!("there is no `{program}`: {for_what}"), format!("install {package}"));
         if is_needed {
-            here.nodes.iter().for_each(|node| out.blocks_files(node, what.clone(), &fix));
+            here.nodes.iter().for_each(|node| out.blocks_files(node, what.clone(), fix.clone()));
         } else {
             out.add(Severity::Warning, &here.names(), what, fix);
         }
@@ -177,6 +175,10 @@ fn latency(out: &mut Findings<'_>, name: &[String], place: &CheckedDirectory, re
     }
 }
 
+pub(super) fn no_systemd() -> Finding {
+    Finding::error("service.manager is systemd, and this host does not run it", "set service.manager: auto")
+}
+
 fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     let (node, service) = (&view.node, &view.node.service);
     let name = std::slice::from_ref(&node.name);
@@ -186,7 +188,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     }
     if service.manager == Manager::Systemd && !view.host.systemd {
         // A container may have a substitute for systemctl, so only `Conditions` knows whether a deploy fails.
-        out.add(Severity::Error, name, NO_SYSTEMD.0.to_owned(), NO_SYSTEMD.1);
+        out.merge(name, no_systemd());
     }
     if !view.under_systemd() {
         if let Some(limit) = report.max_files.filter(|limit| *limit < OPEN_FILES_MIN) {

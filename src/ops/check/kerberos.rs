@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::kerberos_script::{KerberosReport, Keytab, Login};
-use super::{CheckedHost, Findings, Severity};
+use super::{CheckedHost, Findings};
+use crate::advice::Advice;
 use crate::facts::NodeView;
+use crate::finding::Severity;
 use crate::inventory::Node;
 use crate::inventory::kerberos::KRB5_CONF;
 use zkctl_gssapi::krb5_conf::difference;
@@ -38,7 +40,7 @@ pub(super) fn judge(
     }
 }
 
-fn add(out: &mut Findings<'_>, severity: Severity, node: &Node, what: String, fix: impl Into<String>) {
+fn add(out: &mut Findings<'_>, severity: Severity, node: &Node, what: String, fix: impl Into<Advice>) {
     out.add(severity, std::slice::from_ref(&node.name), what, fix);
 }
 

@@ -22,11 +22,11 @@ pub use run::{Checked, check};
 use conditions::Conditions;
 
 use super::facts::{NodeView, Service};
-use super::failure::exit;
 pub use super::finding::{Finding, Severity};
 use super::inventory::{Become, Node};
 use super::plan::converge::obstacles;
 use super::plan::goal::Goal;
+use crate::advice::{Advice, advice, zkctl};
 
 /// Why a host could not be checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,40 +81,31 @@ impl Findings<'_> {
     fn hides(&self, view: &NodeView, path: &str) -> bool {
         let is_in_tmp = ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(path).starts_with(tmp));
         let has_own_tmp = || {
-            let files = self.goal.files(view, &self.goal.ensemble.members());
+            let files = self.goal.render(view, &self.goal.ensemble.members());
             files.is_ok_and(|files| files.unit.lines().any(|line| line == "PrivateTmp=yes"))
         };
         is_in_tmp && view.under_systemd() && view.host.systemd && !view.node.is_foreign() && has_own_tmp()
     }
 
     /// Adds an error that keeps a node's files from being written.
-    fn blocks_files(&mut self, node: &Node, what: String, fix: impl Into<String>) {
-        let at = self.add_seen_from(&[], Severity::Error, std::slice::from_ref(&node.name), what, fix.into());
+    fn blocks_files(&mut self, node: &Node, what: String, fix: impl Into<Advice>) {
+        let at = self.merge(std::slice::from_ref(&node.name), Finding::error(what, fix));
         self.blocked.push((at, Blocks::Files(node.name.clone())));
     }
 
     /// Adds an error that keeps a node's server from starting.
-    fn blocks_start(&mut self, node: &Node, what: String, fix: impl Into<String>) {
-        let at = self.add_seen_from(&[], Severity::Error, std::slice::from_ref(&node.name), what, fix.into());
+    fn blocks_start(&mut self, node: &Node, what: String, fix: impl Into<Advice>) {
+        let at = self.merge(std::slice::from_ref(&node.name), Finding::error(what, fix));
         self.blocked.push((at, Blocks::Start(node.name.clone())));
     }
 
-    fn add(&mut self, severity: Severity, nodes: &[String], what: String, fix: impl Into<String>) {
-        self.add_seen_from(&[], severity, nodes, what, fix.into());
+    fn add(&mut self, severity: Severity, nodes: &[String], what: String, fix: impl Into<Advice>) {
+        self.merge(nodes, Finding::new(severity, what, fix));
     }
 
-    /// Returns the index of the finding.
-    fn add_seen_from(
-        &mut self,
-        from: &[String],
-        severity: Severity,
-        nodes: &[String],
-        what: String,
-        fix: String,
-    ) -> usize {
-        let new = Finding { severity, nodes: Vec::new(), hosts: Vec::new(), from: from.to_vec(), what, fix };
-        let key = |f: &Finding| (f.severity, f.from.clone(), f.what.clone(), f.fix.clone());
-        let at = self.all.iter().position(|known| key(known) == key(&new)).unwrap_or(self.all.len());
+    /// Adds a finding about `nodes`, and returns its index. `new` names no nodes itself.
+    fn merge(&mut self, nodes: &[String], new: Finding) -> usize {
+        let at = self.all.iter().position(|known| known.is_like(&new)).unwrap_or(self.all.len());
         if at == self.all.len() {
             self.all.push(new);
         }
@@ -134,9 +125,9 @@ impl Findings<'_> {
 /// All findings, most severe first.
 pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<Finding> {
     let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
-    for obstacle in obstacles(goal, views) {
-        let nodes: Vec<String> = obstacle.node.into_iter().collect();
-        out.add(Severity::Error, &nodes, obstacle.what, obstacle.fix);
+    for mut obstacle in obstacles(goal, views) {
+        let nodes = std::mem::take(&mut obstacle.nodes);
+        out.merge(&nodes, obstacle);
     }
     of_hosts(&mut out, views, hosts, &Conditions::default());
     out.all.sort_by_key(|finding| finding.severity);
@@ -148,7 +139,11 @@ fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], c
     if lacks_quorum(views) {
         let running = views.iter().filter(|view| view.is_running()).map(|view| view.node.name.clone());
         let what = "servers run, and no leader has a majority of the voters: the ensemble serves no clients";
-        let fix = "see `zkctl status`, and `zkctl logs`, which shows why they do not find each other";
+        let fix = advice!(
+            "see `{}`, and `{}`, which shows why they do not find each other",
+            zkctl!("status"),
+            zkctl!("logs")
+        );
         out.add(Severity::Error, &running.collect::<Vec<_>>(), what.into(), fix);
     }
     for here in hosts {
@@ -200,9 +195,5 @@ fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Troubl
 
 /// The exit code for the most severe finding.
 pub fn exit_code(findings: &[Finding]) -> u8 {
-    match findings.iter().map(|finding| finding.severity).min() {
-        Some(Severity::Error) => exit::PREFLIGHT,
-        Some(Severity::Unreachable) => exit::PARTIAL,
-        Some(Severity::Warning) | None => 0,
-    }
+    findings.iter().map(|finding| finding.severity).min().map_or(0, Severity::exit_code)
 }

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::conditions::Conditions;
-use super::{Blocks, CheckedHost, Findings, HostReport, Reach, Severity};
+use super::{Blocks, CheckedHost, Findings, HostReport, Reach};
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::Node;
 
 const SILENT: &str = "no answer";
@@ -29,8 +30,8 @@ pub(super) fn names(out: &mut Findings<'_>, hosts: &[CheckedHost]) {
             if !is_local && report.dials.iter().any(is_open) {
                 continue;
             }
-            let Some((what, fix)) = wrong_name(node, found, home, own, alone) else { continue };
-            let at = out.add_seen_from(&[], Severity::Error, &here.names(), what, fix);
+            let Some(finding) = wrong_name(node, found, home, own, alone) else { continue };
+            let at = out.merge(&here.names(), finding);
             let link =
                 |from: &Node| Blocks::Link { from: from.name.clone(), to: node.name.clone(), port: None };
             let blocks: Vec<Blocks> = match (own, is_local) {
@@ -64,15 +65,9 @@ fn is_local(ip: &IpAddr) -> bool {
     ip.is_loopback() || ip.is_unspecified()
 }
 
-/// The problem and fix if a node's address resolves wrongly (to `found`) on some host. `own`: that host is the node's
+/// The finding if a node's address resolves wrongly (to `found`) on some host. `own`: that host is the node's
 /// own; `alone`: all nodes are on one machine.
-fn wrong_name(
-    node: &Node,
-    found: &[IpAddr],
-    home: &CheckedHost,
-    own: bool,
-    alone: bool,
-) -> Option<(String, String)> {
+fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alone: bool) -> Option<Finding> {
     let (name, address) = (&node.name, &node.address);
     let is_number = address.parse::<IpAddr>().is_ok();
     // An IP address needs no resolution, so it is checked only on its own host.
@@ -87,7 +82,7 @@ fn wrong_name(
             "add `{address}` to /etc/hosts there or to DNS{}, or give {name} an `address` in the inventory",
             address_hint(&theirs)
         );
-        return Some((format!("`{address}`, the address of {name}, is not known there"), fix));
+        return Some(Finding::error(format!("`{address}`, the address of {name}, is not known there"), fix));
     };
     // A server that listens on all addresses does not use its own name, and behind NAT its host does not own that address.
     let any = node.listens_on_all();
@@ -107,7 +102,7 @@ fn wrong_name(
             "correct `address` of {name} in the inventory{}; behind NAT, set `quorumListenOnAllIPs: true` in `config`",
             address_hint(&theirs)
         );
-        return Some((what, fix));
+        return Some(Finding::error(what, fix));
     }
     let why = match (own, is_local(first)) {
         (true, true) => "the other servers could not reach its server",
@@ -121,7 +116,7 @@ fn wrong_name(
         address_hint(&theirs),
         if own { ", or set `quorumListenOnAllIPs: true` in `config`" } else { "" }
     );
-    Some((what, fix))
+    Some(Finding::error(what, fix))
 }
 
 /// Whether an address is neither loopback nor link-local.
@@ -221,7 +216,8 @@ fn add(
              need port {client} too"
         );
     }
-    let at = out.add_seen_from(from, Severity::Error, std::slice::from_ref(&node.name), what, fix);
+    let finding = Finding { from: from.to_vec(), ..Finding::error(what, fix) };
+    let at = out.merge(std::slice::from_ref(&node.name), finding);
     for (from, port) in from.iter().flat_map(|from| ports.iter().map(move |port| (from, *port))) {
         out.blocked.push((at, Blocks::Link { from: from.clone(), to: node.name.clone(), port: Some(port) }));
     }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::run::ask_all;
-use super::{Blocks, CheckedHost, Finding, Findings, of_hosts};
+use super::{Blocks, CheckedHost, Findings, of_hosts};
 use crate::deploy_goal::DeployGoal;
 use crate::facts::{NodeView, named_files};
 use crate::failure::exit;
-use crate::finding::Verdict;
+use crate::finding::{Finding, Verdict};
 use crate::inventory::{Connection, Ensemble, Inventory, Node, second_ensemble};
 use crate::job::{Job, earlier_readings, older_inventory};
 use crate::migration;

@@ -9,12 +9,11 @@ use tokio::task::JoinSet;
 use super::conditions::Conditions;
 use super::host_scripts::inspect;
 use super::kerberos_script::{self, KerberosReport};
-use super::{
-    CheckedHost, Finding, HostReport, Preflight, Reach, Severity, Trouble, clock, lacks_quorum, read, ways,
-};
+use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quorum, read, ways};
 use crate::deploy_goal::GoalInputs;
 use crate::event::Event;
 use crate::failure::{Failure, exit};
+use crate::finding::{Finding, Severity};
 use crate::inventory::{Ensemble, Node};
 use crate::job::{Context, chosen, in_order};
 use crate::pipeline::restartable;

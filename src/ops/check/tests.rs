@@ -67,7 +67,7 @@ impl World {
         let view = |node: &Node| {
             let facts =
                 NodeFacts { name: node.name.clone(), free_bytes: Some(1 << 40), ..NodeFacts::default() };
-            NodeView { node: node.clone(), in_inventory: true, host: host.clone(), facts: Ok(facts) }
+            NodeView::new(node.clone(), host.clone(), Ok(facts))
         };
         World { hosts: hosts.collect(), views: goal.ensemble.nodes.iter().map(view).collect(), goal }
     }

@@ -1,5 +1,6 @@
 //! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
 
+use crate::advice::{advice, zkctl};
 use crate::event::{Event, Question};
 use crate::execute::Executor;
 use crate::facts::{NodeView, acknowledges_writes};
@@ -84,7 +85,7 @@ impl Operation for Controlling {
     fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
         if self.wanted.verb == Verb::Restart {
             self.skipped = plan_for(&self.wanted, views).later;
-            self.wanted.before = Some(Control::processes(views));
+            self.wanted.before = Some(Control::pids(views));
         }
         Ok(())
     }
@@ -108,9 +109,10 @@ impl Operation for Controlling {
             views.iter().filter(|view| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name));
         let mut left = plan.touched();
         left.extend(silent.map(|view| view.node.name.as_str()));
-        failure.next(match Vec::from_iter(left).join(" ") {
-            left if left.is_empty() => "`zkctl status` shows each server's state".into(),
-            left => format!("`zkctl restart {left}` restarts those that are left"),
+        failure.advise(if left.is_empty() {
+            advice!("`{}` shows each server's state", zkctl!("status"))
+        } else {
+            advice!("`{}` restarts those that are left", zkctl!("restart").args(left))
         })
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::{LogPart, LogPlace, NodeSpec, Request, Response};
 use crate::agent::{time_for, time_of};
 use crate::facts::{self, GLANCE, NodeView};
@@ -95,7 +96,7 @@ pub async fn words(
     {
         let asked = views.iter().filter(|view| nodes.iter().any(|node| node.name == view.node.name));
         return Err(match releases::lacks_word(asked, word) {
-            Some((name, why)) => Failure::new(exit::PARTIAL, format!("{name}: {why}")),
+            Some(finding) => Failure::listing(exit::PARTIAL, [&finding]),
             None => not_allowed(&nodes[0], word),
         });
     }
@@ -124,8 +125,9 @@ fn not_allowed(node: &Node, word: &str) -> Failure {
     const KEY: &str = "4lw.commands.whitelist";
     let allowed = settings(node).find(|(key, _)| *key == KEY).map_or("", |(_, words)| words);
     let what = format!("the servers do not answer `{word}`: it is not in their whitelist");
-    Failure::new(exit::FAILED, what).next(format!(
-        "write `{KEY}: \"{allowed}, {word}\"` below `config:` in the inventory, and run `zkctl deploy`"
+    Failure::new(exit::FAILED, what).advise(advice!(
+        "write `{KEY}: \"{allowed}, {word}\"` below `config:` in the inventory, and run `{}`",
+        zkctl!("deploy")
     ))
 }
 

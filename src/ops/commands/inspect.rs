@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::agent::Srvr;
-use crate::agent::protocol::{Answer, NO_ANSWER, NodeFacts};
+use crate::agent::earlier_wording::Silence;
+use crate::agent::protocol::{Answer, NodeFacts};
 use crate::durable::{self, Access};
 use crate::event::Event;
 use crate::facts::{self, NodeView};
@@ -90,7 +91,7 @@ async fn survey(
 /// Whether a server has closed the connection of an earlier release's agent, which cannot get past `maxClientCnxns`, or takes
 /// only TLS on a host without an agent.
 fn needs_newer_agent(view: &NodeView) -> bool {
-    let is_closed = |facts: &NodeFacts| matches!(&facts.answer, Answer::Silent(why) if why == NO_ANSWER);
+    let is_closed = |facts: &NodeFacts| facts.answer.silence() == Some(Silence::Closed);
     let is_crowded =
         view.runs(|engine| engine.takes_admin_commands) && view.facts.as_ref().is_ok_and(is_closed);
     let has_only_tls = view.zoo_cfg().and_then(crate::agent::client).is_some_and(|(_, only_tls)| only_tls);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
+use crate::advice::{advice, zkctl};
 use crate::check::{Dial, HostReport, Reach, dial, read};
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
@@ -50,7 +51,7 @@ pub(super) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     );
     let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
     failure.answer = (!troubles.is_empty()).then(|| troubles.join("\n"));
-    Err(failure.next("`zkctl check` says what the other hosts lack"))
+    Err(failure.advise(advice!("`{}` says what the other hosts lack", zkctl!("check"))))
 }
 
 /// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use super::liveness::refuse_if_alive;
 use super::old_server::OldServer;
+use crate::advice::{advice, zkctl};
 use crate::facts::{NodeView, acknowledges_writes, known_elsewhere};
 use crate::failure::{Failure, exit};
 use crate::inventory::{
@@ -173,8 +174,8 @@ fn edit(
             if let Some(node) = ensemble.node(&new.name) {
                 if !is_on(node, &new.host) {
                     let what = format!("{} exists already, on {}", node.name, node.host);
-                    let next = format!("to move it: zkctl replace {} --host {}", node.name, new.host);
-                    return Err(Failure::new(exit::USAGE, what).next(next));
+                    let next = advice!("to move it: {}", zkctl!("replace", node.name, "--host", new.host));
+                    return Err(Failure::new(exit::USAGE, what).advise(next));
                 }
                 if *role == Role::Observer && node.role != *role {
                     let convert = MemberChange::Convert { name: node.name.clone(), role: *role };
@@ -189,10 +190,16 @@ fn edit(
         }
         MemberChange::Convert { name, role } => {
             let verb = if *role == Role::Observer { "add-observer" } else { "promote" };
-            let new = if *role == Role::Observer { "add-observer" } else { "add" };
+            let add = if *role == Role::Observer {
+                zkctl!("add-observer", name, "--host", "HOST")
+            } else {
+                zkctl!("add", name, "--host", "HOST")
+            };
             let question = format!("Make {name} of cluster {cluster} {}?", of_role(*role));
-            let node = known(name)
-                .map_err(|failure| failure.also(&format!("; to add it: zkctl {new} {name} --host HOST")))?;
+            let node = known(name).map_err(|failure| {
+                let next = advice!("{}; to add it: {}", failure.advice(), add);
+                failure.advise(next)
+            })?;
             if node.role == *role {
                 context.note(format!("{name} is {} in the inventory already", of_role(*role)));
                 return Ok(InventoryEdit { verb, text: None, question });
@@ -235,8 +242,12 @@ fn refuse_local(ensemble: &Ensemble, name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!("{name} cannot go to another host: with `connection: local` all nodes are here");
-    let next = format!("`zkctl add` adds another node here, and `zkctl remove {name}` takes this one away");
-    Err(Failure::new(exit::USAGE, what).next(next))
+    let next = advice!(
+        "`{}` adds another node here, and `{}` takes this one away",
+        zkctl!("add"; "NAME", "--host", "HOST"),
+        zkctl!("remove", name)
+    );
+    Err(Failure::new(exit::USAGE, what).advise(next))
 }
 
 fn of_role(role: Role) -> &'static str {
@@ -355,15 +366,19 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     };
     if left.is_empty() {
         let failure = Failure::new(exit::PARTIAL, format!("no host can be reached, so {so}"));
-        return failure.state("nothing was changed").next("`zkctl check` says what is in the way");
+        return failure
+            .state("nothing was changed")
+            .advise(advice!("`{}` says what is in the way", zkctl!("check")));
     }
-    let flags: String = gone.iter().map(|view| format!(" --gone {}", view.node.sid)).collect();
+    let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);
+    let left = names(&left);
     let what = format!("no write is acknowledged without {}, so {so}", names(&gone));
-    Failure::new(exit::QUORUM, what).state("nothing was changed").next(format!(
-        "bring one of them back. If they are permanently lost, let {} go on alone, without what only the others had \
-         acknowledged: take the others out of the inventory and run `zkctl deploy{flags}`; then add new nodes",
-        names(&left)
-    ))
+    let next = advice!(
+        "bring one of them back. If they are permanently lost, let {left} go on alone, without what only the others had \
+         acknowledged: take the others out of the inventory and run `{}`; then add new nodes",
+        zkctl!("deploy").args(flags)
+    );
+    Failure::new(exit::QUORUM, what).state("nothing was changed").advise(next)
 }
 
 /// Suggests adding a new observer if converting a voter leaves no failure tolerance.

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use super::secret_file::{SecretFile, reference};
 use super::session_key::{self, KeyRollout};
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::ProcessFacts;
 use crate::engine::JVM_OPTIONS;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::edited::edited;
-use crate::inventory::{ApacheStart, Engine, Inventory, Node, forget_apache, set_engine};
+use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, set_engine};
 use crate::job::{Context, Job, Outcome, chosen, renderer};
 use crate::migration::carry::{self, Carried};
 use crate::migration::observed;
@@ -150,7 +151,9 @@ impl MigrationStart {
 fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[NodeView]) {
     let moving = || nodes.iter().filter(|node| node.engine != engine);
     if engine == Engine::Apache {
-        let has_script = |node: &&Node| matches!(node.service.apache, Some(ApacheStart::Script(_)));
+        let has_script = |node: &&Node| {
+            matches!(node.service.start_method(), Some(StartMethod::Script(_) | StartMethod::Commands(_)))
+        };
         let flags = |node: &Node| node.config.keys().any(|key| jvm_settings::is_jvm_only(key));
         if moving().filter(has_script).any(flags) {
             context.note(format!(
@@ -245,7 +248,9 @@ pub async fn finish_migration(
     let nodes = &inventory.ensemble.nodes;
     if let Some(node) = nodes.iter().find(|node| node.engine == Engine::Apache) {
         let failure = Failure::new(exit::USAGE, format!("{} is still to run Apache ZooKeeper", node.name));
-        return Err(failure.next("`zkctl migrate --to zkctl` comes first").state("nothing was changed"));
+        return Err(failure
+            .advise(advice!("`{}` comes first", zkctl!("migrate", "--to", "zkctl")))
+            .state("nothing was changed"));
     }
     let is_debian = |node: &Node| node.paths.data.starts_with(DEBIAN) || node.paths.txlog.starts_with(DEBIAN);
     let purge = if nodes.iter().any(is_debian) {

@@ -63,7 +63,7 @@ impl OldServer {
         let view = self.view();
         let Node { name, host, .. } = &view.node;
         let refuse = |code, what: String, fix: &str| Plan {
-            refusals: refusals([Finding::error(Some(name), what, fix)], code),
+            refusals: refusals([Finding::error(what, fix).on(name)], code),
             ..Plan::default()
         };
         if let Err(why) = &view.facts {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::deploy::{ConvergeOptions, Deployment, converge};
 use crate::failure::{Failure, exit};
+use crate::finding::Finding;
 use crate::inventory::{Ensemble, Node, secrets};
 use crate::job::{Context, Outcome, read, stem};
 
@@ -21,18 +22,20 @@ pub async fn move_ensemble(
         Failure::new(exit::INVALID, what).next(format!("correct {}", from.display()))
     })?;
     let new = &inventory.ensemble;
-    let leaving = leaving(&old, new).map_err(|(what, fix)| {
-        Failure::new(exit::INVALID, format!("{}: {what}", path.display()))
-            .next(fix)
+    let leaving = leaving(&old, new).map_err(|finding| {
+        finding
+            .prefixed(&format!("{}: ", path.display()))
+            .into_failure(exit::INVALID)
             .state("nothing was changed")
     })?;
     let names = |nodes: &[Node]| nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     let mut question = format!("Move cluster {} to {}", new.name, names(&new.nodes));
     if !leaving.is_empty() {
         let old = names(&leaving);
-        question += &match options.allowed.keep_old {
-            true => format!(", and let {old} go on serving clients without a vote"),
-            false => format!(", and stop {old} permanently"),
+        question += &if options.allowed.keep_old {
+            format!(", and let {old} go on serving clients without a vote")
+        } else {
+            format!(", and stop {old} permanently")
         };
     }
     question.push('?');
@@ -47,14 +50,18 @@ pub async fn move_ensemble(
 }
 
 /// The old nodes that are not among the new ones. Fails with a problem of the new inventory and its fix.
-fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, (String, String)> {
+fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, Box<Finding>> {
     if old.name != new.name {
         let what = format!("it is for cluster `{}`, and the old nodes belong to `{}`", new.name, old.name);
-        return Err((what, format!("write `cluster: {}`: the ensemble keeps its name", old.name)));
+        return Err(Finding::error(
+            what,
+            format!("write `cluster: {}`: the ensemble keeps its name", old.name),
+        )
+        .into());
     }
     if old.connection != new.connection {
         let fix = "use the same `connection` in both inventories";
-        return Err(("its hosts are reached in another way than the old ones".into(), fix.into()));
+        return Err(Finding::error("its hosts are reached in another way than the old ones", fix).into());
     }
     let mut leaving = Vec::new();
     for node in &old.nodes {
@@ -73,7 +80,7 @@ fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, (String, String)
                     "give the nodes on new machines new names and ids, such as {}",
                     free_name(&other.name, old, new)
                 );
-                return Err((what, fix));
+                return Err(Finding::error(what, fix).into());
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Every command on simulated hosts: without faults, and with a fault at each of its calls in turn, followed by a rerun.
 
+mod advice;
 mod apache;
 mod architectures;
 mod audit;
@@ -798,7 +799,7 @@ fn a_host_that_becomes_too_slow_for_a_check_is_called_slow() {
     });
     let found = world.block_on(check(&world.context(), &[])).unwrap().findings;
     let slow = found.iter().find(|finding| finding.nodes == ["zk2"] && finding.what.contains("too slowly"));
-    assert!(slow.is_some_and(|finding| finding.fix.contains("ssh 10.0.0.2 uptime")), "{found:#?}");
+    assert!(slow.is_some_and(|finding| finding.fix.text().contains("ssh 10.0.0.2 uptime")), "{found:#?}");
 }
 
 /// The ssh login succeeds here too.

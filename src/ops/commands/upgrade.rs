@@ -5,14 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::control::are_up;
-use crate::agent::ExtraFacts;
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::NodeFacts;
 use crate::engine::Installation;
 use crate::event::{Event, Question};
 use crate::execute::Executor;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
-use crate::finding::{self, Finding, Verdict};
+use crate::finding::Verdict;
 use crate::inventory::{Engine, Ensemble, Node};
 use crate::job::{Context, Job, Outcome, archive, chosen, program};
 use crate::pipeline::{self, Operation};
@@ -75,8 +75,11 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
             "{} may have been upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
             other.node.name, view.node.name
         );
-        let next = "name only the nodes to roll back, or give all nodes one release with `zkctl upgrade --binary FILE`";
-        Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next))
+        let next = advice!(
+            "name only the nodes to roll back, or give all nodes one release with `{}`",
+            zkctl!("upgrade", "--binary", "FILE")
+        );
+        Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
     };
     change(context, ensemble, nodes, dry_run, Programs::default(), &to).await
 }
@@ -144,9 +147,10 @@ async fn change(
     let nodes: BTreeSet<String> = chosen(&ensemble, nodes)?.into_iter().map(|node| node.name).collect();
     if let Some(node) = ensemble.nodes.iter().find(|n| n.is_foreign() && nodes.contains(&n.name)) {
         let what = format!("{} runs Apache ZooKeeper, which zkctl has not installed", node.name);
-        return Err(Failure::new(exit::USAGE, what).next(
-            "install the other release there, then run `zkctl restart`; or name the nodes that run zkctl",
-        ));
+        return Err(Failure::new(exit::USAGE, what).advise(advice!(
+            "install the other release there, then run `{}`; or name the nodes that run zkctl",
+            zkctl!("restart")
+        )));
     }
     let job = Job::new(context, ensemble);
     let goal = |views: &Vec<NodeView>| {
@@ -165,9 +169,8 @@ async fn change(
             let named = if nodes.len() < views.len() { "named " } else { "" };
             let what =
                 format!("no {named}node has a previous release; a rollback undoes only the last upgrade");
-            return Err(
-                Failure::new(exit::FAILED, what).next("`zkctl upgrade --binary FILE` installs any binary")
-            );
+            return Err(Failure::new(exit::FAILED, what)
+                .advise(advice!("`{}` installs any binary", zkctl!("upgrade", "--binary", "FILE"))));
         }
         let wanted =
             Control { nodes: nodes.clone(), releases, ..Control::new(&job.ensemble, Verb::Upgrade, &[]) };
@@ -201,17 +204,11 @@ impl Operation for Upgrade {
                 &view.host,
                 is_zkctl,
             )?;
-            Some(Finding::error(
-                Some(&view.node.name),
-                format!("{} {}", view.node.host, unfit.what),
-                unfit.fix,
-            ))
+            Some(unfit.prefixed(&format!("{} ", view.node.host)).on(&view.node.name))
         });
         let mut verdict = Verdict::refusing(exit::PREFLIGHT, unfit);
-        verdict.warn(views.iter().filter_map(|view| {
-            let (what, fix) = ExtraFacts::of(view.facts.as_ref().ok()?).full_tree()?;
-            Some(Finding { nodes: vec![view.node.name.clone()], ..finding::warning(what, fix) })
-        }));
+        verdict
+            .warn(views.iter().filter_map(|view| Some(view.extra.full_tree?.finding().on(&view.node.name))));
         Ok(verdict)
     }
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use super::facts::{NodeView, decode, encode};
 use crate::event::{Question, Reporter};
 use crate::execute::{self, needs_client_reconfig};
-use crate::facts::NodeView;
+use crate::facts;
 use crate::facts::member_history::MemberHistory;
 use crate::failure::Failure;
 use crate::inventory::Ensemble;
@@ -40,13 +41,16 @@ impl Executor {
     /// step in the plan responds and has nothing left to do.
     pub async fn run(&self, agreed: &Plan, views: Vec<NodeView>) -> Result<(), Failure> {
         let mut planner = Arc::clone(&self.planner);
-        pipeline::execute(&self.to_executor(), &mut planner, &agreed.to_plan(), views).await.map(drop)
+        pipeline::execute(&self.to_executor(), &mut planner, &agreed.to_plan(), decode(&views))
+            .await
+            .map(drop)
     }
 
     /// Checks that Apache ZooKeeper permits the plan's reconfigs. The check needs an agent, so uploads run first.
     pub async fn prepare(&self, plan: &Plan, views: &[NodeView]) -> Result<(), Failure> {
         let executor = self.to_executor();
         let plan = plan.to_plan();
+        let views = &decode(views);
         if let Some(step) = plan.steps.first()
             && step.uploads()
             && needs_client_reconfig(views)
@@ -64,17 +68,17 @@ impl Executor {
 }
 
 impl Operation for Planner {
-    type Facts = Vec<NodeView>;
+    type Facts = Vec<facts::NodeView>;
 
-    fn plan(&self, views: &Vec<NodeView>) -> crate::plan::Plan {
-        self(views).to_plan()
+    fn plan(&self, views: &Vec<facts::NodeView>) -> crate::plan::Plan {
+        self(&encode(views)).to_plan()
     }
 
-    fn question(&self, _: &crate::plan::Plan, _: &Vec<NodeView>) -> Option<Question> {
+    fn question(&self, _: &crate::plan::Plan, _: &Vec<facts::NodeView>) -> Option<Question> {
         None
     }
 
-    fn verify(&self, _: &Vec<NodeView>) -> Result<(), Failure> {
+    fn verify(&self, _: &Vec<facts::NodeView>) -> Result<(), Failure> {
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::advice::{advice, zkctl};
 use crate::durable;
 use crate::failure::{Failure, exit};
 use crate::job::Context;
@@ -220,7 +221,7 @@ pub(super) fn failure(error: ClientError) -> Failure {
         }
         ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {
             Failure::new(exit::FAILED, "the server serves only authenticated clients")
-                .next("pass an identity; `zkctl data --help` lists the flags")
+                .advise(advice!("pass an identity; `{}` lists the flags", zkctl!("data", "--help")))
         }
         ClientError::ConnectionLoss | ClientError::Expired => Failure::new(exit::PARTIAL, error.to_string()),
         _ => Failure::new(exit::FAILED, error.to_string()),

@@ -9,9 +9,10 @@ use tokio::task::JoinSet;
 use super::access::Servers;
 use super::apply::apply;
 use super::plan::Plan;
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::Answer;
 use crate::failure::Failure;
-use crate::finding;
+use crate::finding::Finding;
 use crate::inventory::{self, Ensemble};
 use crate::job::{Context, Job};
 use crate::transport::{Host, OwnSsh, Reply, Target, Transport};
@@ -81,8 +82,11 @@ pub async fn apply_audited(
     if !unwritten.is_empty() {
         let hosts: Vec<&str> = unwritten.iter().map(|(host, _)| host.as_str()).collect();
         let what = format!("the audit log on {} could not be written without a prompt", hosts.join(", "));
-        let fix = "`zkctl audit` shows this change in this project; other operators see it only if ssh works";
-        context.warning(finding::line(&finding::warning(what, fix)));
+        let fix = advice!(
+            "`{}` shows this change in this project; other operators see it only if ssh works",
+            zkctl!("audit")
+        );
+        context.warning(Finding::warning(what, fix).to_string());
     }
     job.end(apply(context, servers, plan, rate).await).await
 }

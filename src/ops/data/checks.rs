@@ -7,9 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::access::failure;
 use super::progress::counted;
-use crate::check::Finding;
 use crate::failure::Failure;
-use crate::finding::{error, warning};
+use crate::finding::Finding;
 use zkctl_client::subtree::Batch;
 use zkctl_client::{AclItem, Client, ErrorCode};
 use zkctl_proto::wire::acl::{AclBuf, AclEntry};
@@ -64,7 +63,7 @@ impl Checks {
                         "the ACL of {path} has a digest id for {user} without a hash, so it matches nobody"
                     );
                     let fix = "write USER:HASH; `printf %s USER:PASSWORD | openssl sha1 -binary | base64` prints the hash";
-                    self.add("digest ids", warning(what, fix));
+                    self.add("digest ids", Finding::warning(what, fix));
                 }
             }
             self.ids.entry((item.scheme.clone(), id.into())).or_insert_with(|| path.into());
@@ -88,13 +87,13 @@ impl Checks {
                     let what = format!(
                         "the target refuses the ACL of {path}, for an entry of the scheme `{scheme}`"
                     );
-                    self.add("refused ACLs", error(what, CHECK_ACL));
+                    self.add("refused ACLs", Finding::error(what, CHECK_ACL));
                 }
             }
         }
         for (kind, count) in self.counts.into_iter().filter(|(_, count)| !self.lists_all && *count > LISTED) {
             let what = format!("and {} about {kind}", counted(count - LISTED, "more finding"));
-            self.findings.push(warning(what, "--dry-run lists all"));
+            self.findings.push(Finding::warning(what, "--dry-run lists all"));
         }
         Ok(self.findings)
     }

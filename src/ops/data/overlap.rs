@@ -4,7 +4,7 @@ use super::access::{Servers, failure};
 use super::plan::PlanOptions;
 use super::source::{Source, THROUGH_A_FILE};
 use crate::failure::{Failure, exit};
-use crate::finding::{error, refusal};
+use crate::finding::Finding;
 use crate::job::Context;
 use zkctl_client::subtree::path::{is_below, relative};
 use zkctl_client::subtree::{Batch, zxid_after};
@@ -64,13 +64,13 @@ pub async fn keep_apart(
             "{source} and {top} overlap if both sides are one ensemble, and that is unknown: {}",
             why.what
         );
-        refusal(why.exit, error(what, THROUGH_A_FILE))
+        Finding::error(what, THROUGH_A_FILE).into_failure(why.exit)
     })?;
     match (are_one, holds_source) {
         (false, _) => {}
         (true, true) if options.prunes => {
             let what = format!("--prune would delete the source {}, which is below the target", source.top);
-            return Err(refusal(exit::USAGE, error(what, THROUGH_A_FILE)));
+            return Err(Finding::error(what, THROUGH_A_FILE).into_failure(exit::USAGE));
         }
         (true, true) => source.collides = relative(top, &source.top).map(str::to_owned),
         (true, false) => {

@@ -14,9 +14,8 @@ use super::progress::counted;
 use super::source::{Source, is_ephemeral, next_pair};
 use super::spool::{Phase, Spool, Stage};
 use super::values::value_diff;
-use crate::check::{Finding, Severity};
 use crate::failure::{Failure, exit};
-use crate::finding::{self, error, refusal, warning};
+use crate::finding::{Finding, Severity};
 use zkctl_client::subtree::path::{absolute, is_below, relative};
 use zkctl_client::subtree::{DEFAULT_RATE, Hidden, Mode, Znode};
 use zkctl_client::{AclItem, ClientError, CreateMode, ErrorCode, Stat};
@@ -89,7 +88,7 @@ impl Plan {
     }
 
     pub(super) fn add(&mut self, finding: Finding) {
-        self.warnings.push(finding::line(&finding));
+        self.warnings.push(finding.to_string());
         self.findings.push(finding);
     }
 }
@@ -102,7 +101,7 @@ pub fn findings_of(plan: &Plan) -> &[Finding] {
 /// Why the plan cannot be applied.
 pub fn refusal_of(plan: &Plan) -> Option<Failure> {
     let finding = plan.findings.iter().find(|finding| finding.severity == Severity::Error)?;
-    Some(refusal(exit::FAILED, finding.clone()).state("nothing was changed"))
+    Some(finding.clone().into_failure(exit::FAILED).state("nothing was changed"))
 }
 
 /// How the value changes in the listed action at this position, if the plan shows values.
@@ -172,7 +171,7 @@ pub async fn plan_with(
 ) -> Result<Plan, Failure> {
     if relative("/zookeeper", top).is_some() {
         let what = "/zookeeper belongs to the servers, and is never written";
-        return Err(refusal(exit::USAGE, error(what, "choose another target")));
+        return Err(Finding::error(what, "choose another target").into_failure(exit::USAGE));
     }
     servers.identify(IdentityNeed::None).await?;
     let mut planner = Planner::new(top, (options, extra), servers.identities().await)?;
@@ -196,7 +195,9 @@ pub async fn plan_with(
             {
                 let what =
                     format!("nothing can be written, since {top} itself is an ephemeral or cannot be read");
-                planner.plan.add(error(what, "choose another target, or pass an identity that may read it"));
+                planner
+                    .plan
+                    .add(Finding::error(what, "choose another target, or pass an identity that may read it"));
             }
             source.skip_below(either);
             target.skip_below(either);
@@ -331,7 +332,7 @@ impl Planner {
                 Ok(None) if self.closes(acl) => {
                     let what = format!("the target's ancestor {path} does not exist");
                     let fix = "create it with the ACL that it should have, or copy it too";
-                    return Err(refusal(exit::FAILED, error(what, fix)));
+                    return Err(Finding::error(what, fix).into_failure(exit::FAILED));
                 }
                 Ok(None) => self.push_create(
                     path,
@@ -368,8 +369,10 @@ impl Planner {
         if let Some(found) = found {
             if is_ephemeral(found) {
                 let text = "is an ephemeral in the target; it stays, and nothing is written at or below it";
-                self.checks
-                    .add("ephemerals", warning(format!("{} {text}", target.path(found)), AFTER_EPHEMERAL));
+                self.checks.add(
+                    "ephemerals",
+                    Finding::warning(format!("{} {text}", target.path(found)), AFTER_EPHEMERAL),
+                );
                 return Ok(false);
             }
             let needs_acl = !self.extra.only_missing || found.hidden != Some(Hidden::Masked);
@@ -397,7 +400,7 @@ impl Planner {
             let outermost = self.frames.iter().find(|frame| frame.pruned.is_some());
             if let Some(kept) = outermost.map(|frame| absolute(&self.plan.top, &frame.path)) {
                 let what = format!("{kept} is not deleted: it has the ephemeral {}", target.path(found));
-                self.checks.add("ephemerals", warning(what, AFTER_EPHEMERAL));
+                self.checks.add("ephemerals", Finding::warning(what, AFTER_EPHEMERAL));
             }
             self.frames.iter_mut().for_each(|frame| frame.pruned = None);
             return Ok(false);
@@ -416,7 +419,7 @@ impl Planner {
             );
             self.checks.add(
                 "unsaved subtrees",
-                warning(what, "an identity with READ and ADMIN there would save it"),
+                Finding::warning(what, "an identity with READ and ADMIN there would save it"),
             );
         }
         let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
@@ -433,7 +436,7 @@ impl Planner {
             );
             self.checks.add(
                 "large values",
-                warning(what, "the command fails there, unless the target allows that much"),
+                Finding::warning(what, "the command fails there, unless the target allows that much"),
             );
         }
         Ok(())
@@ -553,7 +556,7 @@ impl Planner {
             let what = format!(
                 "the sequence counter of {path} would collide with its children: it gives {counter} next, and they reach {highest}"
             );
-            self.checks.add("sequence counters", warning(what, "--advance-counters raises it"));
+            self.checks.add("sequence counters", Finding::warning(what, "--advance-counters raises it"));
         } else {
             self.tally.lower_counters += u64::from(frame.is_new);
         }
@@ -564,14 +567,17 @@ impl Planner {
     fn explain(&mut self, source: &Source, rate: u32) {
         if self.options.advances_counters && source.is_export() {
             let what = "an export has no sequence counters, so they are raised only above its children; a drained queue starts at 0";
-            self.checks.add("exports", warning(what, "a backup, the past and running servers have them"));
+            self.checks
+                .add("exports", Finding::warning(what, "a backup, the past and running servers have them"));
         }
         if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
             let what = format!(
                 "this client may be unable to undo this: the new ACL of {path} gives it no READ or no ADMIN"
             );
-            self.checks
-                .add("undo", warning(what, "the undo then needs an identity that has both, or a super user"));
+            self.checks.add(
+                "undo",
+                Finding::warning(what, "the undo then needs an identity that has both, or a super user"),
+            );
         }
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
         let (writes, rate) =

@@ -5,8 +5,9 @@ use std::cmp::Ordering;
 use super::access::failure;
 use super::export_reader::Export;
 use super::progress::Progress;
+use crate::advice::{advice, zkctl};
 use crate::failure::{Failure, exit};
-use crate::finding::{error, refusal};
+use crate::finding::Finding;
 use crate::job::Context;
 use zkctl_client::Client;
 use zkctl_client::subtree::path::{absolute, is_below, order, relative};
@@ -79,8 +80,10 @@ impl Source {
         Ok(Some(match self.is_live() {
             true if is_file_name => Failure::new(exit::FAILED, what + ", and this machine has no such file"),
             true => Failure::new(exit::FAILED, what),
-            false => Failure::new(exit::FAILED, what)
-                .next("`zkctl data du` shows what it has; --path chooses a subtree of a file"),
+            false => Failure::new(exit::FAILED, what).advise(advice!(
+                "`{}` shows what it has; --path chooses a subtree of a file",
+                zkctl!("data", "du")
+            )),
         }))
     }
 
@@ -123,7 +126,7 @@ impl Source {
             if self.collides.as_ref() == Some(&znode.path) {
                 let what =
                     format!("the copy of {} would overwrite the source {}", self.path(&znode), self.top);
-                return Err(refusal(exit::USAGE, error(what, THROUGH_A_FILE)));
+                return Err(Finding::error(what, THROUGH_A_FILE).into_failure(exit::USAGE));
             }
             if self.left_out.as_ref() == Some(&znode.path) {
                 self.skip_below(&znode);
@@ -161,7 +164,7 @@ impl Source {
                 true => "add --keep-unreadable, or export again with an identity that may read it",
                 false => "pass an identity (--auth, --user, --cert), or leave it out with --skip-unreadable",
             };
-            return Err(refusal(exit::FAILED, error(format!("{path} {why}"), next)));
+            return Err(Finding::error(format!("{path} {why}"), next).into_failure(exit::FAILED));
         }
         self.progress.warn(format!("skipped {path}, which {why}"));
         self.skipped.push(path);

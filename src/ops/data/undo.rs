@@ -18,7 +18,7 @@ use crate::clock::utc_now;
 use crate::durable::{Access, PendingFile};
 use crate::event::{Event, Reporter};
 use crate::failure::{Failure, exit};
-use crate::finding::warning;
+use crate::finding::Finding;
 use crate::job::Context;
 
 const ADVICE: &str = "XDG_STATE_HOME names another directory for it, and --no-undo does without";
@@ -64,7 +64,10 @@ impl Undo {
             return Ok(None);
         }
         let unsaved = |why: &str| {
-            warning(format!("this cannot be undone, since the target cannot be saved: {why}"), ADVICE)
+            Finding::warning(
+                format!("this cannot be undone, since the target cannot be saved: {why}"),
+                ADVICE,
+            )
         };
         let (pending, file) = match create_file() {
             Ok(_) if is_dry_run => return Ok(None),
@@ -92,7 +95,7 @@ impl Undo {
             let what = format!(
                 "the undo file lacks {count} that this client cannot read completely, such as {first}"
             );
-            plan.add(warning(what, "an identity with READ and ADMIN there would save all"));
+            plan.add(Finding::warning(what, "an identity with READ and ADMIN there would save all"));
         }
         Ok(Some(Undo { pending, file, is_partial: !target.skipped.is_empty() }))
     }

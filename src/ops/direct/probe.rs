@@ -5,10 +5,14 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::Login;
+use crate::agent::earlier_wording::Silence;
 use crate::agent::protocol::{Answer, NO_ANSWER};
-use crate::agent::{Mode, answer_to_srvr};
+use crate::agent::{FullTree, Mode, answer_to_srvr};
 use crate::facts::ANSWER;
-use zkctl_client::{Client, ClientError, ErrorCode, NO_SESSION, Options, four_letter_word, mismatch};
+use crate::finding::Finding;
+use zkctl_client::{
+    Client, ClientError, ConnectFailure, ErrorCode, Options, connect_with_cause, four_letter_word, mismatch,
+};
 use zkctl_proto::config::{HostPort, MemberList};
 use zkctl_proto::wire::words::{Word, refusal};
 
@@ -31,7 +35,7 @@ pub(super) struct Probe {
     pub(super) refuses_mntr: bool,
     pub(super) uptime_ms: Option<u64>,
     /// What its metrics say that an operator must know.
-    pub(super) remarks: Vec<String>,
+    pub(super) findings: Vec<Finding>,
 }
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
@@ -48,14 +52,14 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
             let metric = |name: &str| {
                 mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
             };
-            probe.remarks = crate::agent::ExtraFacts::reported(metric).remarks().collect();
+            probe.findings.extend(FullTree::reported(metric).map(FullTree::finding));
             probe.uptime_ms = metric("zk_uptime");
             probe.write = session.transpose();
         }
         Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {
             if let Some(why) = mismatch(&server, login.tls.is_some()).await {
                 probe.answer = Answer::Silent(why.into());
-            } else if probe.answer == Answer::Silent(NO_ANSWER.into()) {
+            } else if probe.answer.silence() == Some(Silence::Closed) {
                 probe.answer = Answer::Silent(format!("{NO_ANSWER}; maxClientCnxns may be reached"));
             }
         }
@@ -75,13 +79,13 @@ async fn session(
     let retry = Duration::from_millis(250);
     let options = Options { open: STEP, connect: STEP, retry, tls: login.tls.clone(), ..Options::default() };
     let sasl = login.sasl.as_ref().map(|(_, sasl)| sasl.clone());
-    let client = match Client::connect_as(vec![server], options, sasl).await {
+    let client = match connect_with_cause(vec![server], options, sasl).await {
         Ok(client) => client,
-        Err(ClientError::TimedOut { ms, last }) => {
-            probe.refuses_sessions = last.contains(NO_SESSION);
+        Err(ConnectFailure { error: ClientError::TimedOut { ms, last }, refuses_sessions }) => {
+            probe.refuses_sessions = refuses_sessions;
             return Err(format!("no session opened within {ms} ms: {last}"));
         }
-        Err(why) => return Err(format!("no session opened: {why}")),
+        Err(ConnectFailure { error, .. }) => return Err(format!("no session opened: {error}")),
     };
     probe.id = Some((client.session() >> 56) as u8);
     let is_denial = |code| [ErrorCode::NOAUTH, ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH].contains(&code);

@@ -140,7 +140,7 @@ fn row(Asked { address, probe, .. }: &Asked) -> Row {
     (row.state, row.writes) = (state, probe.write.as_ref().map(Result::is_ok));
     row.write_ms = probe.write.clone().and_then(Result::ok);
     row.remark = remark.or(probe.write.clone().and_then(Result::err));
-    probe.remarks.iter().for_each(|text| add_remark(&mut row, text));
+    probe.findings.iter().for_each(|finding| add_remark(&mut row, &finding.to_string()));
     row
 }
 

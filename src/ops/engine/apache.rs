@@ -11,6 +11,7 @@ use uzers::os::unix::UserExt as _;
 
 use super::{Driver, Installation, Layout, Profile};
 use crate::durable;
+use crate::finding::Finding;
 use crate::support::names_in;
 use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
@@ -254,11 +255,7 @@ impl Driver for Apache {
     }
 
     /// The server writes txns to a directory that it would not read after a restart.
-    fn problem(
-        &self,
-        node: &Layout<'_>,
-        open_files: &mut dyn Iterator<Item = PathBuf>,
-    ) -> Option<(String, String)> {
+    fn problem(&self, node: &Layout<'_>, open_files: &mut dyn Iterator<Item = PathBuf>) -> Option<Finding> {
         let is_log = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             name.starts_with("log.") && path.parent().is_some_and(|dir| dir.ends_with("version-2"))
@@ -266,20 +263,19 @@ impl Driver for Apache {
         let log = Box::new(open_files).find(is_log)?;
         let (dir, txlog) = (log.parent()?.parent()?, node.txlog);
         if matches!(log.try_exists(), Ok(false)) && !log.to_string_lossy().ends_with(" (deleted)") {
-            return Some((
+            return Some(Finding::error(
                 format!(
                     "its server writes txns to a {} that only it can see, as under PrivateTmp=. Stopping it may delete them",
                     dir.display()
                 ),
-                "copy the data from below /proc/PID/root to a directory of the host, and name that in zoo.cfg and the inventory"
-                    .into(),
+                "copy the data from below /proc/PID/root to a directory of the host, and name that in zoo.cfg and the inventory",
             ));
         }
         if fs::canonicalize(txlog).is_ok_and(|txlog| txlog == fs::canonicalize(dir).unwrap_or_default()) {
             return None;
         }
         let dir = dir.display();
-        Some((
+        Some(Finding::error(
             format!(
                 "its server writes txns to {dir}. Once it is restarted, it reads {txlog} and has lost them"
             ),

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::finding::Finding;
 pub use apache::{APACHE_RELEASE, ARCHIVE};
 pub(crate) use apache::{INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_numbers, script_of};
 
@@ -148,12 +149,8 @@ pub(crate) trait Driver: Sync {
         Ok(())
     }
 
-    /// A problem that the open files of the running server reveal, and its fix.
-    fn problem(
-        &self,
-        _node: &Layout<'_>,
-        _open_files: &mut dyn Iterator<Item = PathBuf>,
-    ) -> Option<(String, String)> {
+    /// A problem that the open files of the running server reveal.
+    fn problem(&self, _node: &Layout<'_>, _open_files: &mut dyn Iterator<Item = PathBuf>) -> Option<Finding> {
         None
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::servers::{START, STOP};
 use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
-use crate::agent::ExtraFacts;
 use crate::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
 use crate::event::Event;
 use crate::facts::NodeView;
@@ -40,8 +39,8 @@ impl NewFiles {
             update: update.clone(),
             initialize: plan.initialize,
             forget_members: plan.may_lose_writes,
-            cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file(views))).unwrap_or_default(),
-            goal: goal.map(|goal| goal.at(views)),
+            cluster_file: goal.map(|goal| history.in_file(&goal.cluster_file_for(views))).unwrap_or_default(),
+            goal: goal.map(|goal| goal.next_stage(views)),
         }
     }
 
@@ -92,8 +91,9 @@ impl Executor {
             |program: &&Arc<Program>| view.host.agent.is_some() && view.has_program(&program.release);
         let agent =
             view.host.agent.is_none().then(|| binaries::agent_for(&self.ensemble, &self.agent, &view.host));
-        let unfit =
-            |why: binaries::Unfit| self.failure_on(&view.node, "no binary fits its host", why.to_string());
+        let unfit = |why: binaries::Unfit| {
+            self.failure_on(&view.node, "no binary fits its host", format!("the host {why}"))
+        };
         let agent = agent.transpose().map_err(unfit)?;
         // A plan in which a node needs a binary that does not fit is refused.
         let own = binaries::server_for(&self.ensemble, &self.program, &view.host).ok();
@@ -130,7 +130,7 @@ impl Executor {
             to.goal.as_ref().ok_or_else(|| Failure::new(exit::FAILED, "there are no files to write"))?;
         let members =
             to.update.members.clone().or_else(|| view.members()).unwrap_or_else(|| goal.ensemble.members());
-        let files = goal.files(view, &members).map_err(|e| Failure::new(exit::INVALID, e.to_string()))?;
+        let files = goal.render(view, &members).map_err(|e| Failure::new(exit::INVALID, e.to_string()))?;
         let secret = goal.renderer.is_secret(&files.zoo_cfg);
         let spec = NodeSpec::of(&self.ensemble, node);
         let file = |path: String, content: String, mode| FileSpec { path, content, mode };
@@ -140,7 +140,7 @@ impl Executor {
         // Apache ZooKeeper may rewrite its zoo.cfg at any time, so an unchanged one is not sent.
         let is_new = !rewrites_zoo_cfg(view) || view.zoo_cfg() != Some(&files.zoo_cfg);
         let zoo_cfg = file(node.paths.zoo_cfg(), files.zoo_cfg, if secret { 0o640 } else { 0o644 });
-        let (certificates, _) = goal.certificate_files(view);
+        let (certificates, _) = goal.missing_certificates(view);
         let certificates = certificates.into_iter().map(|(path, pem, mode)| file(path, pem.to_owned(), mode));
         let others = [
             file(node.paths.my_id(), files.my_id, 0o644),
@@ -149,7 +149,7 @@ impl Executor {
         let request = Request::Apply(ApplyRequest {
             files: certificates.chain(is_new.then_some(zoo_cfg)).chain(others).chain(for_apache).collect(),
             node: spec,
-            release: goal.release_of(view).map(str::to_owned),
+            release: goal.release_for(view).map(str::to_owned),
             programs: node.paths.programs(),
             initialize: to.initialize && (node.engine.profile().needs_initialize_file || node.is_foreign()),
             forget_members: to.forget_members,
@@ -169,14 +169,14 @@ impl Executor {
             NodeView { node: Node { engine: process.engine, ..before.node.clone() }, ..before.clone() };
         let node = &view.node;
         let has_own_unit = view.under_systemd() && !node.is_foreign();
-        let rendered = || goal.files(&view, &goal.ensemble.members()).ok().map(|files| files.unit);
+        let rendered = || goal.render(&view, &goal.ensemble.members()).ok().map(|files| files.unit);
         let file = |path: String, text: &String| FileSpec {
             path,
             content: text.clone(),
             mode: if goal.renderer.is_secret(text) { 0o640 } else { 0o644 },
         };
         let others =
-            ExtraFacts::files(facts).map(|(name, text)| file(format!("{}/{name}", node.paths.conf()), text));
+            facts.apache_files.iter().map(|(name, text)| file(format!("{}/{name}", node.paths.conf()), text));
         let request = Request::Apply(ApplyRequest {
             files: facts.zoo_cfg.iter().map(|text| file(node.paths.zoo_cfg(), text)).chain(others).collect(),
             node: NodeSpec::of(&self.ensemble, node),

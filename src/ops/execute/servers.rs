@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::files::NewFiles;
 use super::{CONTROL, ELECT, Executor, unexpected};
+use crate::advice::{advice, zkctl};
 use crate::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
 use crate::facts::{self, ANSWER, NodeView};
 use crate::failure::{Failure, exit};
@@ -158,7 +159,8 @@ impl Executor {
             if begun.elapsed() > ELECT {
                 let what =
                     format!("after {after}, the others acknowledged no write for {} s", ELECT.as_secs());
-                return Err(Failure::new(exit::FAILED, what).next("`zkctl status` shows how they are"));
+                return Err(Failure::new(exit::FAILED, what)
+                    .advise(advice!("`{}` shows how they are", zkctl!("status"))));
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

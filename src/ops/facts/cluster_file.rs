@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::protocol::NodeSpec;
-use crate::inventory::{Become, Commands, Ensemble, Node, Paths, Service};
+use crate::inventory::{Become, Ensemble, Node, Paths, Service};
 use zkctl_proto::ids::Sid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl ClusterFile {
         ssh.become_root = if contact.sudo { Become::Sudo } else { Become::No };
         let [client_port, quorum_port, election_port] = spec.ports;
         // Commands are taken from the inventory only: one host's file must not decide what runs as root on another.
-        let has_commands = Commands::of(spec.apache.as_ref()).is_some();
+        let has_commands = spec.commands().is_some();
         let apache = if has_commands { like.service.apache.clone() } else { spec.apache.clone() };
         Some(Node {
             name: spec.name.clone(),

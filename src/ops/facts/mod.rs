@@ -17,11 +17,14 @@ use tokio::time::Instant;
 
 pub use cluster_file::{ClusterFile, Contact, new_id};
 
-use super::agent::protocol::{Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{Mode, Srvr, configuration};
+use super::agent::earlier_wording::Silence;
+use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, configuration};
 use super::inventory::{Engine, Ensemble, Manager, Node};
 use super::transport::{FactsTimeout, Fleet, Found, NoFacts, Target};
+use crate::advice::{advice, zkctl};
 use crate::engine::Profile;
+use crate::finding::Finding;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
@@ -38,9 +41,6 @@ const ELECTION: Duration = Duration::from_secs(5);
 const START: Duration = Duration::from_secs(15);
 /// Longest wait for followers to give up a dead leader. With a longer syncLimit the command must be repeated.
 const SYNC_LIMIT_MAX: Duration = Duration::from_secs(60);
-
-/// The fix for `NodeView::old_unit_problem`.
-pub(crate) const OLD_UNIT_FIX: &str = "remove it from any configuration management, then `zkctl deploy`";
 
 /// Why nothing is known of a node.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,6 +79,8 @@ pub struct NodeView {
     /// The host's facts, without `nodes`.
     pub host: HostFacts,
     pub facts: Result<NodeFacts, Unreachable>,
+    /// Empty, and without meaning, if `facts` are unknown.
+    pub(crate) extra: ExtraFacts,
 }
 
 /// Whether a server serves clients, as far as that is known.
@@ -96,11 +98,23 @@ pub enum Service {
 impl NodeView {
     /// A node of the inventory, on a host of which nothing is known.
     pub(crate) fn example(node: &Node, facts: NodeFacts) -> NodeView {
-        NodeView { node: node.clone(), in_inventory: true, host: HostFacts::default(), facts: Ok(facts) }
+        NodeView::new(node.clone(), HostFacts::default(), Ok(facts))
     }
 }
 
 impl NodeView {
+    /// A node of the inventory, from facts as its host has sent them. If a part cannot be decoded, the node's facts are unknown.
+    pub(crate) fn new(node: Node, host: HostFacts, mut facts: Result<NodeFacts, Unreachable>) -> NodeView {
+        let mut extra = ExtraFacts::default();
+        if let Ok(sent) = &mut facts {
+            match ExtraFacts::take_from(sent) {
+                Ok(decoded) => extra = decoded,
+                Err(why) => facts = Err(Unreachable::without_answer(why)),
+            }
+        }
+        NodeView { node, in_inventory: true, host, facts, extra }
+    }
+
     pub(crate) fn process(&self) -> Option<&ProcessFacts> {
         self.facts.as_ref().ok()?.process.as_ref()
     }
@@ -125,11 +139,11 @@ impl NodeView {
     }
 
     /// Names a server that runs and does not answer.
-    pub(crate) fn hang(&self) -> Option<crate::finding::Finding> {
+    pub(crate) fn hang(&self) -> Option<Finding> {
         let hangs = self.is_running() && matches!(self.facts.as_ref().ok()?.answer, Answer::Silent(_));
-        let (what, fix) =
-            ("its server runs, and does not answer", "`zkctl status` and `zkctl logs` show more");
-        hangs.then(|| crate::finding::Finding::warning(Some(&self.node.name), what, fix))
+        let what = "its server runs, and does not answer";
+        let fix = advice!("`{}` and `{}` show more", zkctl!("status"), zkctl!("logs"));
+        hangs.then(|| Finding::warning(what, fix).on(&self.node.name))
     }
 
     pub fn is_running(&self) -> bool {
@@ -161,16 +175,17 @@ impl NodeView {
     }
 
     /// How the unit of the Apache ZooKeeper that zkctl's server has replaced is still in use.
-    pub(crate) fn old_unit_problem(&self) -> Option<String> {
-        let state = super::agent::ExtraFacts::of(self.facts.as_ref().ok()?)
-            .old_unit
-            .filter(|_| !self.was_foreign())?;
-        let how = if state == "enabled" {
-            "is enabled again"
-        } else {
-            "would be started by a unit that depends on it"
+    pub(crate) fn old_unit_problem(&self) -> Option<Finding> {
+        let how = match self.extra.old_unit? {
+            OldUnit::Enabled => "is enabled again",
+            OldUnit::Required => "would be started by a unit that depends on it",
         };
-        Some(format!("{}, the unit of Apache ZooKeeper, {how}", self.node.apache_unit()?))
+        if self.was_foreign() {
+            return None;
+        }
+        let what = format!("{}, the unit of Apache ZooKeeper, {how}", self.node.apache_unit()?);
+        let fix = advice!("remove it from any configuration management, then `{}`", zkctl!("deploy"));
+        Some(Finding::warning(what, fix))
     }
 
     /// Whether `zkctl restore` was interrupted there.
@@ -210,8 +225,8 @@ impl NodeView {
 
     /// Whether the server runs and lets queries time out. Closing the connection does not count: `maxClientCnxns` causes that.
     pub fn is_silent(&self) -> bool {
-        let waits = |answer: &Answer| matches!(answer, Answer::Silent(why) if why != NO_ANSWER);
-        self.is_running() && self.facts.as_ref().is_ok_and(|facts| waits(&facts.answer))
+        self.is_running()
+            && self.facts.as_ref().is_ok_and(|facts| facts.answer.silence() == Some(Silence::Unanswered))
     }
 
     /// Whether the server's zoo.cfg names the certificate that zkctl deployed.
@@ -457,7 +472,7 @@ fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool)
             Some(Err(NoFacts::Unreachable(reason))) => unknown(Unreachable::new(reason.clone())),
             None => unknown(Unreachable::new(format!("{}: not connected", target.name()))),
         };
-        NodeView { node: node.clone(), in_inventory, host, facts }
+        NodeView { in_inventory, ..NodeView::new(node.clone(), host, facts) }
     };
     nodes.iter().map(view).collect()
 }

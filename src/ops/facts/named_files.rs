@@ -81,7 +81,7 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<Finding> {
             ),
             _ => return None,
         };
-        Some(Finding::error(Some(&node.name), format!("{path} on {host}, which `{key}` names, {what}"), fix))
+        Some(Finding::error(format!("{path} on {host}, which `{key}` names, {what}"), fix).on(&node.name))
     };
     said.lines().filter_map(problem).collect()
 }

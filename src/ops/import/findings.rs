@@ -1,39 +1,18 @@
 //! Problems of an ensemble that was set up by hand, each with its fix. Pure.
+//!
+//! An error can lose data or stop the service. With a warning the ensemble works, and could be better.
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-
 use super::host_checks::Checked;
 use super::{Imported, Server, member_lines, most_frequent};
+use crate::advice::{advice, zkctl};
 use crate::agent::Srvr;
 use crate::agent::protocol::Answer;
 use crate::engine::{Engine, release_numbers};
+use crate::finding::Finding;
 use crate::jvm_settings;
 use zkctl_proto::config::{DEFAULTS, Problem};
-
-/// The severity of a finding, most severe first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Weight {
-    /// Data can be lost, or the service can stop.
-    Danger,
-    /// It works, and could be better.
-    Advice,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
-    pub weight: Weight,
-    /// The affected nodes; empty if it concerns the whole ensemble.
-    pub nodes: Vec<String>,
-    pub what: String,
-    pub fix: String,
-}
-
-use Weight::{Advice, Danger};
-
-pub(super) type Issue = (Weight, String, String);
 
 /// An open-file limit below this is reported: each client needs a descriptor.
 const FILES_MIN: u64 = 10_000;
@@ -53,33 +32,27 @@ pub fn findings(imported: &Imported) -> Vec<Finding> {
 
 /// Like `findings`, with what the hosts have shown since.
 pub(super) fn findings_with(imported: &Imported, checked: Checked) -> Vec<Finding> {
-    let mut out: Vec<Finding> = Vec::new();
-    let mut add = |node: Option<&str>, (weight, what, fix): Issue| {
-        let nodes: Vec<String> = node.map(str::to_owned).into_iter().collect();
-        match out.iter_mut().find(|known| (&known.what, &known.fix) == (&what, &fix)) {
-            Some(known) => known.nodes.extend(nodes),
-            None => out.push(Finding { weight, nodes, what, fix }),
-        }
-    };
+    let mut all = Vec::new();
     for (found, server) in imported.servers() {
         let is_supervised = checked.supervised.contains_key(&found.name);
-        let all = [of_settings(server), of_directories(server), of_process(server, is_supervised)];
-        all.into_iter().flatten().for_each(|one| add(Some(&found.name), one));
+        let of_server = [of_settings(server), of_directories(server), of_process(server, is_supervised)];
+        all.extend(of_server.into_iter().flatten().map(|finding| finding.on(&found.name)));
     }
-    for (node, found) in unequal(imported) {
-        add(Some(node), found);
+    all.extend(unequal(imported));
+    all.extend(checked.findings);
+    all.extend(of_all(imported));
+    let mut merged: Vec<Finding> = Vec::new();
+    for finding in all {
+        match merged.iter_mut().find(|known| known.is_like(&finding)) {
+            Some(known) => known.nodes.extend(finding.nodes),
+            None => merged.push(finding),
+        }
     }
-    checked.issues.into_iter().for_each(|(node, found)| add(Some(&node), found));
-    of_all(imported).into_iter().for_each(|one| add(None, one));
-    out.sort_by_key(|finding| finding.weight);
-    out
+    merged.sort_by_key(|finding| finding.severity);
+    merged
 }
 
-fn found(weight: Weight, what: impl Into<String>, fix: impl Into<String>) -> Issue {
-    (weight, what.into(), fix.into())
-}
-
-fn of_settings(server: &Server) -> Vec<Issue> {
+fn of_settings(server: &Server) -> Vec<Finding> {
     let config = &server.config;
     let mut out = Vec::new();
     // forceSync is reported below.
@@ -87,19 +60,22 @@ fn of_settings(server: &Server) -> Vec<Issue> {
         let Problem { file, line, key, reason, fix } = warning.clone();
         let file = if file == server.zoo_cfg { "zoo.cfg".to_owned() } else { file };
         let what = Problem { file, line, key, reason, fix: None };
-        out.push(found(Advice, what.to_string(), fix.unwrap_or_default()));
+        out.push(Finding::warning(what.to_string(), fix.unwrap_or_default()));
     }
     if config.autopurge.interval_ms == 0 {
-        let fix = "set `autopurge.purgeInterval: 1` in the inventory, then `zkctl deploy`";
-        out.push(found(Danger, "old snapshots and txn logs are never deleted: the disk fills up", fix));
+        let fix = advice!("set `autopurge.purgeInterval: 1` in the inventory, then `{}`", zkctl!("deploy"));
+        out.push(Finding::error("old snapshots and txn logs are never deleted: the disk fills up", fix));
     }
     if !config.force_sync {
-        let fix = "remove `forceSync` from the inventory, then `zkctl deploy`";
-        out.push(found(Danger, "writes are acknowledged before they are on disk (forceSync=no)", fix));
+        let fix = advice!("remove `forceSync` from the inventory, then `{}`", zkctl!("deploy"));
+        out.push(Finding::error("writes are acknowledged before they are on disk (forceSync=no)", fix));
     }
     if config.whitelist.all {
         let fix = "name the words that your monitoring needs in the inventory, such as `srvr, ruok, mntr`";
-        out.push(found(Advice, "everybody may use every four-letter word (4lw.commands.whitelist=*)", fix));
+        out.push(Finding::warning(
+            "everybody may use every four-letter word (4lw.commands.whitelist=*)",
+            fix,
+        ));
     }
     let defines = super::defines(&server.process);
     let ignored = server.settings.iter().filter(|(key, _)| server.ignores(key));
@@ -107,43 +83,45 @@ fn of_settings(server: &Server) -> Vec<Issue> {
         let what = format!(
             "{key} in zoo.cfg has no effect: Apache ZooKeeper reads it only from the JVM's command line"
         );
-        out.push(found(
-            Advice,
+        out.push(Finding::warning(
             what,
-            "to use that value, write it below `config:` in the inventory, then `zkctl deploy`",
+            advice!(
+                "to use that value, write it below `config:` in the inventory, then `{}`",
+                zkctl!("deploy")
+            ),
         ));
     }
     for what in server.hidden().unsupported {
         let fix = "zkctl can operate this server, and `zkctl migrate` refuses to replace it";
-        out.push(found(Advice, format!("the server was started with {what}"), fix));
+        out.push(Finding::warning(format!("the server was started with {what}"), fix));
     }
     out
 }
 
-fn of_directories(server: &Server) -> Vec<Issue> {
+fn of_directories(server: &Server) -> Vec<Finding> {
     let mut out = Vec::new();
     let in_tmp = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
     if let Some(place) = server.files.places.iter().find(|place| in_tmp(&place.path)) {
         let fix =
             "move them while the server is stopped, and write the new path into zoo.cfg and the inventory";
-        out.push(found(Danger, format!("the data are in {}, which a reboot may empty", place.path), fix));
+        out.push(Finding::error(format!("the data are in {}, which a reboot may empty", place.path), fix));
     }
     let free = server.files.places.iter().filter_map(|place| Some((place.free_bytes?, place)));
     if let Some((free, place)) = free.min_by_key(|(free, _)| *free).filter(|(free, _)| *free < FREE_MIN) {
         let what = format!("only {} MB are free in {}", free >> 20, place.path);
-        out.push(found(Danger, what, "make room there: a server whose disk is full stops"));
+        out.push(Finding::error(what, "make room there: a server whose disk is full stops"));
     }
     if let [data, txlog] = &server.files.places[..]
         && data.device == txlog.device
     {
         let what = "txn logs are on the same disk as snapshots: writes wait while a snapshot is written";
         let fix = "give the txn logs a disk of their own (dataLogDir), if there is one";
-        out.push(found(Advice, what, fix));
+        out.push(Finding::warning(what, fix));
     }
     out
 }
 
-fn of_process(server: &Server, is_supervised: bool) -> Vec<Issue> {
+fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
     let (process, files) = (&server.process, &server.files);
     let keeps_own_unit = process.engine().profile().may_be_foreign;
     let mut out = Vec::new();
@@ -151,43 +129,45 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Issue> {
         (None, _) if !is_supervised => {
             let fix = match (keeps_own_unit, process.systemd) {
                 (true, true) => {
-                    "write a systemd unit that starts it, and name it in the inventory: `service: { unit: NAME }`"
+                    "write a systemd unit that starts it, and name it in the inventory: `service: { unit: NAME }`".into()
                 }
-                (false, true) => "`zkctl deploy` writes a systemd unit for it",
-                (_, false) => "let the host run `zkServer.sh start` when it boots",
+                (false, true) => advice!("`{}` writes a systemd unit for it", zkctl!("deploy")),
+                (_, false) => "let the host run `zkServer.sh start` when it boots".into(),
             };
-            out.push(found(Danger, "nothing starts the server after a reboot", fix));
+            out.push(Finding::error("nothing starts the server after a reboot", fix));
         }
         (Some(unit), Some(false)) if !process.user_unit => {
             let what = format!("the server does not start after a reboot: {unit} is not enabled");
-            out.push(found(Danger, what, format!("systemctl enable {unit}")));
+            out.push(Finding::error(what, format!("systemctl enable {unit}")));
         }
         _ => {}
     }
     if process.changed > process.started + CLOCK_SKEW_S {
         let what = "zoo.cfg was changed after the server had started, and holds only from its next start on";
-        out.push(found(Danger, what, "see that it is right, then `zkctl restart`"));
+        out.push(Finding::error(what, advice!("see that it is right, then `{}`", zkctl!("restart"))));
     }
     if server.answer == Answer::NotServing {
-        out.push(found(Danger, "the server runs and has no leader", "`zkctl status` says more"));
+        out.push(Finding::error(
+            "the server runs and has no leader",
+            advice!("`{}` says more", zkctl!("status")),
+        ));
     } else if !matches!(server.answer, Answer::Serving(_)) && server.config.client.is_some() {
         // A port that requires TLS is not asked.
         let what =
             format!("nothing answers on port {}, where clients should connect", super::client_port(server));
-        out.push(found(Danger, what, "compare clientPort with what your clients use; its log may say more"));
+        out.push(Finding::error(what, "compare clientPort with what your clients use; its log may say more"));
     }
     if process.user == "root" {
         let fix = if keeps_own_unit {
-            "give its files to a user of their own, and let its unit run it as that one"
+            "give its files to a user of their own, and let its unit run it as that one".into()
         } else {
-            "add `service: { user: NAME }` to the inventory, then `zkctl deploy`"
+            advice!("add `service: {{ user: NAME }}` to the inventory, then `{}`", zkctl!("deploy"))
         };
-        out.push(found(Advice, "the server runs as root", fix));
+        out.push(Finding::warning("the server runs as root", fix));
     }
     if let Some(limit) = process.max_files.filter(|limit| *limit < FILES_MIN) {
         let what = format!("the server may open only {limit} files, and each client needs one");
-        out.push(found(
-            Advice,
+        out.push(Finding::warning(
             what,
             "set `LimitNOFILE=65536` in its unit, or `ulimit -n` where it is started",
         ));
@@ -196,13 +176,17 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Issue> {
     {
         let what =
             format!("a heap of {heap} MB is little for a snapshot of {} MB", files.snapshot_bytes >> 20);
-        out.push(found(Danger, what, "raise -Xmx in conf/java.env, then `zkctl restart`"));
+        out.push(Finding::error(what, advice!("raise -Xmx in conf/java.env, then `{}`", zkctl!("restart"))));
     }
-    if let Some(version) = version(server).filter(|_| process.is_apache())
+    if process.is_apache()
+        && let Some(version) = version(server)
         && release_numbers(version).is_some_and(|release| release < MAINTAINED)
     {
         let what = format!("Apache ZooKeeper {version} gets no corrections any more");
-        out.push(found(Advice, what, "install a later release in its place, then `zkctl restart`"));
+        out.push(Finding::warning(
+            what,
+            advice!("install a later release in its place, then `{}`", zkctl!("restart")),
+        ));
     }
     out
 }
@@ -214,18 +198,18 @@ pub fn version(server: &Server) -> Option<&str> {
 }
 
 /// Settings that must be equal on all servers, reported for each node that differs from the majority.
-fn unequal(imported: &Imported) -> Vec<(&str, Issue)> {
+fn unequal(imported: &Imported) -> Vec<Finding> {
     let servers: Vec<_> = imported.servers().map(|(found, server)| (found.name.as_str(), server)).collect();
     let mut out = Vec::new();
-    let mut compare = |text: &dyn Fn(&Server) -> String, tell: &dyn Fn(&str, &str) -> Issue| {
+    let mut compare = |text: &dyn Fn(&Server) -> String, tell: &dyn Fn(&str, &str) -> Finding| {
         let Some(usual) = most_frequent(&servers, |(_, server)| text(server)) else { return };
         let usual = text(usual.1);
         let own = servers.iter().map(|(name, server)| (*name, text(server)));
-        out.extend(own.filter(|(_, own)| *own != usual).map(|(name, own)| (name, tell(&own, &usual))));
+        out.extend(own.filter(|(_, own)| *own != usual).map(|(name, own)| tell(&own, &usual).on(name)));
     };
     compare(&|server| member_lines(&server.config.members), &|own, usual| {
         let what = format!("its member list is {own}; most have {usual}");
-        found(Danger, what, "`zkctl deploy` gives all servers the inventory's list")
+        Finding::error(what, advice!("`{}` gives all servers the inventory's list", zkctl!("deploy")))
     });
     let times = |server: &Server| {
         let config = &server.config;
@@ -236,18 +220,22 @@ fn unequal(imported: &Imported) -> Vec<(&str, Issue)> {
     };
     compare(&times, &|own, usual| {
         let what = format!("it has {own}; most have {usual}");
-        found(Advice, what, "make them the same in the inventory, then `zkctl deploy`")
+        Finding::warning(what, advice!("make them the same in the inventory, then `{}`", zkctl!("deploy")))
     });
     out
 }
 
 /// Findings about the ensemble as a whole.
-fn of_all(imported: &Imported) -> Vec<Issue> {
+fn of_all(imported: &Imported) -> Vec<Finding> {
     let mut out = Vec::new();
     let hosts: BTreeSet<&String> = imported.members.iter().map(|found| &found.host).collect();
     if hosts.len() == 1 && imported.members.len() > 1 {
-        let fix = "`zkctl add` and `zkctl remove` move them to other hosts, one at a time";
-        out.push(found(Danger, "all servers are on one host: the service stops with it", fix));
+        let fix = advice!(
+            "`{}` and `{}` move them to other hosts, one at a time",
+            zkctl!("add"; "NAME", "--host", "HOST"),
+            zkctl!("remove"; "NODE")
+        );
+        out.push(Finding::error("all servers are on one host: the service stops with it", fix));
     }
     for engine in Engine::ALL.into_iter().rev() {
         let alike = imported.servers().filter(|(_, server)| server.process.engine() == engine);
@@ -257,7 +245,7 @@ fn of_all(imported: &Imported) -> Vec<Issue> {
         }
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         let what = format!("the servers run different releases: {versions}");
-        out.push(found(Advice, what, "complete the upgrade, or undo it"));
+        out.push(Finding::warning(what, "complete the upgrade, or undo it"));
     }
     for (host, file) in &imported.cron {
         let what = format!("{file} on {host} does something with ZooKeeper's files");
@@ -266,7 +254,7 @@ fn of_all(imported: &Imported) -> Vec<Issue> {
             "if it deletes logs by age, it can delete what a snapshot needs: remove it, and let the server keep {keep} \
              snapshots (autopurge)"
         );
-        out.push(found(Danger, what, fix));
+        out.push(Finding::error(what, fix));
     }
     out
 }
@@ -276,16 +264,20 @@ mod tests {
     use super::super::assemble;
     use super::super::tests::{THREE, apache, host};
     use super::*;
+    use crate::finding::Severity::{self, Error, Warning};
 
     /// What is found for three servers, of which this is the second.
-    fn found_for(second: Server) -> Vec<(Weight, String, String)> {
+    fn found_for(second: Server) -> Vec<(Severity, String, String)> {
         let asked = [
             host(1, "a", vec![apache(1, THREE)]),
             host(2, "b", vec![second]),
             host(3, "c", vec![apache(3, THREE)]),
         ];
         let findings = findings(&assemble(&asked, None).unwrap().0);
-        findings.into_iter().map(|finding| (finding.weight, finding.nodes.join(" "), finding.what)).collect()
+        findings
+            .into_iter()
+            .map(|finding| (finding.severity, finding.nodes.join(" "), finding.what))
+            .collect()
     }
 
     #[test]
@@ -293,23 +285,28 @@ mod tests {
         // Lines of the second server's zoo.cfg; the node, and a part of the finding.
         let purge = "autopurge.purgeInterval=1\n";
         let cases = [
-            ("", Danger, "a b c", "old snapshots and txn logs are never deleted"),
-            (purge, Danger, "a c", "old snapshots and txn logs are never deleted"),
-            ("forceSync=no\n", Danger, "b", "before they are on disk"),
-            ("4lw.commands.whitelist=*\n", Advice, "b", "every four-letter word"),
-            ("4lw.commands.whitelist=stat, rouk\n", Advice, "b", "`rouk` is not a four-letter word"),
-            ("jute.maxbuffer=9\n", Advice, "b", "jute.maxbuffer in zoo.cfg has no effect"),
-            ("syncLimit=9\n", Advice, "b", "syncLimit=9; most have tickTime=2000, initLimit=10, syncLimit=5"),
-            ("server.3=10.0.0.8:2182:2183\n", Danger, "b", "3=10.0.0.8:participant; most have 1=10.0.0.1"),
-            ("server.1=localhost:2182:2183\n", Advice, "b", "`localhost` is this machine only"),
-            ("peerType=observer\n", Advice, "b", "peerType observer; the server line wins"),
-            ("server.2=10.0.0.2:2182:2183\n", Advice, "b", "the last one wins"),
+            ("", Error, "a b c", "old snapshots and txn logs are never deleted"),
+            (purge, Error, "a c", "old snapshots and txn logs are never deleted"),
+            ("forceSync=no\n", Error, "b", "before they are on disk"),
+            ("4lw.commands.whitelist=*\n", Warning, "b", "every four-letter word"),
+            ("4lw.commands.whitelist=stat, rouk\n", Warning, "b", "`rouk` is not a four-letter word"),
+            ("jute.maxbuffer=9\n", Warning, "b", "jute.maxbuffer in zoo.cfg has no effect"),
+            (
+                "syncLimit=9\n",
+                Warning,
+                "b",
+                "syncLimit=9; most have tickTime=2000, initLimit=10, syncLimit=5",
+            ),
+            ("server.3=10.0.0.8:2182:2183\n", Error, "b", "3=10.0.0.8:participant; most have 1=10.0.0.1"),
+            ("server.1=localhost:2182:2183\n", Warning, "b", "`localhost` is this machine only"),
+            ("peerType=observer\n", Warning, "b", "peerType observer; the server line wins"),
+            ("server.2=10.0.0.2:2182:2183\n", Warning, "b", "the last one wins"),
         ];
-        for (lines, weight, nodes, what) in cases {
+        for (lines, severity, nodes, what) in cases {
             let all = found_for(apache(2, &format!("{THREE}{lines}")));
             let one = all.iter().find(|(_, _, said)| said.contains(what));
             let one = one.unwrap_or_else(|| panic!("{lines}: {all:#?}"));
-            assert_eq!((one.0, one.1.as_str()), (weight, nodes), "{lines}");
+            assert_eq!((one.0, one.1.as_str()), (severity, nodes), "{lines}");
         }
     }
 

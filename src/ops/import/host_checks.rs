@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Found, Imported, Server, Weight};
+use super::{Found, Imported, Server};
 use crate::engine::Engine;
 use crate::facts::launcher::{self, Launcher, Query};
+use crate::finding::{Finding, Severity};
 use crate::inventory::Commands;
-use crate::migration::Issue;
 use crate::migration::host_files::HostFiles;
 use crate::migration::named_files::{of_jaas, of_stores};
 use crate::transport::{Fleet, Target};
@@ -19,8 +19,7 @@ use crate::transport::{Fleet, Target};
 pub(super) struct Checked {
     /// Whether all known servers have certificates of `tls: auto`.
     pub(super) has_own_authority: bool,
-    /// Findings, each with its node.
-    pub(super) issues: Vec<(String, super::findings::Issue)>,
+    pub(super) findings: Vec<Finding>,
     /// The nodes whose servers run under a supervisor, with its commands as far as they are known.
     pub(super) supervised: BTreeMap<String, Commands>,
 }
@@ -33,23 +32,26 @@ pub(super) async fn check(fleet: &Fleet, imported: &Imported, target: impl Fn(&s
         if server.process.is_apache() && server.process.unit.is_none() {
             let query = Query { pid: Some(server.process.pid), ..Query::default() };
             let launcher = launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_default();
-            out.issues.extend(of_launcher(server, &launcher).map(|issue| (found.name.clone(), issue)));
+            out.findings.extend(of_launcher(server, &launcher).map(|finding| finding.on(&found.name)));
             out.supervised.extend(launcher.supervisor.map(|_| (found.name.clone(), launcher.commands)));
         }
         out.has_own_authority &= has_own_authority(&mut files, server).await;
         let unread = |why| {
-            vec![(format!("its certificates and JAAS file could not be read: {why}"), "import again".into())]
+            vec![Finding::error(
+                format!("its certificates and JAAS file could not be read: {why}"),
+                "import again",
+            )]
         };
-        for (what, fix) in obstacles(&mut files, found, server).await.unwrap_or_else(unread) {
-            let what = format!("before `zkctl migrate --to zkctl`: {what}");
-            out.issues.push((found.name.clone(), (Weight::Advice, what, fix)));
+        for finding in obstacles(&mut files, found, server).await.unwrap_or_else(unread) {
+            let finding = finding.prefixed("before `zkctl migrate --to zkctl`: ").on(&found.name);
+            out.findings.push(Finding { severity: Severity::Warning, ..finding });
         }
     }
     out
 }
 
 /// The finding if zkctl would not know how to start a server that has no unit of its own.
-fn of_launcher(server: &Server, launcher: &Launcher) -> Option<super::findings::Issue> {
+fn of_launcher(server: &Server, launcher: &Launcher) -> Option<Finding> {
     let what = match &launcher.supervisor {
         Some(name) if launcher.commands.start.is_none() => {
             format!("zkctl cannot stop or start the server, which runs under {name}")
@@ -57,11 +59,7 @@ fn of_launcher(server: &Server, launcher: &Launcher) -> Option<super::findings::
         None if server.files.script.is_none() => "zkctl does not know how the server is started".into(),
         _ => return None,
     };
-    Some((
-        Weight::Advice,
-        what,
-        "write its commands below `service` in the inventory, as `start` and `stop`".into(),
-    ))
+    Some(Finding::warning(what, "write its commands below `service` in the inventory, as `start` and `stop`"))
 }
 
 /// Whether the server trusts a CA that zkctl has created for its cluster.
@@ -79,7 +77,11 @@ async fn has_own_authority(files: &mut HostFiles<'_>, server: &Server) -> bool {
 }
 
 /// What would keep zkctl's server from replacing an Apache server.
-async fn obstacles(files: &mut HostFiles<'_>, found: &Found, server: &Server) -> Result<Vec<Issue>, String> {
+async fn obstacles(
+    files: &mut HostFiles<'_>,
+    found: &Found,
+    server: &Server,
+) -> Result<Vec<Finding>, String> {
     if !server.process.is_apache() {
         return Ok(Vec::new());
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::host_checks::Checked;
 use super::{Found, Imported, Server, client_port, deployed_login};
 use crate::inventory::tls::own_authority;
-use crate::inventory::{ApacheStart, Commands, Destination, kerberos, quoted, secrets};
+use crate::inventory::{Destination, StartMethod, kerberos, quoted, secrets};
 use crate::jvm_settings;
 use crate::migration::carry::literal;
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
@@ -405,19 +405,12 @@ fn service(server: &Server) -> Map {
     if let Some(spec) = server.contact().map(|contact| contact.spec) {
         let manager = spec.systemd.map(|systemd| if systemd { "systemd" } else { "process" });
         let scope = spec.user_unit.then_some("user");
-        let commands = Commands::of(spec.apache.as_ref());
-        let (unit, script) = match &spec.apache {
-            Some(ApacheStart::Unit(unit)) => (Some(unit.as_str()), None),
-            Some(ApacheStart::Script(script)) if commands.is_none() => (None, Some(script.as_str())),
-            _ => (None, None),
-        };
-        let user = spec.user.as_deref();
-        let all =
-            [("manager", manager), ("scope", scope), ("user", user), ("unit", unit), ("script", script)];
-        let commands = commands.iter().flat_map(Commands::entries).map(|(key, line)| (key, Some(line)));
+        let all = [("manager", manager), ("scope", scope), ("user", spec.user.as_deref())];
+        let method = spec.start_method();
+        let start = method.iter().flat_map(StartMethod::entries).map(|(key, value)| (key, Some(value)));
         return all
             .into_iter()
-            .chain(commands)
+            .chain(start)
             .filter_map(|(key, value)| Some((key.into(), value?.into())))
             .collect();
     }
@@ -483,6 +476,7 @@ mod tests {
     use super::super::tests::{THREE, apache, host};
     use super::super::{Asked, assemble};
     use super::*;
+    use crate::inventory::ApacheStart;
     use crate::inventory::parse;
 
     fn written(asked: &[Asked], login: &Login) -> String {

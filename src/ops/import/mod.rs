@@ -10,7 +10,7 @@ mod run;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-pub use findings::{Finding, Weight, findings, version};
+pub use findings::{findings, version};
 pub use host_scripts::{
     Files, HostReport, Process, ServerDirectory, Wanted, files, read_files, read_servers, servers,
 };

@@ -10,11 +10,12 @@ use tokio::task::JoinSet;
 use super::findings::findings_with;
 use super::inventory_text::text_with;
 use super::{
-    Asked, Finding, Imported, Login, Seen, Server, assemble, files, host_checks, read_files, read_servers,
-    servers, shared_by_all, wanted,
+    Asked, Imported, Login, Seen, Server, assemble, files, host_checks, read_files, read_servers, servers,
+    shared_by_all, wanted,
 };
 use crate::event::Event;
 use crate::failure::{Failure, exit};
+use crate::finding::Finding;
 use crate::inventory::{Become, Destination, Ensemble, Ssh, parse};
 use crate::job::{Context, Job, goal, in_order, program, renderer};
 use crate::plan::converge::converge;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::ensemble::Ensemble;
 use super::locate::state_dir;
+use crate::advice::{advice, zkctl};
 use crate::durable;
 use crate::finding::Finding;
 
@@ -27,7 +28,7 @@ pub(super) fn was_deployed(directory: &Path, cluster: &str, node: Option<&str>) 
 
 /// The reason to refuse a new, empty ensemble if this cluster was deployed before; `None` if it was not.
 pub fn refuse_second(directory: &Path, ensemble: &Ensemble) -> Option<String> {
-    second_ensemble(directory, ensemble).map(|Finding { what, fix, .. }| format!("{what}; {fix}"))
+    second_ensemble(directory, ensemble).map(|finding| finding.to_string())
 }
 
 pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<Finding> {
@@ -45,17 +46,17 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<F
     };
     let (why, fix) = if text.lines().any(stays) {
         let why = "no node has any data now: an empty ensemble would begin. The disks with the data may not be mounted";
-        (why, "if the data is permanently lost, run `zkctl destroy` first".to_owned())
+        (why, advice!("if the data is permanently lost, run `{}` first", zkctl!("destroy")))
     } else {
-        let fix =
-            "`zkctl move NEW.yaml --from OLD.yaml` takes the data along; if the old ensemble is gone, remove";
-        (
-            "the inventory has none of these nodes: an empty ensemble would begin beside them",
-            format!("{fix} {}", file.display()),
-        )
+        let file = file.display();
+        let fix = advice!(
+            "`{}` takes the data along; if the old ensemble is gone, remove {file}",
+            zkctl!("move", "NEW.yaml", "--from", "OLD.yaml")
+        );
+        ("the inventory has none of these nodes: an empty ensemble would begin beside them", fix)
     };
     let what = format!("cluster `{}` was deployed to {}, and {why}", ensemble.name, nodes.join(", "));
-    Some(Finding::error(None, what, fix))
+    Some(Finding::error(what, fix))
 }
 
 /// Deletes the record after the cluster was destroyed.

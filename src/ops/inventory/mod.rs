@@ -4,7 +4,6 @@
 
 pub mod ansible;
 mod check;
-mod commands;
 mod deployed;
 mod destination;
 mod draft;
@@ -27,6 +26,7 @@ pub mod secrets;
 pub(crate) mod session_key;
 mod settings;
 mod spans;
+mod start_method;
 mod syntax;
 pub mod tls;
 mod walk;
@@ -40,7 +40,6 @@ use std::path::Path;
 
 pub use crate::engine::{APACHE_RELEASE, Engine};
 pub(crate) use check::SETTINGS;
-pub(crate) use commands::Commands;
 pub(crate) use deployed::second_ensemble;
 pub use deployed::{forget_nodes, refuse_second, remember_nodes};
 pub(crate) use destination::Destination;
@@ -63,6 +62,7 @@ pub use parse::{Parsed, parse};
 pub(crate) use paths::normal;
 pub use problem::InventoryProblem;
 pub(crate) use save::replace_file;
+pub(crate) use start_method::{Commands, StartMethod};
 use thiserror::Error;
 use zkctl_proto::text::{Kind, Text};
 

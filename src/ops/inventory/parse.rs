@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::check;
-use super::commands::Commands;
 use super::deployed::was_deployed;
 use super::destination::{Destination, HOST_FORM, canonical, is_address, is_host, is_user};
 use super::earlier::Rereading;
@@ -21,11 +20,13 @@ use super::paths::{PathContext, local, normal, separate_logs};
 use super::problem::InventoryProblem;
 use super::settings::read_config;
 use super::spans::{self, line_and_column};
+use super::start_method::{Commands, StartMethod};
 use super::syntax::{Cause, explain};
 use super::tls;
 use super::walk::{At, Document, Findings};
 use super::yaml::{self, Fault, Value};
 use crate::engine::Engine;
+use crate::finding::Severity;
 use zkctl_proto::config::Role;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::text::as_meant;
@@ -138,7 +139,7 @@ pub(super) fn parse_whole(file: &str, whole: &str, base: &Path) -> Result<Invent
 }
 
 fn examine<'a>(text: &'a str, base: &Path) -> (Document<'a>, Option<(Ensemble, Vec<ExtraSettings>)>) {
-    let (problems, warnings) = (Findings::default(), Findings::default());
+    let (problems, warnings) = (Findings::new(Severity::Error), Findings::new(Severity::Warning));
     let mut document = Document { text, tree: None, problems, warnings, rereadings: RefCell::default() };
     let value = spans::parse(text).map_err(Cause::from).map(|tree| {
         document.tree = tree;
@@ -442,10 +443,10 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         PathContext { connection: shared.connection, base: shared.base, node }.read(at, shared.paths.as_ref())
     });
     let mut service = read_service(at.get("service").as_ref(), &shared.service);
-    if let (Some(ApacheStart::Script(script)), Some(name)) = (&mut service.apache, &name) {
-        *script = script.replace("{name}", name);
+    if let (Some(method), Some(name)) = (service.start_method(), &name) {
+        service.apache = Some(method.for_node(name).into());
     }
-    if Commands::of(service.apache.as_ref()).is_some_and(|commands| commands.start.is_none()) {
+    if service.commands().is_some_and(|commands| commands.start.is_none()) {
         at.problem("its `service` has commands, and none to start the server", Some("add `start`".into()));
     }
     Some(Node {
@@ -584,6 +585,7 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
     if let Some(found) = at.get("user") {
         service.user = found.text().filter(|user| valid_name(&found, user)).or(service.user);
     }
+    let mut method = None;
     if let Some(found) = at.get("unit") {
         // Allow an instance of a template unit, such as zookeeper@1.service.
         let fits = |unit: &String| {
@@ -597,11 +599,12 @@ fn read_service(at: Option<&At<'_>>, otherwise: &Service) -> Service {
         };
         let unit = found.text().filter(fits);
         let named = |unit: String| if unit.contains(".service") { unit } else { unit + ".service" };
-        service.apache = unit.map(|unit| ApacheStart::Unit(named(unit))).or(service.apache);
+        method = unit.map(named).map(StartMethod::Unit);
     } else if let Some(found) = at.get("script") {
         let script = found.text().filter(|path| is_absolute(&found, path));
-        service.apache = script.map(ApacheStart::Script).or(service.apache);
+        method = script.map(StartMethod::Script);
     }
-    service.apache = Commands::read(at, otherwise.apache.as_ref()).or(service.apache);
+    let commands = Commands::read(at, otherwise.commands()).map(StartMethod::Commands);
+    service.apache = commands.or(method).map(ApacheStart::from).or(service.apache);
     service
 }

@@ -8,6 +8,7 @@ use super::limits::PROBLEMS_MAX;
 use super::problem::InventoryProblem;
 use super::spans::{Step, Tree};
 use super::yaml::{MERGE_KEY, Value};
+use crate::finding::{Finding, Severity};
 use zkctl_proto::config::nearest;
 
 /// The inventory being read, and what has been found so far.
@@ -25,45 +26,53 @@ impl Document<'_> {
     }
 }
 
+/// A finding with its position in the text.
 #[derive(PartialEq, Eq)]
-struct Finding {
+struct Located {
     span: Option<Range<usize>>,
-    message: String,
-    help: Option<String>,
+    finding: Finding,
 }
 
 /// Errors or warnings, each once: a problem with a shared setting is found for every node.
-#[derive(Default)]
-pub(super) struct Findings(RefCell<Vec<Finding>>);
+pub(super) struct Findings {
+    severity: Severity,
+    all: RefCell<Vec<Located>>,
+}
 
 impl Findings {
+    pub(super) fn new(severity: Severity) -> Findings {
+        Findings { severity, all: RefCell::default() }
+    }
+
     pub(super) fn add(&self, span: Option<Range<usize>>, message: String, help: Option<String>) {
-        let finding = Finding { span, message, help };
-        if !self.is_full() && !self.0.borrow().contains(&finding) {
-            self.0.borrow_mut().push(finding);
+        let finding =
+            Located { span, finding: Finding::new(self.severity, message, help.unwrap_or_default()) };
+        if !self.is_full() && !self.all.borrow().contains(&finding) {
+            self.all.borrow_mut().push(finding);
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.borrow().is_empty()
+        self.all.borrow().is_empty()
     }
 
     fn is_full(&self) -> bool {
-        self.0.borrow().len() > PROBLEMS_MAX
+        self.all.borrow().len() > PROBLEMS_MAX
     }
 
     /// The findings in the order of the text.
     pub(super) fn take(&self, file: &str, text: &str) -> Vec<InventoryProblem> {
-        let more = self.is_full().then(|| Finding {
+        let more = self.is_full().then(|| Located {
             span: None,
-            message: format!("only the first {PROBLEMS_MAX} problems are shown"),
-            help: None,
+            finding: Finding::warning(format!("only the first {PROBLEMS_MAX} problems are shown"), ""),
         });
-        let mut all = self.0.take();
+        let mut all = self.all.take();
         all.truncate(PROBLEMS_MAX);
         all.sort_by_key(|finding| finding.span.as_ref().map(|span| span.start));
-        let problem =
-            |found: Finding| InventoryProblem::new(file, text, found.span, found.message, found.help);
+        let problem = |Located { span, finding }| {
+            let help = (!finding.fix.is_empty()).then(|| finding.fix.to_string());
+            InventoryProblem::new(file, text, span, finding.what, help)
+        };
         all.into_iter().chain(more).map(problem).collect()
     }
 }

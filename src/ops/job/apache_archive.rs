@@ -7,27 +7,20 @@ use std::process::Command;
 
 use flate2::read::GzDecoder;
 use sha2::{Digest, Sha256, Sha512};
-use thiserror::Error;
 
+use crate::advice::Advice;
 use crate::durable::{Access, PendingFile};
+use crate::finding::Finding;
 use crate::inventory::{APACHE_RELEASE, Apache};
 use crate::transport::Program;
 use zkctl_proto::text::Kind;
 
-/// Why an archive cannot be used, and what to do.
-#[derive(Debug, Error, PartialEq, Eq)]
-#[error("{what}")]
-pub(super) struct ArchiveError {
-    pub(super) what: String,
-    pub(super) fix: String,
-}
-
-fn refused(what: String, fix: impl Into<String>) -> ArchiveError {
-    ArchiveError { what, fix: fix.into() }
+fn refused(what: String, fix: impl Into<Advice>) -> Box<Finding> {
+    Box::new(Finding::error(what, fix))
 }
 
 /// Reads the archive that an inventory names. `downloading` is called before a download begins.
-pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Program, ArchiveError> {
+pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Program, Box<Finding>> {
     let archive = apache.archive.as_deref().unwrap_or_default();
     let is_url = archive.contains("://");
     let file = if is_url { cached(archive) } else { PathBuf::from(archive) };
@@ -94,13 +87,13 @@ fn beside(file: &Path) -> PathBuf {
 }
 
 /// The inventory's checksum, else the one beside the archive.
-fn expected_sum(file: &Path, apache: &Apache) -> Result<Option<String>, ArchiveError> {
+fn expected_sum(file: &Path, apache: &Apache) -> Result<Option<String>, Box<Finding>> {
     apache.sha512.clone().map_or_else(|| sum_beside(file), |sum| Ok(Some(sum)))
 }
 
 /// The checksum in the `.sha512` file beside an archive; `None` if there is no such file. Its digits may be grouped, and come
 /// before or after the archive's name.
-fn sum_beside(file: &Path) -> Result<Option<String>, ArchiveError> {
+fn sum_beside(file: &Path) -> Result<Option<String>, Box<Finding>> {
     let path = beside(file);
     let fix = "download it again from where the archive is, or write `apache: { sha512: ... }`";
     let text = match fs::File::open(&path).and_then(|opened| Kind::Other.read(opened)) {
@@ -117,7 +110,7 @@ fn sum_beside(file: &Path) -> Result<Option<String>, ArchiveError> {
 }
 
 /// Downloads an archive, and optionally its `.sha512`, with curl, which knows the operator's proxies and certificates.
-fn download(url: &str, to: &Path, with_sum: bool) -> Result<(), ArchiveError> {
+fn download(url: &str, to: &Path, with_sum: bool) -> Result<(), Box<Finding>> {
     let fix = "download it by hand, and name the file as `apache: { archive: ... }` in the inventory";
     let failed = |why: String| refused(format!("downloading {url} failed: {why}"), fix);
     let directory = to.parent().unwrap_or(Path::new("/"));
@@ -256,7 +249,7 @@ mod tests {
             read(&Apache { sha512: Some(hex::encode(Sha512::digest(&source))), ..apache }).unwrap_err();
         assert!(
             refused.what.contains("is the source archive")
-                && refused.fix == "name apache-zookeeper-3.7.0-bin.tar.gz"
+                && refused.fix.text() == "name apache-zookeeper-3.7.0-bin.tar.gz"
         );
     }
 }

@@ -2,6 +2,7 @@
 //! another way than the release that deployed it.
 
 use super::Job;
+use crate::advice::{Advice, advice, zkctl};
 use crate::facts::NodeView;
 use crate::finding::Finding;
 use crate::inventory::{Inventory, Rereading};
@@ -14,8 +15,7 @@ pub(crate) async fn findings(job: &Job<'_>, inventory: &Inventory, views: &[Node
     for rereading in inventory.rereadings() {
         for view in views.iter().filter(|view| view.in_inventory) {
             if holds(job, view, &rereading).await {
-                let (what, fix) = describe(&rereading);
-                out.push(Finding::error(Some(&view.node.name), what, fix));
+                out.push(describe(&rereading).on(&view.node.name));
             }
         }
     }
@@ -52,18 +52,17 @@ async fn holds(job: &Job<'_>, view: &NodeView, rereading: &Rereading) -> bool {
 }
 
 /// The problem and its fix, without any secret.
-fn describe(rereading: &Rereading) -> (String, String) {
+fn describe(rereading: &Rereading) -> Finding {
     match rereading {
-        Rereading::Secret { key, file: None, .. } => (
+        Rereading::Secret { key, file: None, .. } => Finding::error(
             format!(
                 "the secret `{key}` would change: an earlier zkctl took it for a number or a boolean, and deployed it in \
                  another spelling than the inventory has"
             ),
             "to keep the deployed value, copy it from the node's zoo.cfg into the inventory, in quotes; to take the value as \
-             typed, put that in quotes"
-                .into(),
+             typed, put that in quotes",
         ),
-        Rereading::Secret { key, file: Some(file), .. } => (
+        Rereading::Secret { key, file: Some(file), .. } => Finding::error(
             format!(
                 "the secret `{key}` would change: an earlier zkctl deployed it with the byte order mark or the invisible \
                  characters that {file} has"
@@ -74,8 +73,10 @@ fn describe(rereading: &Rereading) -> (String, String) {
         ),
         Rereading::Name { of_cluster, now, earlier } => {
             let key = if *of_cluster { "cluster" } else { "name" };
-            (
-                format!("an earlier zkctl read `{key}: {now}` as `{earlier}`, and deployed it under that name"),
+            Finding::error(
+                format!(
+                    "an earlier zkctl read `{key}: {now}` as `{earlier}`, and deployed it under that name"
+                ),
                 format!(
                     "to keep that, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is another name, which starts without that data"
                 ),
@@ -83,11 +84,17 @@ fn describe(rereading: &Rereading) -> (String, String) {
         }
         Rereading::Path { node, key, earlier, now, keep } => {
             let take = now.as_ref().map(|now| {
-                format!("; to use {now}, run `zkctl stop`, move it there, and deploy with --allow-move {node}")
+                advice!(
+                    "; to use {now}, run `{}`, move it there, and {}",
+                    zkctl!("stop"),
+                    Advice::allow_move(node)
+                )
             });
-            (
-                format!("an earlier zkctl took `paths.{key}` for another place than is typed, and the node's files are in {earlier}"),
-                format!("to keep that, write `{key}: {keep}`{}", take.unwrap_or_default()),
+            Finding::error(
+                format!(
+                    "an earlier zkctl took `paths.{key}` for another place than is typed, and the node's files are in {earlier}"
+                ),
+                advice!("to keep that, write `{key}: {keep}`{}", take.unwrap_or_default()),
             )
         }
     }

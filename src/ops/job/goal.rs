@@ -44,7 +44,7 @@ pub(crate) fn goal(
 ) -> Goal {
     Goal {
         cluster_id: cluster_id(&job.ensemble, views),
-        ensemble: Goal::known(&job.ensemble, views),
+        ensemble: Goal::with_join_times(&job.ensemble, views),
         renderer,
         program,
         archive: None,
@@ -58,9 +58,8 @@ pub(crate) fn goal(
 pub(crate) fn archive(context: &Context, ensemble: &Ensemble) -> Result<Option<Arc<Program>>, Failure> {
     let Some(node) = ensemble.nodes.iter().find(|node| node.needs_archive()) else { return Ok(None) };
     let downloading = |url: &str| context.note(format!("downloading {url}"));
-    let program = apache_archive::read(&node.apache, downloading).map_err(|refused| {
-        Failure::new(exit::INVALID, refused.what).next(refused.fix).state("nothing was changed")
-    })?;
+    let program = apache_archive::read(&node.apache, downloading)
+        .map_err(|refused| refused.into_failure(exit::INVALID).state("nothing was changed"))?;
     Ok(Some(Arc::new(program)))
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn finding(
         since.iter().map(line).collect::<String>()
     );
     let fix = "get the current inventory; to return to these members on purpose, pass --allow-older";
-    Some(Finding::error(None, what, fix))
+    Some(Finding::error(what, fix))
 }
 
 /// For `status`, whose remarks would otherwise advise a deploy: a line that says so if the inventory is older.

@@ -15,6 +15,8 @@ pub(crate) use command_line::{
 
 use super::inventory::kerberos::JAAS;
 use super::inventory::secrets;
+use crate::advice::{advice, zkctl};
+use crate::finding::Finding;
 use zkctl_proto::config::{
     Cause, Draft, KerberosSettings, MyId, Properties, ServerConfig, finish_with_causes, names_members,
     without,
@@ -179,12 +181,8 @@ pub(crate) fn listed(settings: &[Setting]) -> String {
     lines.join(", ")
 }
 
-/// The JVM settings that would be lost if zkctl took over with this zoo.cfg and inventory `config`, as (problem, fix).
-pub(crate) fn missed(
-    settings: &[Setting],
-    zoo_cfg: &str,
-    config: &BTreeMap<String, String>,
-) -> Vec<(String, String)> {
+/// The JVM settings that would be lost if zkctl took over with this zoo.cfg and inventory `config`.
+pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<String, String>) -> Vec<Finding> {
     if settings.is_empty() {
         return Vec::new();
     }
@@ -192,20 +190,23 @@ pub(crate) fn missed(
         let what = format!(
             "Apache's server has options from {file}, which cannot be read, so zkctl's might lack settings"
         );
-        return vec![(what, "let the ssh user read that file, or use sudo".into())];
+        return vec![Finding::error(what, "let the ssh user read that file, or use sudo")];
     }
     let Hidden { portable, unsupported } = hidden(settings, zoo_cfg, config);
     let fix = "let Apache's servers run; or write it below `config:` in the inventory to do without it";
-    let refusal = |what| (format!("Apache's server was started with {what}"), fix.to_owned());
+    let refusal = |what| Finding::error(format!("Apache's server was started with {what}"), fix);
     let mut out: Vec<_> = unsupported.into_iter().map(refusal).collect();
     if !portable.is_empty() {
         let what = format!(
             "Apache's server has settings from its command line that are not in the inventory, and zkctl's would not have them: {}",
             listed(&portable)
         );
-        out.push((
+        out.push(Finding::error(
             what,
-            "`zkctl migrate --to zkctl` carries them over; or write them below `config:`".into(),
+            advice!(
+                "`{}` carries them over; or write them below `config:`",
+                zkctl!("migrate", "--to", "zkctl")
+            ),
         ));
     }
     out

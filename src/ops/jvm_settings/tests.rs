@@ -73,7 +73,7 @@ fn a_feature_that_zkctl_lacks_is_given_up_only_by_the_inventory() {
     let settings = of_command(["-Dzookeeper.authProvider.1=com.example.Provider"].into_iter());
     let all = missed(&settings, "", &map(&[]));
     assert!(
-        matches!(&all[..], [(what, _)] if what.contains("authProvider.1=com.example.Provider")),
+        matches!(&all[..], [finding] if finding.what.contains("authProvider.1=com.example.Provider")),
         "{all:?}"
     );
     assert_eq!(missed(&settings, "", &map(&[("authProvider.1", "x")])), []);

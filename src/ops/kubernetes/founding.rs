@@ -14,10 +14,9 @@ use super::steps::{Halt, Log, Step, repeat};
 use super::takeover::{self, chosen_volume};
 use super::volume::{Content, Origin, Snapshot, Takeover, Ticket};
 use crate::backup::replace::{epoch_after, sha256};
-use crate::check::Finding;
 use crate::facts::new_id;
 use crate::failure::{Failure, exit};
-use crate::finding::error;
+use crate::finding::Finding;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::zxid::Epoch;
 
@@ -104,7 +103,7 @@ pub(super) fn beginning(
     if let Some(ordinal) = contents.iter().position(|content| *content == Content::Member) {
         let what = "it holds the data of an ensemble, which has no leader";
         let fix = "bring a majority of its servers back; a new one is founded only on empty volumes";
-        return Err(Halt::Wait(Box::new(Finding { nodes: vec![release.pod(ordinal)], ..error(what, fix) })));
+        return Err(Halt::Wait(Box::new(Finding::error(what, fix).on(&release.pod(ordinal)))));
     }
     // Their servers could return with a later `replicas`, and be a majority of the earlier ensemble.
     let (mut others, mut needed) = (Vec::new(), 0);

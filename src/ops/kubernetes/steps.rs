@@ -4,9 +4,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::check::{Finding, Severity};
+use crate::advice::Advice;
 use crate::failure::{Failure, exit};
-use crate::finding::{self, refusal};
+use crate::finding::{Finding, Severity};
 
 /// Writes a line into the container's log.
 pub type Log = fn(&str);
@@ -28,12 +28,12 @@ pub(super) enum Halt {
 }
 
 impl Halt {
-    pub(super) fn wait(what: impl Into<String>, fix: impl Into<String>) -> Halt {
-        Halt::Wait(finding::error(what, fix).into())
+    pub(super) fn wait(what: impl Into<String>, fix: impl Into<Advice>) -> Halt {
+        Halt::Wait(Finding::error(what, fix).into())
     }
 
-    pub(super) fn fail(exit: u8, what: impl Into<String>, fix: impl Into<String>) -> Halt {
-        Halt::Fail(exit, finding::error(what, fix).into())
+    pub(super) fn fail(exit: u8, what: impl Into<String>, fix: impl Into<Advice>) -> Halt {
+        Halt::Fail(exit, Finding::error(what, fix).into())
     }
 
     /// For a process that helm does not wait for: it outlasts the cause, where a hook would fail.
@@ -45,7 +45,7 @@ impl Halt {
 
 impl From<String> for Halt {
     fn from(reason: String) -> Halt {
-        Halt::Wait(finding::new(Severity::Unreachable, reason, "").into())
+        Halt::Wait(Finding::new(Severity::Unreachable, reason, "").into())
     }
 }
 
@@ -66,14 +66,14 @@ pub(super) fn repeat(
                 log(&text);
                 return Ok(());
             }
-            Err(Halt::Fail(exit, finding)) => return Err(refusal(exit, *finding)),
+            Err(Halt::Fail(exit, finding)) => return Err(finding.into_failure(exit)),
             Err(Halt::Wait(finding)) => *finding,
         };
         if begun.elapsed() >= timeout {
             finding.what = format!("gave up after {} s: {}", timeout.as_secs(), finding.what);
-            return Err(refusal(exit::FAILED, finding));
+            return Err(finding.into_failure(exit::FAILED));
         }
-        let reason = finding::line(&finding);
+        let reason = finding.to_string();
         if reason != logged {
             log(&format!("waiting: {reason}"));
             logged = reason;

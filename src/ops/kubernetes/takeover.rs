@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 use super::history::{HistoryEnd, TxnMark};
 use super::steps::Halt;
 use super::volume::{Content, Takeover};
+use crate::advice::{advice, zkctl};
 use crate::failure::exit;
 use zkctl_proto::time::rfc3339;
 use zkctl_proto::zxid::Zxid;
@@ -72,11 +73,12 @@ pub(super) fn decide(
             },
         };
         let volumes: Vec<String> = found.iter().enumerate().map(describe).collect();
-        let fix = format!(
-            "back up each volume with `kubectl -n {} exec POD -- zkctl backup --to - >POD.tar.gz`, then set the value \
-             takeOverFrom to the POD:ZXID with the data to keep. A stale volume can have the highest zxid; `zkctl data diff` \
+        let namespace = &release.namespace;
+        let fix = advice!(
+            "back up each volume with `kubectl -n {namespace} exec POD -- zkctl backup --to - >POD.tar.gz`, then set the value \
+             takeOverFrom to the POD:ZXID with the data to keep. A stale volume can have the highest zxid; `{}` \
              compares the backups",
-            release.namespace
+            zkctl!("data", "diff"; "FIRST", "SECOND")
         );
         Halt::fail(exit::FAILED, format!("{why}. The volumes: {}", volumes.join(", ")), fix)
     })?;

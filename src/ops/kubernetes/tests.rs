@@ -17,7 +17,7 @@ use super::scaling::{Hook, Scaling};
 use super::startup::{joining, open_volume};
 use super::steps::{Halt, Step};
 use super::volume::{Content, Volume};
-use crate::{finding, scratch};
+use crate::scratch;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
@@ -132,7 +132,7 @@ impl Simulated {
             match step(self) {
                 Ok(Step::Changed(_)) => {}
                 Ok(Step::Finished(_)) => return Ok(()),
-                Err(Halt::Wait(finding) | Halt::Fail(_, finding)) => return Err(finding::line(&finding)),
+                Err(Halt::Wait(finding) | Halt::Fail(_, finding)) => return Err(finding.to_string()),
             }
         }
         panic!("it does not finish");

@@ -3,7 +3,6 @@
 
 use std::fs;
 
-use super::Issue;
 use crate::agent::Mode;
 use crate::backup::fetch::{copy, list};
 use crate::backup::source::{Listed, needed, zxid_of};
@@ -11,6 +10,7 @@ use crate::backup::store::Stage;
 use crate::facts::{NodeView, Service};
 use crate::files::snapshot_file;
 use crate::files::txn_log_file::damage;
+use crate::finding::Finding;
 use crate::job::Job;
 use zkctl_proto::config::ServerConfig;
 use zkctl_proto::format::compressed::Expander;
@@ -33,7 +33,7 @@ enum Defect {
 }
 
 /// What would keep a server with these settings from loading the node's database.
-pub(super) async fn issue(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Option<Issue> {
+pub(super) async fn finding(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Option<Finding> {
     if !view.facts.as_ref().is_ok_and(|facts| facts.has_data) {
         return None;
     }
@@ -43,20 +43,23 @@ pub(super) async fn issue(job: &Job<'_>, view: &NodeView, config: &ServerConfig)
         examined = examine(job, view, config).await;
     }
     match examined {
-        Ok(scan) => scan.too_large(config).filter(|_| view.node.engine.profile().runs_on_jvm),
-        Err(Defect::NotCopied(why)) => Some((
+        Ok(scan) if view.node.engine.profile().runs_on_jvm => scan.too_large(config),
+        Ok(_) => None,
+        Err(Defect::NotCopied(why)) => Some(Finding::error(
             format!("its database could not be copied to this machine and checked: {why}"),
-            "the ssh user must be able to read it, and TMPDIR needs room for its largest file".into(),
+            "the ssh user must be able to read it, and TMPDIR needs room for its largest file",
         )),
-        Err(Defect::NoSnapshot) => Some((
-            format!("{}/version-2 has no snapshot, as is usual for a small database of Apache ZooKeeper 3.4", view.node.paths.data),
-            "write `snapshot.trust.empty: true` below `config:`, and remove it after the migration".into(),
+        Err(Defect::NoSnapshot) => Some(Finding::error(
+            format!(
+                "{}/version-2 has no snapshot, as is usual for a small database of Apache ZooKeeper 3.4",
+                view.node.paths.data
+            ),
+            "write `snapshot.trust.empty: true` below `config:`, and remove it after the migration",
         )),
-        Err(Defect::Corrupt(what)) => Some((
+        Err(Defect::Corrupt(what)) => Some(Finding::error(
             format!("a server could not load its database: {what}"),
             "if the other servers are healthy, stop this one, move the files in its version-2 directories away and start it, so \
-             that it takes the leader's database; else restore a backup"
-                .into(),
+             that it takes the leader's database; else restore a backup",
         )),
     }
 }
@@ -182,8 +185,8 @@ impl Scan {
         damage(&end).filter(|_| !is_torn).map_or(Ok(()), |damage| Err(format!("{file} is {damage}")))
     }
 
-    /// The issue, if Apache ZooKeeper with these settings would refuse the largest record.
-    fn too_large(&self, config: &ServerConfig) -> Option<Issue> {
+    /// The finding, if Apache ZooKeeper with these settings would refuse the largest record.
+    fn too_large(&self, config: &ServerConfig) -> Option<Finding> {
         let (bytes, file) = &self.largest;
         let limit = config.jute_max_buffer as usize + (config.jute_extra as usize).max(EXTRA_MIN);
         let what = format!(
@@ -192,7 +195,7 @@ impl Scan {
             config.jute_max_buffer
         );
         let fix = format!("write `jute.maxbuffer: {}` below `config:`", bytes.next_multiple_of(1 << 20));
-        (*bytes > limit).then_some((what, fix))
+        (*bytes > limit).then_some(Finding::error(what, fix))
     }
 }
 

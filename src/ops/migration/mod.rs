@@ -9,6 +9,7 @@ pub(crate) mod named_files;
 pub(crate) mod observed;
 mod quorum_mechanism;
 
+use crate::advice::{advice, zkctl};
 use crate::agent::configuration;
 use crate::engine::{INCOMPLETE, release_numbers};
 use crate::event::Event;
@@ -24,9 +25,6 @@ use host_files::HostFiles;
 use zkctl_proto::config::{Draft, ServerConfig, without};
 use zkctl_security::{ReadFile, Secrets};
 
-/// A problem, and its fix.
-pub(crate) type Issue = (String, String);
-
 /// What would keep the new server from starting on the nodes that are about to change their engine. Of the other nodes, it
 /// examines the key stores and JAAS files. `missing` are the findings of `named_files::look`.
 pub(crate) async fn prove(
@@ -39,13 +37,15 @@ pub(crate) async fn prove(
     for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
         let name = &view.node.name;
         let has_files = !missing.iter().any(|finding| finding.nodes.contains(name));
-        let issues = match changes_engine(view) {
-            true => of_new_engine(job, renderer, view, has_files).await,
-            false if has_files => unusable_files(job, renderer, view).await.unwrap_or_default(),
-            false => Vec::new(),
+        let findings = if changes_engine(view) {
+            of_new_engine(job, renderer, view, has_files).await
+        } else if has_files {
+            unusable_files(job, renderer, view).await.unwrap_or_default()
+        } else {
+            Vec::new()
         };
-        let issues = issues.into_iter().chain(quorum_mechanism::issue(job, view).await);
-        found.extend(issues.map(|(what, fix)| Finding::error(Some(name), what, fix)));
+        let findings = findings.into_iter().chain(quorum_mechanism::finding(job, view).await);
+        found.extend(findings.map(|finding| finding.on(name)));
     }
     found
 }
@@ -63,17 +63,17 @@ fn too_old(views: &[NodeView]) -> Vec<Finding> {
     let fix = "first upgrade all servers to a release from 3.4.6 to 3.4.14";
     let is_new = |view: &&NodeView| changes_engine(view) || (view.facts.is_ok() && !view.is_deployed());
     let new = views.iter().filter(|view| view.in_inventory && !old.is_empty()).filter(is_new);
-    new.map(|view| Finding::error(Some(&view.node.name), &what, fix)).collect()
+    new.map(|view| Finding::error(&what, fix).on(&view.node.name)).collect()
 }
 
 /// What zkctl's server would not find, at once or after a reboot: Apache's launcher may create files, and sets a working directory.
-async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Result<Vec<Issue>, String> {
+async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Result<Vec<Finding>, String> {
     let (node, mut out) = (&view.node, Vec::new());
     let paths = &node.paths;
     let dynamic =
         Draft::read("", view.zoo_cfg().unwrap_or_default(), &[]).dynamic_config_file().map(str::to_owned);
     if let Some(path) = dynamic.as_ref().filter(|path| !path.starts_with('/')) {
-        out.push((
+        out.push(Finding::error(
             format!("dynamicConfigFile is the relative path {path}"),
             format!("write the absolute one into {}", paths.zoo_cfg()),
         ));
@@ -90,8 +90,14 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
                 .filter_map(|(_, login)| login.keytab),
         );
         if named_files::has_relative_paths(file, &bytes, config) {
-            let fix = "write the directory in which it begins as `user.dir` below `config:`; `zkctl migrate` does that for a server that runs";
-            out.push((format!("{file} names a keytab or ticket cache by a relative path"), fix.into()));
+            let fix = advice!(
+                "write the directory in which it begins as `user.dir` below `config:`; `{}` does that for a server that runs",
+                zkctl!("migrate"; "--to", "zkctl")
+            );
+            out.push(Finding::error(
+                format!("{file} names a keytab or ticket cache by a relative path"),
+                fix,
+            ));
         }
     }
     let said = job
@@ -103,34 +109,33 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
         keyed_lines(&said).filter(|(key, _)| *key == "volatile").map(|(_, path)| path).collect();
     if !lost.is_empty() {
         let fix = "restart Apache ZooKeeper with these on a disk, for example zoo.cfg in /etc/zookeeper, and import it again";
-        out.push((
+        out.push(Finding::error(
             format!("zkctl's server would not start after a reboot, which removes {}", lost.join(", ")),
-            fix.into(),
+            fix,
         ));
     }
     Ok(out)
 }
 
-async fn of_new_engine(job: &Job<'_>, renderer: &Renderer, view: &NodeView, has_files: bool) -> Vec<Issue> {
+async fn of_new_engine(job: &Job<'_>, renderer: &Renderer, view: &NodeView, has_files: bool) -> Vec<Finding> {
     let Some(config) = future_config(job, renderer, view) else { return Vec::new() };
     let (node, title) = (view.node.name.clone(), view.node.engine.profile().title);
     let text = format!("checking that {title} can start there");
     job.context.reporter.report(&Event::Working { node: node.clone(), text });
-    let mut issues = of_settings(&view.node, &config);
+    let mut findings = of_settings(&view.node, &config);
     match of_files(job, view, &config, has_files).await {
-        Ok(found) => issues.extend(found),
-        Err(why) => {
-            issues.push((format!("its files could not be read: {why}"), "run the command again".into()))
-        }
+        Ok(found) => findings.extend(found),
+        Err(why) => findings
+            .push(Finding::error(format!("its files could not be read: {why}"), "run the command again")),
     }
-    issues.extend(database::issue(job, view, &config).await);
+    findings.extend(database::finding(job, view, &config).await);
     job.context.reporter.report(&Event::Done { node, text: String::new() });
-    issues
+    findings
 }
 
 /// The key stores and the JAAS file with which zkctl's server would not start, on a node that keeps its engine. `None` if
 /// that is not known.
-async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<Vec<Issue>> {
+async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<Vec<Finding>> {
     let (node, named) = (&view.node, named(&view.node));
     if named.is_empty() || node.engine.profile().runs_on_jvm {
         return None;
@@ -157,7 +162,9 @@ async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> 
             };
             let why = files.with(load).await.ok()?;
             out.extend(
-                why.map(|why| (format!("its server could not use its certificates: {why}"), String::new())),
+                why.map(|why| {
+                    Finding::error(format!("its server could not use its certificates: {why}"), "")
+                }),
             );
         }
     }
@@ -179,27 +186,26 @@ fn future_config(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<
 }
 
 /// Settings that zkctl's server takes and Apache ZooKeeper does not. Rendering finds those of the other direction.
-fn of_settings(node: &Node, config: &ServerConfig) -> Vec<Issue> {
+fn of_settings(node: &Node, config: &ServerConfig) -> Vec<Finding> {
     let mut out = Vec::new();
     if node.engine.profile().reads_zkctl_settings {
         return out;
     }
     let has_netty = node.config.get("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
     if (config.secure_client.is_some() || config.tls.client_port_accepts) && !has_netty {
-        out.push((
-            "clients may use TLS, which Apache ZooKeeper offers only with Netty".into(),
-            "add `serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory` below `config:`"
-                .into(),
+        out.push(Finding::error(
+            "clients may use TLS, which Apache ZooKeeper offers only with Netty",
+            "add `serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory` below `config:`",
         ));
     }
     if let Some(value) =
         node.config.get("autopurge.purgeInterval").filter(|n| n.trim().parse::<i32>().is_err())
     {
-        out.push((
+        out.push(Finding::error(
             format!(
                 "autopurge.purgeInterval is `{value}`, and Apache ZooKeeper up to 3.9 takes no unit there"
             ),
-            "write a number of hours".into(),
+            "write a number of hours",
         ));
     }
     out
@@ -211,7 +217,7 @@ async fn of_files(
     view: &NodeView,
     config: &ServerConfig,
     has_files: bool,
-) -> Result<Vec<Issue>, String> {
+) -> Result<Vec<Finding>, String> {
     let node = &view.node;
     let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
     let mut out = if view.was_foreign() { of_launcher(job, view, config).await? } else { Vec::new() };
@@ -234,7 +240,7 @@ async fn of_files(
             let what = format!(
                 "{path} says that its database is incomplete, and Apache ZooKeeper would vote with it"
             );
-            out.push((what, "let zkctl's server run until it serves, then try again".into()));
+            out.push(Finding::error(what, "let zkctl's server run until it serves, then try again"));
         }
     }
     Ok(out)
@@ -262,9 +268,9 @@ mod tests {
             let (ensemble, _) = crate::inventory::parse("f", &text, Path::new("/")).unwrap();
             let node = &ensemble.nodes[0];
             let files = Renderer::new(None).unwrap().render(&ensemble, node, &ensemble.members()).unwrap();
-            let issues = of_settings(node, &configuration(Some(&files.zoo_cfg)).unwrap());
-            assert_eq!(issues.len(), usize::from(!expected.is_empty()), "{config}: {issues:?}");
-            assert!(issues.iter().all(|(what, _)| what.contains(expected)), "{issues:?}");
+            let findings = of_settings(node, &configuration(Some(&files.zoo_cfg)).unwrap());
+            assert_eq!(findings.len(), usize::from(!expected.is_empty()), "{config}: {findings:?}");
+            assert!(findings.iter().all(|finding| finding.what.contains(expected)), "{findings:?}");
         }
     }
 }

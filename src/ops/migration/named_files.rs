@@ -1,9 +1,9 @@
 //! Checks the contents of a node's key stores and JAAS file for the engine that is to read them.
 
-use super::Issue;
 use super::host_files::HostFiles;
 use crate::clock::unix_seconds;
 use crate::engine::Engine;
+use crate::finding::Finding;
 use zkctl_proto::config::{
     Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, refusal_by_java, text_of,
 };
@@ -16,31 +16,33 @@ pub(crate) async fn of_stores(
     engine: Engine,
     config: &ServerConfig,
     address: &str,
-) -> Result<Vec<Issue>, String> {
+) -> Result<Vec<Finding>, String> {
     let tls = &config.tls;
     let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
     let mut out = Vec::new();
     for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
         if is_used {
-            out.extend(files.with(|read| of_store(engine, settings, read).err()).await?);
+            out.extend(
+                files.with(|read| of_store(engine, settings, read).err()).await?.map(|finding| *finding),
+            );
         }
     }
     out.dedup();
     if engine.profile().reads_zkctl_settings && tls.accepts_servers() {
         let own = files.with(|read| certificates(&tls.servers, read)).await?;
         let problem = own.ok().and_then(|(pem, _)| member_name_problem(tls, &pem, &[address.to_owned()]));
-        out.extend(problem.map(|what| (what, String::new())));
+        out.extend(problem.map(|what| Finding::error(what, "")));
     }
     Ok(out)
 }
 
-fn of_store(engine: Engine, settings: &TlsSettings, read: ReadFile<'_>) -> Result<(), Issue> {
+fn of_store(engine: Engine, settings: &TlsSettings, read: ReadFile<'_>) -> Result<(), Box<Finding>> {
     let (store, title) = (&settings.key_store, engine.profile().title);
-    let unusable = |why| (format!("{title} could not use its certificates: {why}"), String::new());
+    let unusable = |why| Finding::error(format!("{title} could not use its certificates: {why}"), "");
     let secrets = Secrets::load(settings, read).map_err(unusable)?;
     if let Some(valid) = secrets.valid.filter(|valid| valid.end <= unix_seconds()) {
         let what = format!("the certificate in {} expired at {}", store.location, rfc3339(valid.end));
-        return Err((what, "renew it first".into()));
+        return Err(Finding::error(what, "renew it first").into());
     }
     if engine.profile().runs_on_jvm && store.kind() == Some(StoreKind::Pem) {
         let pem = text_of(read(&store.location).map_err(unusable)?);
@@ -49,7 +51,7 @@ fn of_store(engine: Engine, settings: &TlsSettings, read: ReadFile<'_>) -> Resul
                 "the key in {} is not in PKCS #8 format, the only one that {title} reads",
                 store.location
             );
-            return Err((what, "convert it with `openssl pkcs8 -topk8 -nocrypt`".into()));
+            return Err(Finding::error(what, "convert it with `openssl pkcs8 -topk8 -nocrypt`").into());
         }
     }
     Ok(())
@@ -61,17 +63,20 @@ pub(crate) async fn of_jaas(
     engine: Engine,
     config: &ServerConfig,
     has_only_own_jars: bool,
-) -> Result<Option<Issue>, String> {
+) -> Result<Option<Finding>, String> {
     // Only the server can fill in the properties of a path.
     let Some(file) = config.logins.jaas_file.as_ref().filter(|file| !file.contains("${")) else {
         return Ok(None);
     };
-    let checked = files.read(file).await?.and_then(|bytes| match engine.profile().runs_on_jvm {
-        true => for_java(file, &bytes, config, has_only_own_jars),
-        false => for_zkctl(file, &bytes, config),
+    let checked = files.read(file).await?.and_then(|bytes| {
+        if engine.profile().runs_on_jvm {
+            for_java(file, &bytes, config, has_only_own_jars)
+        } else {
+            for_zkctl(file, &bytes, config)
+        }
     });
     let title = engine.profile().title;
-    Ok(checked.err().map(|why| (format!("{title} could not use its JAAS file: {why}"), String::new())))
+    Ok(checked.err().map(|why| Finding::error(format!("{title} could not use its JAAS file: {why}"), "")))
 }
 
 /// The sections of the JAAS file that a server reads, each with whether it must exist.
@@ -226,7 +231,7 @@ mod tests {
         let settings = TlsSettings { key_store, ..TlsSettings::default() };
         let check = |pem: String| of_store(Engine::Zkctl, &settings, &|_| Ok(pem.clone().into_bytes()));
         assert_eq!(check(issued(now)), Ok(()));
-        assert!(check(issued(now - 400 * 86_400)).unwrap_err().0.contains("/k.pem expired at"));
-        assert!(check(authority.certificate().into()).unwrap_err().0.contains("holds no private key"));
+        assert!(check(issued(now - 400 * 86_400)).unwrap_err().what.contains("/k.pem expired at"));
+        assert!(check(authority.certificate().into()).unwrap_err().what.contains("holds no private key"));
     }
 }

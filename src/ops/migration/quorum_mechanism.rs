@@ -1,11 +1,12 @@
 //! Finds changes of quorum authentication that no rolling restart can make: servers negotiate neither the mechanism nor the
 //! service name, so a restarted one would be refused by the others.
 
-use super::Issue;
 use super::host_files::HostFiles;
 use super::named_files::{Section, kerberos_logins};
+use crate::advice::{advice, zkctl};
 use crate::agent::configuration;
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::kerberos::{JAAS, SERVICE_PRINCIPAL};
 use crate::jaas_file;
 use crate::job::Job;
@@ -13,7 +14,7 @@ use crate::transport::Target;
 use zkctl_proto::config::escaped;
 
 /// `None` if there is no such change, or that is not known.
-pub(super) async fn issue(job: &Job<'_>, view: &NodeView) -> Option<Issue> {
+pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
     let (node, process) = (&view.node, view.process()?);
     let of_jvm = process.jvm_settings.iter().filter(|(key, _)| key == JAAS);
     let of_jvm: String = of_jvm.map(|(key, file)| format!("\n{key}={}\n", escaped(file))).collect();
@@ -44,6 +45,9 @@ pub(super) async fn issue(job: &Job<'_>, view: &NodeView) -> Option<Issue> {
     let what = format!(
         "authentication between servers would change {change}, and restarted servers could not join the others"
     );
-    let fix = "first deploy the earlier inventory without quorum authentication, then this one; or `zkctl stop` all servers first";
-    Some((what, fix.into()))
+    let fix = advice!(
+        "first deploy the earlier inventory without quorum authentication, then this one; or `{}` all servers first",
+        zkctl!("stop")
+    );
+    Some(Finding::error(what, fix))
 }

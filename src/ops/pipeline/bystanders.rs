@@ -9,7 +9,7 @@ use crate::facts::NodeView;
 use crate::facts::launcher::{Launcher, Query, ask};
 use crate::failure::exit;
 use crate::finding::{Finding, Severity, Verdict};
-use crate::inventory::{ApacheStart, Commands, Scope, quoted};
+use crate::inventory::{Scope, quoted};
 use crate::job::{Job, in_order};
 use crate::jvm_settings;
 use crate::plan::{Plan, Step};
@@ -42,17 +42,14 @@ impl<'a> Handling<'a> {
     }
 
     /// The zkServer.sh that the inventory names.
-    fn script(&self) -> Option<&str> {
-        match &self.view.node.service.apache {
-            Some(ApacheStart::Script(path)) if path.starts_with('/') => Some(path),
-            _ => None,
-        }
+    fn script(&self) -> Option<String> {
+        self.view.node.service.start_method()?.script()
     }
 
     /// What that script would do if it has not started the running server, and whether the server would suffer. Earlier releases
     /// imported any script near zoo.cfg.
     fn other_script(&self, found: &Launcher) -> Option<(String, bool)> {
-        let script = self.script().filter(|script| found.script.as_deref() != Some(script))?;
+        let script = self.script().filter(|script| found.script.as_ref() != Some(script))?;
         let release = found.script_release.as_deref()?;
         let runs = self.view.srvr().and_then(|srvr| release_numbers(&srvr.version));
         let (result, is_harmful) = match release_numbers(release).zip(runs) {
@@ -75,7 +72,7 @@ impl<'a> Handling<'a> {
         (is_adopted || has_unit || !stopped.is_empty()).then(|| Query {
             unit,
             pid: self.foreign_pid(),
-            script: self.script().map(str::to_owned),
+            script: self.script(),
             stopped,
             user_units: node.service.scope == Scope::User,
             others: (is_adopted && !node.is_foreign()).then(|| !self.view.was_foreign()),
@@ -87,7 +84,7 @@ impl<'a> Handling<'a> {
     fn wrong_launcher(&self, found: &Launcher) -> Option<(String, bool)> {
         let node = &self.view.node;
         let stops_it = self.takes_over() || (self.stops && self.foreign_pid().is_some());
-        let commands = Commands::of(node.service.apache.as_ref());
+        let commands = node.service.commands();
         match (node.apache_unit(), &found.shared_with, &found.supervisor) {
             (Some(unit), Some(other), _) => {
                 let what =
@@ -115,38 +112,44 @@ impl<'a> Handling<'a> {
         }
     }
 
-    /// What the inventory's commands cannot do for this plan, and the fix.
-    fn lacking_command(&self) -> Option<(String, &'static str)> {
-        let (node, process) = (&self.view.node, self.view.process());
-        let commands = Commands::of(node.service.apache.as_ref())?;
+    /// What the inventory's commands cannot do for this plan.
+    fn lacking_command(&self) -> Option<Finding> {
+        let node = &self.view.node;
+        let commands = node.service.commands()?;
         if self.takes_over() && commands.stop.is_some() && commands.disable.is_none() {
             let what =
                 "nothing would keep the host from starting Apache ZooKeeper beside zkctl's server at boot";
-            return Some((
-                what.into(),
+            return Some(Finding::error(
+                what,
                 "add `disable` and `enable` commands below `service`; `true` if none is needed",
             ));
         }
-        let process = process.filter(|_| self.starts && node.is_foreign() && self.foreign_pid().is_some())?;
-        let lacking = jvm_settings::lacking(&node.config, &process.jvm_settings).join(", ");
+        if !self.starts || !node.is_foreign() || self.foreign_pid().is_none() {
+            return None;
+        }
+        let lacking = jvm_settings::lacking(&node.config, &self.view.process()?.jvm_settings).join(", ");
         let what = format!("its JVM lacks {lacking}, which zkctl cannot pass through service.start");
-        (!lacking.is_empty())
-            .then_some((what, "add it to the JVM's flags in that launcher, and restart the server there"))
+        (!lacking.is_empty()).then_some(Finding::error(
+            what,
+            "add it to the JVM's flags in that launcher, and restart the server there",
+        ))
     }
 
     /// What is lost, or stays in the way, when the old unit becomes a stand-in.
     fn judge_old_unit(&self, found: &Launcher, verdict: &mut Verdict) {
-        let (name, Some(unit)) = (Some(self.view.node.name.as_str()), self.view.node.apache_unit()) else {
+        let name = &self.view.node.name;
+        let Some(unit) = self.view.node.apache_unit() else {
             return;
         };
         if !found.late_drop_ins.is_empty() {
             let what =
                 format!("{unit} would still start Apache ZooKeeper, by {}", found.late_drop_ins.join(", "));
             let finding =
-                Finding::error(name, what, "rename that file so that it sorts before zz-zkctl.conf");
-            match self.takes_over() {
-                true => verdict.refuse(exit::PREFLIGHT, [finding]),
-                false => verdict.warn([Finding { severity: Severity::Warning, ..finding }]),
+                Finding::error(what, "rename that file so that it sorts before zz-zkctl.conf").on(name);
+            if self.takes_over() {
+                verdict.refuse(exit::PREFLIGHT, [finding]);
+            } else {
+                verdict.warn([Finding { severity: Severity::Warning, ..finding }]);
             }
         }
         if self.takes_over() {
@@ -155,7 +158,7 @@ impl<'a> Handling<'a> {
                 hooks => (format!(", nor {hooks}"), "move what is still needed into a unit of its own"),
             };
             let what = format!("{unit} is disabled, and no longer runs its start and stop commands{hooks}");
-            verdict.warn([Finding::warning(name, what, fix)]);
+            verdict.warn([Finding::warning(what, fix).on(name)]);
         }
     }
 
@@ -168,7 +171,7 @@ impl<'a> Handling<'a> {
         let what = format!("{units} was restarted with its server, and has failed");
         let fix =
             format!("run `systemctl start {units}` there; if it is to stay down, `stop` and `reset-failed`");
-        let finding = Finding::error(Some(&self.view.node.name), what, fix);
+        let finding = Finding::error(what, fix).on(&self.view.node.name);
         let any = |is: fn(&Step) -> bool| plan.steps.iter().any(is);
         let restarts = any(|step| step.stops() || step.restarts()) && any(Step::starts);
         if restarts || plan.is_empty() {
@@ -179,8 +182,8 @@ impl<'a> Handling<'a> {
     }
 
     fn judge(&self, found: &Launcher, verdict: &mut Verdict) {
-        let name = Some(self.view.node.name.as_str());
-        let warning = |what: String, fix: &str| Finding::warning(name, what, fix);
+        let name = &self.view.node.name;
+        let warning = |what: String, fix: &str| Finding::warning(what, fix).on(name);
         if let Some((what, is_used)) = self.wrong_launcher(found) {
             let known: Vec<String> =
                 found.commands.entries().map(|(key, line)| format!("\n  {key}: {}", quoted(line))).collect();
@@ -191,15 +194,16 @@ impl<'a> Handling<'a> {
                 lines => format!("below `service`, write in place of `unit` or `script`:{lines}"),
             };
             if is_used {
-                return verdict.refuse(exit::PREFLIGHT, [Finding::error(name, what, fix)]);
+                return verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(name)]);
             }
             verdict.warn([warning(what, &fix)]);
         }
         if let Some((what, is_harmful)) = self.other_script(found) {
             let fix = "below `service`, name the server's own `script`, or its command as `start`";
-            match is_harmful && self.stops && self.starts {
-                true => verdict.refuse(exit::PREFLIGHT, [Finding::error(name, what, fix)]),
-                false => verdict.warn([warning(what, fix)]),
+            if is_harmful && self.stops && self.starts {
+                verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(name)]);
+            } else {
+                verdict.warn([warning(what, fix)]);
             }
         }
         if self.takes_over() && !self.view.node.has_apache() {
@@ -210,15 +214,13 @@ impl<'a> Handling<'a> {
                 "first name its `unit`, `script` or `start` command below `service`",
             )]);
         }
-        verdict.refuse(
-            exit::PREFLIGHT,
-            self.lacking_command().map(|(what, fix)| Finding::error(name, what, fix)),
-        );
+        verdict.refuse(exit::PREFLIGHT, self.lacking_command().map(|finding| finding.on(name)));
         let units = found.dependants.join(", ");
         if !units.is_empty() {
-            let what = match self.starts {
-                true => format!("restarted with its server, and awaited before the next step: {units}"),
-                false => format!("stopped with its server, until `zkctl start`: {units}"),
+            let what = if self.starts {
+                format!("restarted with its server, and awaited before the next step: {units}")
+            } else {
+                format!("stopped with its server, until `zkctl start`: {units}")
             };
             verdict.warn([warning(what, "")]);
         }
@@ -229,7 +231,7 @@ impl<'a> Handling<'a> {
             );
             verdict.warn([warning(what, "remove ZooKeeper there")]);
         }
-        verdict.warn(self.view.old_unit_problem().map(|what| warning(what, crate::facts::OLD_UNIT_FIX)));
+        verdict.warn(self.view.old_unit_problem().map(|finding| finding.on(name)));
     }
 }
 
@@ -254,7 +256,7 @@ pub(super) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
             }
             Err(why) if node.stops || node.takes_over() => {
                 let what = format!("what else would stop with its server is not known: {why}");
-                let finding = Finding::error(Some(&node.view.node.name), what, "run the command again");
+                let finding = Finding::error(what, "run the command again").on(&node.view.node.name);
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }
             Err(_) => {}

@@ -1,5 +1,6 @@
 //! Whether the operator's consent to a plan extends to the plans that are made later, from fresh facts.
 
+use crate::advice::{advice, zkctl};
 use crate::event::Question;
 use crate::failure::{Failure, exit};
 use crate::plan::{Action, Plan, Step};
@@ -66,8 +67,10 @@ fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
     if step.writes > agreed.worst() && !matches!(step.action, Action::Stop) {
         let what =
             format!("{title} would stop writes now, and the plan did not say so: a voter has gone since");
-        return Failure::new(exit::QUORUM, what)
-            .next("`zkctl status` shows which one; bring it back first, then run this again");
+        return Failure::new(exit::QUORUM, what).advise(advice!(
+            "`{}` shows which one; bring it back first, then run this again",
+            zkctl!("status")
+        ));
     }
     let what = format!("something changed on the hosts since the plan was made: a step would be to {title}");
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")

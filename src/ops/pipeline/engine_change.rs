@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::advice::{advice, zkctl};
 use crate::event::Event;
 use crate::execute::Executor;
 use crate::facts::surface::{self, Surface};
@@ -37,7 +38,7 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
             let what =
                 format!("whether its server admits clients that do not authenticate is not known: {why}");
             let fix = "run the command again when it answers. To ask it, its host needs bash, and for TLS an openssl that it accepts";
-            Finding::error(Some(&view.node.name), what, fix)
+            Finding::error(what, fix).on(&view.node.name)
         };
         let obstacle = match seen.as_ref().map(|before| before.would_open(&view.node)) {
             Ok(Some((port, true))) => {
@@ -46,7 +47,7 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
                 );
                 let fix = "write `sessionRequireClientSASLAuth`, `enforce.auth.*` or `ssl.clientAuth` below `config:`, as the \
                            running server has them";
-                Some(Finding::error(Some(&view.node.name), what, fix))
+                Some(Finding::error(what, fix).on(&view.node.name))
             }
             // A server without a quorum answers no client, and is judged by its settings.
             Ok(Some((port, false))) if matches!(view.service(), Service::As(_)) => {
@@ -71,7 +72,7 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
             ],
             Err(why) => vec![format!("what others will see differently is not known: {why}")],
         };
-        let finding = |line| Finding::warning(Some(&view.node.name), format!("with {title}, {line}"), "");
+        let finding = |line| Finding::warning(format!("with {title}, {line}"), "").on(&view.node.name);
         out.warn(lines.into_iter().map(finding));
     }
     out
@@ -167,7 +168,8 @@ async fn compare(
             let what = format!(
                 "with {title}, {name} could not be shown to refuse clients on port {port} that do not authenticate"
             );
-            let failure = Failure::new(exit::FAILED, what).next(format!("`zkctl logs {name}` may say why"));
+            let failure =
+                Failure::new(exit::FAILED, what).advise(advice!("`{}` may say why", zkctl!("logs", name)));
             return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
         }
         let found = now
@@ -183,10 +185,12 @@ async fn compare(
         }
         if begun.elapsed() > OPENING {
             let what = format!("{name} runs {title} and serves, but not as the plan said: {found}");
-            let next = format!(
-                "`zkctl logs {name}` may say why. Run the command again to go on, or `zkctl migrate --to apache {name}`"
+            let next = advice!(
+                "`{}` may say why. Run the command again to go on, or `{}`",
+                zkctl!("logs", name),
+                zkctl!("migrate", "--to", "apache", name)
             );
-            return Err(Failure::new(exit::FAILED, what).next(next));
+            return Err(Failure::new(exit::FAILED, what).advise(next));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

@@ -1,12 +1,15 @@
 //! The final check: a command succeeds only if fresh facts show its goal.
 
 use super::operation::{Facts, Operation};
+use crate::advice::{Advice, advice, zkctl};
 use crate::execute::AGAIN;
 use crate::facts::{NodeView, Service};
 use crate::failure::{Failure, exit};
 use crate::plan::{Plan, Step};
 
-const LOOK: &str = "`zkctl status` and `zkctl logs` show why; then run the command again";
+fn look_and_retry() -> Advice {
+    advice!("`{}` and `{}` show why; then run the command again", zkctl!("status"), zkctl!("logs"))
+}
 
 /// Fails unless the servers are as the `done` steps left them, and the facts show the operation's goal.
 pub(super) fn goal_is_reached<O: Operation>(
@@ -61,7 +64,7 @@ pub(crate) fn runs(view: &NodeView) -> Result<(), Failure> {
     if view.facts.is_err() || view.is_running() {
         Ok(())
     } else {
-        Err(Failure::new(exit::FAILED, what).next(LOOK))
+        Err(Failure::new(exit::FAILED, what).advise(look_and_retry()))
     }
 }
 
@@ -77,7 +80,8 @@ pub(crate) fn serves(view: &NodeView, views: &[NodeView]) -> Result<(), Failure>
         }
         Service::No => (exit::FAILED, "does not serve"),
     };
-    Err(Failure::new(code, format!("{}: its server runs, but {what}", view.node.name)).next(LOOK))
+    Err(Failure::new(code, format!("{}: its server runs, but {what}", view.node.name))
+        .advise(look_and_retry()))
 }
 
 /// Fails if the host of a planned node does not respond now. A new plan has no steps for such a node, whether it is done or not.

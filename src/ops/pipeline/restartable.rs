@@ -7,12 +7,12 @@ use tokio::task::JoinSet;
 
 use super::bystanders;
 use super::engine_change::check_engine_change;
-use crate::agent::ExtraFacts;
+use crate::advice::{Advice, advice, zkctl};
 use crate::engine::Installation;
 use crate::facts::{NodeView, named_files};
 use crate::failure::exit;
 use crate::finding::{Finding, Severity, Verdict};
-use crate::inventory::{ApacheStart, Node};
+use crate::inventory::{Node, StartMethod};
 use crate::job::Job;
 use crate::plan::fitness::lacks_java;
 use crate::plan::{Plan, Step, other_id};
@@ -22,7 +22,9 @@ use zkctl_proto::config::{Draft, MyId};
 
 pub(crate) const LAUNCHER: &str = include_str!("launcher.sh");
 
-const DEPLOY: &str = "run `zkctl deploy`, which puts it back";
+fn redeploy() -> Advice {
+    advice!("run `{}`, which puts it back", zkctl!("deploy"))
+}
 
 /// A running server that a plan stops.
 struct Stopped<'a> {
@@ -52,24 +54,27 @@ impl Stopped<'_> {
             && self.start.and_then(Step::update).is_none_or(|update| update.release.is_none())
     }
 
-    /// What the facts show to be missing for a start, and the fix.
-    fn lacks(&self) -> Option<(String, &'static str)> {
+    /// What the facts show to be missing for a start.
+    fn lacks(&self) -> Option<Finding> {
         let (node, facts) = (&self.view.node, self.view.facts.as_ref().ok()?);
         if node.is_foreign() && !node.has_apache() {
             let fix = "add `service: { unit: NAME.service }` or `service: { script: /PATH/bin/zkServer.sh }` to the inventory, or `service: { start: COMMAND }`";
-            return Some(("the inventory does not say how it is started".into(), fix));
+            return Some(Finding::error("the inventory does not say how it is started", fix));
         }
         if self.is_redeployed() {
             return None;
         }
-        let missing = |what: String| Some((format!("{what} is missing"), DEPLOY));
+        let missing = |what: String| Some(Finding::error(format!("{what} is missing"), redeploy()));
         let Some(zoo_cfg) = &facts.zoo_cfg else { return missing(node.paths.zoo_cfg()) };
         let has_peers = self.view.members().is_some_and(|list| list.members.len() > 1);
         if facts.my_id.is_none() && has_peers {
             return missing(node.paths.my_id());
         }
         // A restore writes its own text there, and then the id.
-        if let Some(other) = other_id(self.view).filter(|_| has_peers && !self.view.is_half_restored()) {
+        if has_peers
+            && !self.view.is_half_restored()
+            && let Some(other) = other_id(self.view)
+        {
             return Some(other);
         }
         if facts.lacks_user() {
@@ -82,25 +87,24 @@ impl Stopped<'_> {
         let is_checked = node.paths.zoo_cfg.is_none()
             && node.engine.profile().reads_zkctl_settings
             && draft.dynamic_config_file().is_none();
-        let invalid = draft.finish(MyId::Unchecked, None).err().filter(|_| is_checked);
-        let invalid = invalid.and_then(|refused| Some((refused.errors.first()?.to_string(), DEPLOY)));
-        invalid.or_else(|| lacks_java(self.view))
+        if is_checked
+            && let Err(refused) = draft.finish(MyId::Unchecked, None)
+            && let Some(error) = refused.errors.first()
+        {
+            return Some(Finding::error(error.to_string(), redeploy()));
+        }
+        lacks_java(self.view)
     }
 
-    /// The arguments of `LAUNCHER`, and the fix for what it finds. `None` if the plan installs what starts the server.
-    fn launcher(&self) -> Option<([String; 2], &'static str)> {
+    /// The arguments of `LAUNCHER`. `None` if the plan installs what starts the server.
+    fn launcher(&self) -> Option<[String; 2]> {
         let node = &self.view.node;
         let file = |name: &str| ["program".into(), format!("{}/{name}", node.paths.bin())];
-        let fix = "put it back, or correct `service` in the inventory";
-        match (node.installation(), &node.service.apache) {
-            (Installation::Foreign, Some(ApacheStart::Unit(unit))) => {
-                Some((["unit".into(), unit.clone()], fix))
-            }
-            (Installation::Foreign, Some(ApacheStart::Script(path))) if path.starts_with('/') => {
-                Some((["program".into(), path.clone()], fix))
-            }
-            (Installation::Binary, _) if self.keeps_release() => Some((file("zkctl"), DEPLOY)),
-            (Installation::Archive, _) if self.keeps_release() => Some((file("zkServer.sh"), DEPLOY)),
+        match (node.installation(), node.service.start_method()) {
+            (Installation::Foreign, Some(StartMethod::Unit(unit))) => Some(["unit".into(), unit]),
+            (Installation::Foreign, Some(StartMethod::Script(path))) => Some(["program".into(), path]),
+            (Installation::Binary, _) if self.keeps_release() => Some(file("zkctl")),
+            (Installation::Archive, _) if self.keeps_release() => Some(file("zkServer.sh")),
             _ => None,
         }
     }
@@ -126,19 +130,19 @@ impl Stopped<'_> {
         let facts =
             self.view.facts.as_ref().ok().filter(|_| self.start.is_some() && !self.is_redeployed())?;
         let mut node = self.view.node.clone();
-        let files = || facts.zoo_cfg.iter().chain(ExtraFacts::files(facts).map(|(_, text)| text));
+        let files = || facts.zoo_cfg.iter().chain(facts.apache_files.values());
         node.config.retain(|_, value| files().any(|text| text.contains(value.as_str())));
         Some(node)
     }
 
-    fn report(&self, verdict: &mut Verdict, why: &str, fix: &str) {
-        let node = Some(self.view.node.name.as_str());
+    fn report(&self, verdict: &mut Verdict, Finding { what: why, fix, .. }: Finding) {
+        let node = &self.view.node.name;
         if self.start.is_some() {
             let what = format!("its server would be stopped, and could not be started again: {why}");
-            verdict.refuse(exit::PREFLIGHT, [Finding::error(node, what, fix)]);
+            verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix).on(node)]);
         } else {
             let what = format!("zkctl cannot start its server again once it is stopped: {why}");
-            verdict.warn([Finding { severity: Severity::Warning, ..Finding::error(node, what, "") }]);
+            verdict.warn([Finding::warning(what, "").on(node)]);
         }
     }
 }
@@ -147,7 +151,9 @@ impl Stopped<'_> {
 pub(super) fn by_facts(plan: &Plan, views: &[NodeView]) -> Verdict {
     let mut verdict = Verdict::default();
     for server in stopped(plan, views) {
-        server.lacks().inspect(|(why, fix)| server.report(&mut verdict, why, fix));
+        if let Some(finding) = server.lacks() {
+            server.report(&mut verdict, finding);
+        }
     }
     verdict
 }
@@ -159,34 +165,35 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
     let servers: Vec<Stopped<'_>> = stopped(plan, views).filter(|server| server.lacks().is_none()).collect();
     let mut tasks = JoinSet::new();
     for (at, server) in servers.iter().enumerate() {
-        let (launcher, fix) = server.launcher().unzip();
-        let values: Vec<String> = launcher.into_iter().chain(server.opened()).flatten().collect();
+        let values: Vec<String> = server.launcher().into_iter().chain(server.opened()).flatten().collect();
         if values.is_empty() {
             continue;
         }
-        let fix = fix.unwrap_or(DEPLOY);
         let (fleet, ensemble, node) =
             (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), server.view.node.clone());
         tasks.spawn(async move {
             let output = fleet.run(&ensemble, &node, Command::host_script(LAUNCHER, values)).await;
-            (at, (at, output.and_then(Output::into_text), fix))
+            (at, (at, output.and_then(Output::into_text)))
         });
     }
-    for (at, answer, fix) in crate::job::in_order(tasks).await {
+    for (at, answer) in crate::job::in_order(tasks).await {
         let server = &servers[at];
         match answer.as_deref().map(|said| keyed_lines(said.trim()).next()) {
             Ok(None) => {}
             Ok(Some((kind, why))) => {
                 let fix = match kind {
-                    "directory" => "move it away, and put the directory back",
-                    "file" => DEPLOY,
-                    _ => fix,
+                    "directory" => "move it away, and put the directory back".into(),
+                    "file" => redeploy(),
+                    _ if server.view.node.is_foreign() => {
+                        "put it back, or correct `service` in the inventory".into()
+                    }
+                    _ => redeploy(),
                 };
-                server.report(&mut verdict, why, fix);
+                server.report(&mut verdict, Finding::error(why, fix));
             }
             Err(why) if server.start.is_some() => {
                 let what = format!("whether its server could be started again is not known: {why}");
-                let finding = Finding::error(Some(&server.view.node.name), what, "run the command again");
+                let finding = Finding::error(what, "run the command again").on(&server.view.node.name);
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }
             Err(_) => {}

@@ -2,8 +2,10 @@
 //! restart with a new host in their lists before the server there can join.
 
 use super::membership::Change;
-use super::{Observation, Obstacle, Step};
+use super::{Observation, Step};
+use crate::advice::{advice, zkctl};
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::kerberos::SERVICE_PRINCIPAL;
 use zkctl_proto::config::Properties;
 
@@ -48,11 +50,13 @@ pub(super) fn steps(seen: &Observation, views: &[NodeView], change: &mut Change)
 }
 
 /// With `reconfigEnabled`, a host is listed only after its server has joined.
-pub(super) fn obstacles(views: &[NodeView]) -> Vec<Obstacle> {
+pub(super) fn obstacles(views: &[NodeView]) -> Vec<Finding> {
     let what = "Apache's servers would refuse it: with Kerberos between servers, they admit only the hosts that were members at \
                 their start";
-    let fix =
-        "disable quorum authentication while the members change, or first run `zkctl migrate --to zkctl`";
+    let fix = advice!(
+        "disable quorum authentication while the members change, or first run `{}`",
+        zkctl!("migrate", "--to", "zkctl")
+    );
     let new = views.iter().filter(|view| is_refused(view, views));
-    new.map(|view| Obstacle::new(&view.node.name, what.into(), fix)).collect()
+    new.map(|view| Finding::error(what, fix.clone()).on(&view.node.name)).collect()
 }

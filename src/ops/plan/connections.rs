@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use super::Plan;
 use super::goal::{Certificate, Goal};
-use super::{Obstacle, Plan};
 use crate::agent::protocol::NodeFacts;
 use crate::agent::{settings_sha256, sha256};
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::Node;
 use crate::inventory::kerberos::{JAAS, KEYTAB, KRB5_CONF, PRINCIPAL};
 use zkctl_proto::config::{Entry, Properties};
@@ -279,7 +280,7 @@ const TRUST_STORE: &str = "ssl.quorum.trustStore.location";
 
 /// Refuses to replace both a server's certificate and its trusted CA in one restart: the first server to be restarted
 /// could not connect with the others.
-pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let exchanges: Vec<(&NodeView, bool)> =
         views.iter().filter_map(|view| Some((view, replaces_both_stores(view)?))).collect();
     if views.iter().filter(|view| view.is_running()).count() < 2
@@ -297,7 +298,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
             "keep the CA for this change, or let both sides trust both CAs first; then replace the CA while TLS stays on \
              (docs/operating/tls.md, \"CA rotation\")"
         };
-        Obstacle::new(&view.node.name, what.into(), fix)
+        Finding::error(what, fix).on(&view.node.name)
     };
     exchanges.into_iter().map(obstacle).collect()
 }

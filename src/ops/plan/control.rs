@@ -9,13 +9,15 @@ use super::identity::refuse_other_clusters;
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
 use super::step::{Backup, Update};
-use super::{Action, Observation, Obstacle, Plan, Refusal, Step, first_on_each_host};
+use super::{Action, Observation, Plan, Step, first_on_each_host};
+use crate::advice::{Advice, advice, zkctl};
 use crate::agent::Mode;
 use crate::agent::protocol::{NodeFacts, NodeSpec};
 use crate::agent::server_release::without_control_socket;
 use crate::engine::Installation;
 use crate::facts::{NodeView, Service};
 use crate::failure::exit;
+use crate::finding::{Finding, Refusal};
 use crate::inventory::{Ensemble, Node};
 
 /// The operation on the nodes.
@@ -72,7 +74,7 @@ impl Control {
     }
 
     /// The pids of the running servers, by node.
-    pub fn processes(views: &[NodeView]) -> BTreeMap<String, i32> {
+    pub(crate) fn pids(views: &[NodeView]) -> BTreeMap<String, i32> {
         views.iter().filter_map(|view| Some((view.node.name.clone(), view.process()?.pid))).collect()
     }
 
@@ -145,27 +147,27 @@ pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
 }
 
 /// A server must not start while its restore is incomplete.
-fn half_restored(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
+fn half_restored(wanted: &Control, view: &NodeView) -> Option<Finding> {
     (view.is_half_restored() && wanted.verb != Verb::Stop).then(|| {
-        let fix = "run the same `zkctl restore` again, which completes it";
-        Obstacle::new(&view.node.name, "a restore was interrupted there".into(), fix)
+        let fix = advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE"));
+        Finding::error("a restore was interrupted there", fix).on(&view.node.name)
     })
 }
 
 /// A problem that would keep the server from starting again, or lose its data.
-fn cannot_start(view: &NodeView) -> Option<Obstacle> {
+fn cannot_start(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
-    facts.problem.as_ref().map(|what| Obstacle::new(&view.node.name, what.clone(), &facts.problem_fix))
+    Some(facts.finding()?.on(&view.node.name))
 }
 
 /// Refuses a node that was never deployed, or deployed differently from the inventory: it could be stopped but not started.
-fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
+fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
-    let refuse = |what: &str, fix: &str| Some(Obstacle::new(&view.node.name, what.to_owned(), fix));
+    let refuse = |what: &str, fix: Advice| Some(Finding::error(what, fix).on(&view.node.name));
     if facts.retired && facts.process.is_none() {
         return refuse(
             "this node was moved, replaced or removed, so its data is out of date",
-            "`zkctl deploy` lets it join again, if this is the ensemble's current inventory",
+            advice!("`{}` lets it join again, if this is the ensemble's current inventory", zkctl!("deploy")),
         );
     }
     let is_there = match view.node.installation() {
@@ -173,7 +175,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
         Installation::Archive | Installation::Foreign => facts.zoo_cfg.is_some(),
     };
     if !is_there && facts.process.is_none() {
-        return refuse("not deployed yet", "run `zkctl deploy`, which starts servers too");
+        return refuse("not deployed yet", advice!("run `{}`, which starts servers too", zkctl!("deploy")));
     }
     let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file)?;
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
@@ -184,7 +186,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Obstacle> {
     }
     refuse(
         "unit, user, logs or ports in the inventory are not what was deployed",
-        "run `zkctl deploy`, which restarts what must be",
+        advice!("run `{}`, which restarts what must be", zkctl!("deploy")),
     )
 }
 
@@ -210,8 +212,10 @@ fn stop(wanted: &Control, seen: &Observation, views: &[NodeView], due: Set, plan
         if wanted.force {
             plan.notes.push(what);
         } else {
-            let message = format!("{what}; start other voters first, or pass --force to stop them anyway");
-            plan.refusals.push(Refusal { exit: exit::QUORUM, message });
+            let force = zkctl!("stop", "--force").args(&wanted.nodes).worded("pass --force");
+            let finding =
+                Finding::error(what, advice!("start other voters first, or {} to stop them anyway", force));
+            plan.refusals.push(Refusal::new(exit::QUORUM, finding));
         }
     }
     let mut left = due;
@@ -282,29 +286,33 @@ pub fn leads(view: &NodeView) -> bool {
 fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     let names = seen.names(views, due);
     let concerned = views.iter().filter(|view| leads(view) || names.contains(&view.node.name));
-    if let Some((name, why)) = crate::releases::first_release(concerned) {
-        return plan.refusals.push(Refusal { exit: exit::PREFLIGHT, message: format!("{name}: {why}") });
+    if let Some(finding) = crate::releases::first_release(concerned) {
+        return plan.refusals.push(Refusal::new(exit::PREFLIGHT, finding));
     }
-    let mut leaders = views.iter().filter(|view| leads(view));
-    let deaf =
-        leaders.find_map(|view| Some((&view.node.name, without_control_socket(view.facts.as_ref().ok()?)?)));
-    if let Some((name, why)) = deaf {
-        return plan
-            .refusals
-            .push(Refusal { exit: exit::FAILED, message: format!("{name} leads, and {why}") });
+    for leader in views.iter().filter(|view| leads(view)) {
+        if let Ok(facts) = &leader.facts
+            && let Some(finding) = without_control_socket(facts)
+        {
+            let finding = finding.prefixed(&format!("{} leads, and ", leader.node.name));
+            return plan.refusals.push(Refusal::new(exit::FAILED, finding));
+        }
     }
+    let name = names.join(", ");
+    let look = advice!("`{}` shows each server's state", zkctl!("status"));
     let mode = |view: &&NodeView| (names.contains(&view.node.name)).then(|| view.service());
     let problem = match views.iter().find_map(|view| mode(&view)) {
         Some(Service::As(Mode::Follower)) if views.iter().any(leads) => {
             return plan.steps.push(Step::new(Action::Lead, names));
         }
-        Some(Service::As(Mode::Standalone)) => "it is the only server",
-        Some(Service::As(Mode::Observer)) => "it is an observer; `zkctl promote` gives it a vote",
-        Some(Service::As(_)) => "no server is known to lead now; `zkctl status` shows each server's state",
-        _ => "it does not serve; `zkctl status` shows each server's state",
+        Some(Service::As(Mode::Standalone)) => Finding::error("it is the only server", ""),
+        Some(Service::As(Mode::Observer)) => {
+            Finding::error("it is an observer", advice!("`{}` gives it a vote", zkctl!("promote"; name)))
+        }
+        Some(Service::As(_)) => Finding::error("no server is known to lead now", look),
+        _ => Finding::error("it does not serve", look),
     };
-    let message = format!("{} cannot lead: {problem}", names.join(", "));
-    plan.refusals.push(Refusal { exit: exit::QUORUM, message });
+    let finding = problem.prefixed(&format!("{name} cannot lead: "));
+    plan.refusals.push(Refusal::new(exit::QUORUM, finding));
 }
 
 /// The plan that stops all servers and removes what deploy made.
@@ -346,12 +354,12 @@ pub(crate) fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
 }
 
 /// A server that zkctl did not start may use the node's database.
-fn foreign(view: &NodeView) -> Option<Obstacle> {
+fn foreign(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.process.is_none())?;
     let port = facts.taken_ports.first()?.port;
     let what =
         format!("something that zkctl did not start listens on port {port}, and may use the node's data");
-    Some(Obstacle::new(&view.node.name, what, "stop it first"))
+    Some(Finding::error(what, "stop it first").on(&view.node.name))
 }
 
 /// Plans a restore of the nodes that `wanted` starts. An unreachable host is skipped if the others form a quorum: its server syncs
@@ -362,7 +370,8 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     let (known, outside): (Vec<&NodeView>, Vec<&NodeView>) = views.iter().partition(|view| view.in_inventory);
     let stranger = |view: &&NodeView| {
         let what = "it is a member of the ensemble and not in the inventory".to_owned();
-        Obstacle::new(&view.node.name, what, "run `zkctl deploy` first, which takes it out")
+        Finding::error(what, advice!("run `{}` first, which takes it out", zkctl!("deploy")))
+            .on(&view.node.name)
     };
     let strangers = outside.iter().filter(|view| view.is_running()).map(stranger);
     let obstacles = known.iter().filter_map(|view| not_as_deployed(wanted, view).or_else(|| foreign(view)));
@@ -378,8 +387,9 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     let here = |view: &&&NodeView| view.facts.is_ok() && wanted.nodes.contains(&view.node.name);
     let reached = |sid| known.iter().filter(here).any(|view| view.node.sid == sid);
     if !wanted.ensemble.members().is_quorum(reached) {
-        let message = "too few voters can be reached: the others could go on with their old data".to_owned();
-        plan.refusals.push(Refusal { exit: exit::QUORUM, message });
+        let finding =
+            Finding::error("too few voters can be reached: the others could go on with their old data", "");
+        plan.refusals.push(Refusal::new(exit::QUORUM, finding));
     }
     if !plan.refusals.is_empty() {
         return plan;
@@ -418,8 +428,8 @@ pub(crate) fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
     if model.leader().is_some()
         && let Some((up, needed)) = model.missing_without(server)
     {
-        let message = format!("{}; start other voters first", writes_stop(&[name.to_owned()], up, needed));
-        plan.refusals.push(Refusal { exit: exit::QUORUM, message });
+        let finding = Finding::error(writes_stop(&[name.to_owned()], up, needed), "start other voters first");
+        plan.refusals.push(Refusal::new(exit::QUORUM, finding));
     }
     let writes = model.stop(server);
     let step = |action| Step::new(action, vec![name.to_owned()]);

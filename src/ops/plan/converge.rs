@@ -10,9 +10,10 @@ use super::membership::Change;
 use super::model::{Set, each, set_of};
 use super::step::{PasswordSwitch, Update};
 use super::{
-    Action, Observation, Obstacle, Plan, Step, admission, first_on_each_host, identity, notes,
-    reconfig_obstacles, several_leaders,
+    Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, reconfig_obstacles,
+    several_leaders,
 };
+use crate::advice::{advice, zkctl};
 use crate::facts::NodeView;
 use crate::failure::exit;
 use crate::finding::{Finding, Verdict};
@@ -40,7 +41,7 @@ pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
 
 /// Plans a deploy, and after it the `switch` of session passwords with its rolling restart.
 pub(crate) fn judged(goal: &Goal, switch: Option<&PasswordSwitch>, views: &[NodeView]) -> JudgedPlan {
-    let goal = goal.at(views);
+    let goal = goal.next_stage(views);
     let mut verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
     if let Some(finding) = two_leaders(views) {
         verdict.refuse(exit::FAILED, [finding]);
@@ -103,7 +104,7 @@ impl<'a> Draft<'a> {
         if self.goal.allowed.keep_old && !self.seen.change.live {
             let what = "to serve on without a vote, servers need release 0.2.0 or later";
             let fix = "upgrade them first, or leave out --keep-old";
-            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(None, what, fix)]);
+            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
 
@@ -112,7 +113,7 @@ impl<'a> Draft<'a> {
         if self.views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data)) {
             return;
         }
-        let unasked: Vec<Obstacle> = self.views.iter().filter_map(may_have_data).collect();
+        let unasked: Vec<Finding> = self.views.iter().filter_map(may_have_data).collect();
         if !unasked.is_empty() {
             if !self.views.iter().any(NodeView::is_running) {
                 self.verdict.refuse(exit::PARTIAL, unasked);
@@ -124,8 +125,8 @@ impl<'a> Draft<'a> {
             self.verdict.refuse(exit::PREFLIGHT, self.reachable_nodes().filter_map(missing_disk));
         } else {
             let what = "none of the old nodes has data, so there is nothing to move";
-            let fix = "`zkctl deploy` begins a new ensemble";
-            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(None, what, fix)]);
+            let fix = advice!("`{}` begins a new ensemble", zkctl!("deploy"));
+            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
     }
 
@@ -138,9 +139,9 @@ impl<'a> Draft<'a> {
     fn check_restarts_outside_the_inventory(&mut self) {
         let needs_zoo_cfg =
             self.views.iter().any(|view| !view.in_inventory && self.restarts_with_new_list(view));
-        if needs_zoo_cfg && let Some((name, why)) = releases::first_release(self.views) {
-            let fix = "or add and remove one node at a time";
-            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(Some(name), why, fix)]);
+        if needs_zoo_cfg && let Some(mut finding) = releases::first_release(self.views) {
+            finding.fix = advice!("{}; or add and remove one node at a time", finding.fix);
+            self.verdict.refuse(exit::PREFLIGHT, [finding]);
         }
     }
 
@@ -152,13 +153,13 @@ impl<'a> Draft<'a> {
             let what =
                 "the other voters are no majority without the members of --forget, which may still run";
             let fix = "start those, or use --gone if they are permanently lost";
-            self.verdict.refuse(exit::QUORUM, [Finding::error(None, what, fix)]);
+            self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
         }
     }
 
     /// Compares each node's files with the files that it has after the moves.
     fn compare_files(&mut self) {
-        let cluster_file = self.goal.cluster_file(self.views).to_text();
+        let cluster_file = self.goal.cluster_file_for(self.views).to_text();
         let desired = self.goal.ensemble.members();
         let lists = self.predicted_lists();
         for view in self.reachable_nodes() {
@@ -343,7 +344,7 @@ fn must_restart(goal: &Goal, view: &NodeView) -> bool {
 }
 
 /// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
-pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let named = views.iter().filter(|view| view.in_inventory);
     let unfit = named.flat_map(|view| fitness::obstacles(goal, view, needs_program(goal, view)));
     let of_apache = reconfig_obstacles::obstacles(goal, views, false);
@@ -354,26 +355,32 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
 /// Servers of two ensembles cannot become one: they may hold different data.
 fn two_leaders(views: &[NodeView]) -> Option<Finding> {
     let what = format!("{}. If that lasts, they are in different ensembles", several_leaders(views)?);
-    let fix = "stop the servers whose data is not to be kept (`zkctl stop NODE --force`), then deploy";
-    Some(Finding::error(None, what, fix))
+    let fix = advice!(
+        "stop the servers whose data is not to be kept (`{}`), then {}",
+        zkctl!("stop", "NODE", "--force"),
+        zkctl!("deploy").worded("deploy")
+    );
+    Some(Finding::error(what, fix))
 }
 
 /// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
-fn missing_disk(view: &NodeView) -> Option<Obstacle> {
+fn missing_disk(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
     let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
     (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
         let what =
             format!("it was deployed before, and its files in {dir} are gone: the disk may not be mounted");
-        let fix =
-            "mount the disk; if the data is permanently lost, `zkctl destroy` clears the way for a new ensemble";
-        Obstacle::new(&view.node.name, what, fix)
+        let fix = advice!(
+            "mount the disk; if the data is permanently lost, `{}` clears the way for a new ensemble",
+            zkctl!("destroy")
+        );
+        Finding::error(what, fix).on(&view.node.name)
     })
 }
 
 /// A node of the inventory that could not be asked may hold the only copy of the data.
-fn may_have_data(view: &NodeView) -> Option<Obstacle> {
+fn may_have_data(view: &NodeView) -> Option<Finding> {
     let why = view.facts.as_ref().err()?;
     let fix = "a new ensemble begins only when it is certain that none of its nodes has data";
-    view.in_inventory.then(|| Obstacle::new(&view.node.name, why.to_string(), fix))
+    view.in_inventory.then(|| Finding::error(why.to_string(), fix).on(&view.node.name))
 }

@@ -58,16 +58,16 @@ pub(super) fn of(
     live: bool,
 ) -> Option<NodePlan> {
     let facts = view.facts.as_ref().ok()?;
-    let files = goal.files(view, members).ok()?;
+    let files = goal.render(view, members).ok()?;
     let mut changes = file_changes(goal, view, facts, &files, cluster_file);
-    let (certificates, why_new) = goal.certificate_files(view);
+    let (certificates, why_new) = goal.missing_certificates(view);
     changes.extend(certificates.into_iter().map(|(path, ..)| FileChange {
         new: facts.authority.is_none(),
         path,
         // Keys are secret, and the text of a certificate tells the operator nothing.
         diff: String::new(),
     }));
-    let release = goal.release_of(view);
+    let release = goal.release_for(view);
     let other_release = release.is_some() && facts.release.as_deref() != release;
     let mut why = Vec::new();
     let need = if facts.process.is_none() {
@@ -95,7 +95,7 @@ pub(super) fn of(
     if facts.enabled == Some(false) && need != Need::Start {
         why.push("systemd would not start it after a reboot".into());
     }
-    why.extend(view.old_unit_problem());
+    why.extend(view.old_unit_problem().map(|finding| finding.what));
     why.extend(why_new.filter(|_| facts.certificate.is_some()).map(str::to_owned));
     if need == Need::Files && other_release {
         why.push("bin leads to another release".into());
@@ -134,12 +134,12 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     };
     if process.config_sha256.is_empty() {
         why.push("zoo.cfg has changed since it was started".into());
-    } else if !goal.files(view, &list).is_ok_and(|files| same_but_for_members(&files)) {
+    } else if !goal.render(view, &list).is_ok_and(|files| same_but_for_members(&files)) {
         why.push("settings in zoo.cfg change".into());
     }
     let is_there = |(name, text): &(&str, String)| facts.apache_files.get(*name) == Some(text);
     if process.engine == view.node.engine
-        && !goal.files(view, &list).is_ok_and(|files| files.apache.iter().all(is_there))
+        && !goal.render(view, &list).is_ok_and(|files| files.apache.iter().all(is_there))
     {
         let of = if process.engine.profile().runs_on_jvm { "of Java or of the log" } else { "of JAAS" };
         why.push(format!("its settings {of} change"));
@@ -155,7 +155,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if process.engine != view.node.engine {
         let (new, old) = (view.node.engine.profile().title, process.engine.profile().title);
         why.push(format!("{new} takes the place of {old}"));
-    } else if let Some(release) = goal.release_of(view)
+    } else if let Some(release) = goal.release_for(view)
         && process.release.as_deref() != Some(release)
     {
         why.push(format!("it gets release {release}"));
@@ -165,7 +165,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
     if before.is_some_and(|before| !before.is_kept_as(&kept)) {
         why.push("its user, logs or unit change".into());
     } else if view.under_systemd()
-        && let Ok(files) = goal.files(view, &list)
+        && let Ok(files) = goal.render(view, &list)
         && facts.unit.as_ref().is_some_and(|unit| *unit != files.unit)
     {
         why.push("its unit changes".into());

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use super::Obstacle;
 use super::goal::Goal;
+use crate::advice::{Advice, advice};
 use crate::agent::Java;
 use crate::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::engine::Installation;
 use crate::facts::NodeView;
+use crate::finding::Finding;
 use crate::inventory::Scope;
 use crate::jvm_settings;
 use crate::transport::binaries;
@@ -15,34 +16,32 @@ use crate::transport::binaries;
 /// Whether a host lacks the agent, or the release that its node gets.
 pub(super) fn needs_program(goal: &Goal, view: &NodeView) -> bool {
     let lacks = |release| !view.has_program(release);
-    let lacks_release = view.in_inventory && goal.release_of(view).is_some_and(lacks);
+    let lacks_release = view.in_inventory && goal.release_for(view).is_some_and(lacks);
     view.facts.is_ok() && (view.host.agent.is_none() || lacks_release)
 }
 
 /// Preflight checks of one node. `uploads`: whether a binary will be uploaded to its host.
-pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obstacle> {
+pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Finding> {
     let Ok(facts) = &view.facts else { return Vec::new() };
     let (name, host) = (&view.node.name, &view.node.host);
-    let unknown = crate::releases::unknown_settings(view);
-    let mut out = Vec::from_iter(unknown.map(|(what, fix)| Obstacle::new(name, what, fix)));
-    let mut refuse = |what: String, fix: &str| out.push(Obstacle::new(name, what, fix));
-    if let Some((what, fix)) = needs_root(view) {
-        refuse(what, &fix);
-    }
-    if let Some(problem) = &facts.problem {
-        let create = "create it, set service.create_user: true, or change service.user";
-        refuse(problem.clone(), if facts.lacks_user() { create } else { &facts.problem_fix });
+    let mut out = Vec::from_iter(crate::releases::unknown_settings(view));
+    out.extend(needs_root(view));
+    if let Some(mut finding) = facts.finding() {
+        if facts.lacks_user() {
+            finding.fix = "create it, set service.create_user: true, or change service.user".into();
+        }
+        out.push(finding);
     }
     if let Some(dir) = view.unit_elsewhere()
         && !goal.allowed.moves.contains(name)
     {
         let unit = NodeSpec::of(&goal.ensemble, &view.node).unit;
         let what = format!("{unit} on {host} runs a server in {dir}, not in {}", view.node.paths.dir);
-        let fix = format!(
-            "give the cluster or the node another name if that is another server; if you have moved its directory, deploy \
-             with --allow-move {name}"
+        let fix = advice!(
+            "give the cluster or the node another name if that is another server; if you have moved its directory, {}",
+            Advice::allow_move(name)
         );
-        refuse(what, &fix);
+        out.push(Finding::error(what, fix));
     }
     let engine = view.node.engine.profile();
     let apache = if engine.may_be_foreign { None } else { apache_server(facts) };
@@ -51,38 +50,34 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Obst
             "Apache's server {version} runs on {host} in the node's place. It may not follow a change of members, and would count \
              votes by the old list"
         );
-        refuse(
+        out.push(Finding::error(
             what,
             "stop it and keep it from starting again; zkctl goes on with the data in its directories",
-        );
+        ));
     }
     if !engine.runs_on_jvm
         && let Some(process) = &facts.process
     {
         let zoo_cfg = facts.zoo_cfg.as_deref().unwrap_or_default();
-        for (what, fix) in jvm_settings::missed(&process.jvm_settings, zoo_cfg, &view.node.config) {
-            refuse(what, &fix);
-        }
+        out.extend(jvm_settings::missed(&process.jvm_settings, zoo_cfg, &view.node.config));
     }
     // The running server's own ports are not listed, but a port that it is to move to may be.
     if apache.is_none() {
         for taken in &facts.taken_ports {
             let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
             let what = format!("port {} on {host} is taken{by}", taken.port);
-            refuse(what, "free it, or give the node another port");
+            out.push(Finding::error(what, "free it, or give the node another port"));
         }
     }
-    if uploads && let Some((what, fix)) = runs_no_program(goal, view) {
-        refuse(what, &fix);
+    if uploads {
+        out.extend(runs_no_program(goal, view));
     }
-    if let Some((what, fix)) = lacks_java(view) {
-        refuse(what, fix);
-    }
+    out.extend(lacks_java(view));
     let needed = bytes_needed(goal, view, uploads);
     if let Some(free) = facts.free_bytes.filter(|free| *free < needed) {
-        refuse(lacks_room(view, free, needed), "make room, or change its paths");
+        out.push(Finding::error(lacks_room(view, free, needed), "make room, or change its paths"));
     }
-    out
+    out.into_iter().map(|finding| finding.on(name)).collect()
 }
 
 /// The message for a node with less free space than it needs (both in bytes).
@@ -130,16 +125,16 @@ fn bytes_needed(goal: &Goal, view: &NodeView, uploads: bool) -> u64 {
 /// The first log segment, which is preallocated, and a little for everything else.
 pub const FIRST_LOG_BYTES: u64 = 80 << 20;
 
-/// Why a host can run no agent, or no binary for a node that lacks one; and the fix.
-fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<(String, String)> {
+/// Why a host can run no agent, or no binary for a node that lacks one.
+fn runs_no_program(goal: &Goal, view: &NodeView) -> Option<Finding> {
     let lacks = view.node.installation() == Installation::Binary
-        && goal.release_of(view).is_some_and(|release| !view.has_program(release));
+        && goal.release_for(view).is_some_and(|release| !view.has_program(release));
     let unfit = binaries::obstacle(&goal.ensemble, &goal.program, &view.host, lacks)?;
-    Some((format!("{} {}", view.node.host, unfit.what), unfit.fix))
+    Some(unfit.prefixed(&format!("{} ", view.node.host)))
 }
 
-/// Why the host's Java cannot run Apache ZooKeeper, and the fix.
-pub(crate) fn lacks_java(view: &NodeView) -> Option<(String, &'static str)> {
+/// Why the host's Java cannot run Apache ZooKeeper.
+pub(crate) fn lacks_java(view: &NodeView) -> Option<Finding> {
     let host = &view.node.host;
     if !view.node.needs_java() {
         return None;
@@ -154,11 +149,11 @@ pub(crate) fn lacks_java(view: &NodeView) -> Option<(String, &'static str)> {
         (None, None) => format!("there is no Java on {host}, and Apache ZooKeeper needs one"),
     };
     let fix = "install one there, such as Debian's default-jre-headless; if it is in an unusual place, write `apache: { java: /PATH }`";
-    Some((what, fix))
+    Some(Finding::error(what, fix))
 }
 
-/// What needs root on a host where commands do not run as root, and the fix.
-pub fn needs_root(view: &NodeView) -> Option<(String, String)> {
+/// What needs root on a host where commands do not run as root.
+pub fn needs_root(view: &NodeView) -> Option<Finding> {
     let (node, service) = (&view.node, &view.node.service);
     if view.host.uid == 0 {
         return None;
@@ -173,5 +168,5 @@ pub fn needs_root(view: &NodeView) -> Option<(String, String)> {
         _ => return None,
     };
     let what = format!("commands there run as user {}, and root is needed {for_what}", view.host.uid);
-    Some((what, format!("set ssh.become: sudo, or {otherwise}")))
+    Some(Finding::error(what, format!("set ssh.become: sudo, or {otherwise}")))
 }

@@ -57,7 +57,7 @@ pub struct AllowedChanges {
 
 impl Goal {
     /// The ensemble, with the `joined` times that its servers know.
-    pub fn known(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
+    pub(crate) fn with_join_times(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
         let mut known = ensemble.clone();
         for node in &mut known.nodes {
             let view = views.iter().find(|view| view.node.sid == node.sid);
@@ -67,12 +67,12 @@ impl Goal {
     }
 
     /// The goal of the next step. TLS and authentication between servers are enabled in several stages.
-    pub fn at(&self, views: &[NodeView]) -> Goal {
+    pub(crate) fn next_stage(&self, views: &[NodeView]) -> Goal {
         Goal { adopted: Progress::new(self, views).next(), ..self.clone() }
     }
 
     /// The certificate files that the node lacks (path, text, mode), and why it needs them.
-    pub fn certificate_files(&self, view: &NodeView) -> (Vec<(String, &str, u32)>, Option<&str>) {
+    pub(crate) fn missing_certificates(&self, view: &NodeView) -> (Vec<(String, &str, u32)>, Option<&str>) {
         let (Some(wanted), Ok(facts)) = (self.certificates.get(&view.node.sid), &view.facts) else {
             return (Vec::new(), None);
         };
@@ -86,7 +86,7 @@ impl Goal {
     }
 
     /// Renders a node's files with a member list.
-    pub fn files(&self, view: &NodeView, members: &MemberList) -> Result<Rendered, RenderError> {
+    pub(crate) fn render(&self, view: &NodeView, members: &MemberList) -> Result<Rendered, RenderError> {
         let mut node = view.node.clone();
         if let Some(java) = &view.host.java {
             node.apache.java = Some(java.home.clone());
@@ -110,7 +110,7 @@ impl Goal {
     }
 
     /// The cluster file. It keeps a leaving server until that is stopped or declared lost, and no other server lists it.
-    pub fn cluster_file(&self, views: &[NodeView]) -> ClusterFile {
+    pub(crate) fn cluster_file_for(&self, views: &[NodeView]) -> ClusterFile {
         let listed = |sid: Sid| {
             let mut lists = views.iter().filter(|view| view.node.sid != sid).filter_map(NodeView::members);
             lists.any(|list| list.get(sid).is_some())
@@ -127,7 +127,7 @@ impl Goal {
 
     /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign
     /// server.
-    pub fn release_of<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {
+    pub(crate) fn release_for<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {
         if view.node.is_foreign() {
             return self.newest_for(view);
         }
@@ -137,7 +137,7 @@ impl Goal {
     }
 
     /// The release that a node gets if it has none yet.
-    pub(super) fn newest_for(&self, view: &NodeView) -> Option<&str> {
+    pub(crate) fn newest_for(&self, view: &NodeView) -> Option<&str> {
         let binary = || binaries::server_for(&self.ensemble, &self.program, &view.host);
         match view.node.installation() {
             Installation::Binary => Some(&binary().unwrap_or(&self.program).release),

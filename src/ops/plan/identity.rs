@@ -5,28 +5,29 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::goal::Goal;
-use super::{Obstacle, Refusal};
+use crate::advice::{Advice, advice, zkctl};
 use crate::agent::configuration;
 use crate::engine::base_of;
 use crate::facts::NodeView;
 use crate::failure::exit;
+use crate::finding::{Finding, Refusal};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
 
 /// All such changes that the goal would make and the operator has not allowed.
-pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let mut out = Vec::new();
-    let mut refuse = |obstacle: Obstacle| out.push(obstacle);
+    let mut refuse = |obstacle: Finding| out.push(obstacle);
     for view in views.iter().filter(|view| view.in_inventory) {
         let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
         if let Some(obstacle) = other_cluster(goal, view, views) {
             refuse(obstacle);
             continue;
         }
-        if let Some((what, fix)) = other_id(view) {
-            refuse(Obstacle::new(&node.name, what, fix));
+        if let Some(finding) = other_id(view) {
+            refuse(finding.on(&node.name));
         }
         if let Some(config) = configuration(facts.zoo_cfg.as_deref()) {
             paths(goal, view, &config, &mut refuse);
@@ -43,22 +44,23 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     out
 }
 
-/// The problem and its fix, if the node's myid is not the inventory's.
-pub(crate) fn other_id(view: &NodeView) -> Option<(String, &'static str)> {
+/// The finding if the node's myid is not the inventory's.
+pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     let (node, found) = (&view.node, view.facts.as_ref().ok()?.my_id.as_deref()?.trim());
     let (file, sid) = (node.paths.my_id(), node.sid);
     if found == RESTORING {
-        return Some((
+        return Some(Finding::error(
             format!("{file} marks {RESTORING}"),
-            "run the same `zkctl restore` again, which completes it",
+            advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE")),
         ));
     }
     let what = format!("{file} holds id {found}, the inventory says {sid}, and an id never changes");
-    (my_id_from_text(found) != Ok(sid)).then_some((what, "correct the inventory, or use another directory"))
+    (my_id_from_text(found) != Ok(sid))
+        .then_some(Finding::error(what, "correct the inventory, or use another directory"))
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
-fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
+fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(|view| view.is_running() || view.is_deployed()) {
         return Vec::new();
     }
@@ -69,15 +71,17 @@ fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Obstacle> {
     let obstacle = |view: &NodeView| {
         let name = &view.node.name;
         let what = "this node was moved or removed, so its data is out of date. Its ensemble may still run elsewhere";
-        let fix = "use that ensemble's current inventory; if that ensemble is lost, deploy with --allow-move for each of these nodes";
-        Obstacle::new(name, what.into(), fix)
+        let flags = views.iter().filter(has_left).flat_map(|view| ["--allow-move", &view.node.name]);
+        let deploy = zkctl!("deploy").args(flags).worded("deploy with --allow-move for each of these nodes");
+        let fix = advice!("use that ensemble's current inventory; if that ensemble is lost, {}", deploy);
+        Finding::error(what, fix).on(name)
     };
     views.iter().filter(has_left).map(obstacle).collect()
 }
 
 /// Refuses to change groups or weights by a rolling restart. Servers of earlier releases read them from zoo.cfg at
 /// startup, so restarted servers would count votes differently from the rest.
-fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Obstacle> {
+fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
     let wanted = goal.ensemble.members().groups;
     let mut running = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
     let has_other = running.any(|now| now.groups != wanted) && !super::change_live(views);
@@ -85,9 +89,14 @@ fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Obstacle> {
         let what =
             "the groups or weights of the voters would change while servers run, and two of them could lead"
                 .to_owned();
-        let fix = "stop all servers (`zkctl stop`), then deploy; or run `zkctl upgrade` first: servers of this release change \
-                   them while they run";
-        Obstacle { node: None, what, fix: fix.into() }
+        let fix = advice!(
+            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release change \
+                   them while they run",
+            zkctl!("stop"),
+            zkctl!("deploy").worded("deploy"),
+            zkctl!("upgrade")
+        );
+        Finding::error(what, fix)
     })
 }
 
@@ -99,13 +108,13 @@ pub(super) fn refuse_other_clusters<'a>(
     let obstacle = |view: &NodeView| {
         let what = view.of_other_cluster(name)?;
         let fix = "name that cluster's inventory with -i, or give the node another directory in this one";
-        Some(Obstacle::new(&view.node.name, what, fix))
+        Some(Finding::error(what, fix).on(&view.node.name))
     };
     super::refusals(views.into_iter().filter_map(obstacle), exit::PREFLIGHT)
 }
 
 /// Refuses a directory that belongs to another cluster, or to an ensemble with different members.
-fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obstacle> {
+fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
     if goal.allowed.moves.contains(node) {
@@ -115,11 +124,11 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
         let name = &goal.ensemble.name;
         let way_out = "give the node another directory, or correct the inventory";
         if let Some(what) = view.of_other_cluster(name) {
-            return Some(Obstacle::new(node, what, way_out));
+            return Some(Finding::error(what, way_out).on(node));
         }
         return (file.id != goal.cluster_id).then(|| {
             let what = format!("{dir} belongs to another cluster that is also called `{name}`");
-            Obstacle::new(node, what, way_out)
+            Finding::error(what, way_out).on(node)
         });
     }
     // A directory deployed before clusters had ids is adopted if its members match this ensemble.
@@ -136,12 +145,12 @@ fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Obs
         let what = format!(
             "{dir} belongs to an ensemble with server {sid} on {host}, which the inventory does not have"
         );
-        let fix = format!("add that node, or deploy with --gone {sid} if its host is permanently lost");
-        Obstacle::new(node, what, fix)
+        let fix = advice!("add that node, or {} if its host is permanently lost", deploy_without(sid));
+        Finding::error(what, fix).on(node)
     })
 }
 
-fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl FnMut(Obstacle)) {
+fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl FnMut(Finding)) {
     let node = &view.node;
     let is_empty = view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
     let is_there = is_empty || view.facts.as_ref().is_ok_and(|facts| facts.has_data);
@@ -161,10 +170,14 @@ fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl 
                 "its {what} directory would change from {old} to {new}, and what is in {old} would stay behind"
             );
             let fix =
-                format!("move it first and deploy with --allow-move {}, or correct the inventory", node.name);
-            refuse(Obstacle::new(&node.name, what, fix));
+                advice!("move it first and {}, or correct the inventory", Advice::allow_move(&node.name));
+            refuse(Finding::error(what, fix).on(&node.name));
         }
     }
+}
+
+fn deploy_without(gone: Sid) -> Advice {
+    zkctl!("deploy", "--gone", gone).worded(format!("deploy with --gone {gone}"))
 }
 
 /// Every member that any server lists.
@@ -181,7 +194,7 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
 }
 
 /// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
-fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
+fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
     if goal.allowed.gone.contains(&sid) {
         return;
     }
@@ -191,19 +204,22 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
         Some((Ok(_), _)) => return,
         Some((Err(gone), name)) => (
             gone.reason.clone(),
-            format!("if its host is permanently lost, run: zkctl remove {name} --gone; else {by_hand}"),
+            advice!(
+                "if its host is permanently lost, run: {}; else {by_hand}",
+                zkctl!("remove", name, "--gone")
+            ),
         ),
-        None => ("no host says how to reach it".into(), by_hand.to_owned()),
+        None => ("no host says how to reach it".into(), by_hand.into()),
     };
     let what = format!(
         "server {sid} ({}) is a member of the ensemble and not in the inventory, and it cannot be stopped from here: {why}",
         member.address().host
     );
-    let fix = format!("{fix}, then deploy with --gone {sid}; or add it to the inventory");
-    refuse(Obstacle { node: None, what, fix });
+    let fix = advice!("{}, then {}; or add it to the inventory", fix, deploy_without(sid));
+    refuse(Finding::error(what, fix));
 }
 
-fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Obstacle)) {
+fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
     if goal.allowed.moves.contains(&node.name) {
         return;
     }
@@ -216,10 +232,12 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
         let what = format!(
             "its address would change from {old} to {new}. Its data is on this host, so only the way to it changes"
         );
-        refuse(Obstacle::new(name, what, format!("if that is meant, deploy with --allow-move {name}")));
+        refuse(Finding::error(what, advice!("if that is meant, {}", Advice::allow_move(name))).on(name));
     } else if old != new {
-        let fix =
-            format!("if the host {old} is permanently lost, run: zkctl replace {name} --host {}", node.host);
-        refuse(Obstacle::new(name, format!("it would move from {old} to {new}"), fix));
+        let fix = advice!(
+            "if the host {old} is permanently lost, run: {}",
+            zkctl!("replace", name, "--host", node.host)
+        );
+        refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
     }
 }

@@ -33,12 +33,11 @@ use step::voters;
 pub(crate) use step::{Action, Step};
 
 use crate::facts::NodeView;
-use crate::finding::{Finding, Verdict};
-pub use crate::finding::{Obstacle, Refusal};
+use crate::finding::{Finding, Refusal, Verdict};
 use zkctl_proto::config::MemberList;
 
-/// Obstacles as refusals with one exit code.
-pub(crate) fn refusals(obstacles: impl IntoIterator<Item = impl Into<Finding>>, exit: u8) -> Vec<Refusal> {
+/// Findings as refusals with one exit code.
+pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Finding>, exit: u8) -> Vec<Refusal> {
     Verdict::refusing(exit, obstacles).refusals()
 }
 

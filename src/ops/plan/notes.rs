@@ -188,7 +188,7 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
         );
     }
     let old = views.iter().filter(|view| view.in_inventory).find_map(|view| {
-        let (release, newest) = (goal.release_of(view)?, goal.newest_for(view)?);
+        let (release, newest) = (goal.release_for(view)?, goal.newest_for(view)?);
         let binary = if goal.program.is_own { "this zkctl" } else { "the named binary" };
         let newest_is = if view.node.needs_archive() { "the inventory's archive" } else { binary };
         (release != newest).then_some((release, newest_is, newest))

@@ -3,15 +3,16 @@
 //! With static member lists these servers get a rolling restart, like those of earlier zkctl releases. With
 //! `reconfigEnabled=true` they keep their members in dynamic files, which only a reconfig may change.
 
-use super::Obstacle;
 use super::goal::Goal;
+use crate::advice::{advice, zkctl};
 use crate::agent::allows_reconfig;
 use crate::facts::{NodeView, Service, live_members};
+use crate::finding::Finding;
 use crate::inventory::Node;
 use zkctl_proto::config::{MemberList, Properties};
 
 /// All obstacles. `loses_writes`: the quorum is permanently lost, and the remaining voters are to continue alone.
-pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Obstacle> {
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Finding> {
     let wanted = goal.ensemble.members();
     let Some(now) = live_members(views).filter(|_| views.iter().any(uses_dynamic_files)) else {
         return Vec::new();
@@ -20,7 +21,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
         let changes = !now.is_same_but_for_clients(&wanted);
         return if changes { static_beside_reconfigured(views).collect() } else { Vec::new() };
     }
-    let mut out: Vec<Obstacle> = moved_ports(&now, views).collect();
+    let mut out: Vec<Finding> = moved_ports(&now, views).collect();
     if now.is_same_but_for_clients(&wanted) && !loses_writes {
         return out;
     }
@@ -28,7 +29,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
         let what = "a majority of the voters is permanently lost, and Apache's servers change their members by a majority only";
         let fix = "stop the servers that are left. In each zoo.cfg, write a `server.N` line for each of them in the place of \
                    `dynamicConfigFile`. Then start them";
-        return vec![Obstacle { node: None, what: what.into(), fix: fix.into() }];
+        return vec![Finding::error(what, fix)];
     }
     out.extend(super::admission::obstacles(views));
     out.extend(views.iter().filter(|view| view.facts.is_ok()).filter_map(ignores_reconfigs));
@@ -36,13 +37,13 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
         let what = "Apache's servers let only some clients change their members, and the inventory names none of these";
         let fix = "write `reconfig_auth: \"file:PATH\"` into it. The file holds `super:PASSWORD`, and \
                    `DigestAuthenticationProvider.superDigest` in `config:` the digest of that";
-        out.push(Obstacle { node: None, what: what.into(), fix: fix.into() });
+        out.push(Finding::error(what, fix));
     }
     let is_alone = |node: &Node| says(node, "standaloneEnabled", "false");
     if wanted.voters().count() < 2 && !goal.ensemble.nodes.iter().all(is_alone) {
         let what = "Apache's servers do not go down to one voter while they run";
-        let fix = "keep two, or let zkctl run them first: `zkctl migrate --to zkctl`";
-        out.push(Obstacle { node: None, what: what.into(), fix: fix.into() });
+        let fix = advice!("keep two, or let zkctl run them first: `{}`", zkctl!("migrate", "--to", "zkctl"));
+        out.push(Finding::error(what, fix));
     }
     out
 }
@@ -81,7 +82,7 @@ fn skips_acl(view: &NodeView) -> bool {
 }
 
 /// A server that would ignore a reconfig, and keep counting votes by the old list.
-fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
+fn ignores_reconfigs(view: &NodeView) -> Option<Finding> {
     let (what, fix) = if !allows(&view.node) {
         ("the inventory does not have `reconfigEnabled: true` for it", "write that into `config:`")
     } else if view.is_deployed() && !allows_reconfig(view.zoo_cfg().unwrap_or_default()) {
@@ -90,33 +91,34 @@ fn ignores_reconfigs(view: &NodeView) -> Option<Obstacle> {
         return None;
     };
     let what = format!("{what}, and it would count votes by the old list of members");
-    Some(Obstacle::new(
-        &view.node.name,
-        what,
-        format!("{fix} and run `zkctl deploy`; then change the members"),
-    ))
+    Some(
+        Finding::error(what, advice!("{fix} and run `{}`; then change the members", zkctl!("deploy")))
+            .on(&view.node.name),
+    )
 }
 
 /// Apache ZooKeeper servers with static lists, beside servers that have a list from a reconfig and refuse to start with
 /// another.
-fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
+fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Finding> {
     let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
     let any = views.iter().any(decided);
     views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
         let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed theirs while they ran";
-        let fix = "let one kind of server run all nodes before the members change: `zkctl migrate`";
-        Obstacle::new(&view.node.name, what.into(), fix)
+        let migrate = zkctl!("migrate"; "--to", "zkctl");
+        let fix = advice!("let one kind of server run all nodes before the members change: `{}`", migrate);
+        Finding::error(what, fix).on(&view.node.name)
     })
 }
 
 /// Nodes whose client port in the member list differs from the inventory's.
-fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Obstacle> {
+fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Finding> {
     let rewrites = |view: &&NodeView| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg);
     views.iter().filter(rewrites).filter_map(|view| {
         let port = now.get(view.node.sid)?.client.as_ref()?.port;
         let wanted = view.node.client_port;
         let what = format!("its client port is {port} in the member list, and {wanted} in the inventory");
-        let fix = "correct the inventory, or change the port with `reconfig` in `zkctl shell`";
-        (port != wanted).then(|| Obstacle::new(&view.node.name, what, fix))
+        let fix =
+            advice!("correct the inventory, or change the port with `reconfig` in `{}`", zkctl!("shell"));
+        (port != wanted).then(|| Finding::error(what, fix).on(&view.node.name))
     })
 }

@@ -40,7 +40,7 @@ fn view(node: &Node, facts: NodeFacts) -> NodeView {
         arch: "x86_64".into(),
         ..HostFacts::default()
     };
-    NodeView { node: node.clone(), in_inventory: true, host, facts: Ok(facts) }
+    NodeView::new(node.clone(), host, Ok(facts))
 }
 
 fn fresh(goal: &Goal) -> Vec<NodeView> {
@@ -69,7 +69,7 @@ fn running(goal: &Goal, leader: &str) -> Vec<NodeView> {
             zoo_cfg: Some(files.zoo_cfg.clone()),
             my_id: Some(files.my_id.clone()),
             node_file: Some(spec.to_node_file(false)),
-            cluster_file: Some(goal.cluster_file(&[]).to_text()),
+            cluster_file: Some(goal.cluster_file_for(&[]).to_text()),
             has_data: true,
             free_bytes: Some(1 << 40),
             process: Some(ProcessFacts {
@@ -113,7 +113,7 @@ fn shown(plan: &Plan) -> Vec<String> {
 }
 
 fn refused(plan: &Plan) -> String {
-    plan.refusals.iter().map(|r| format!("{} {}", r.exit, r.message)).collect::<Vec<_>>().join("\n")
+    plan.refusals.iter().map(|r| format!("{} {}", r.exit, r.message())).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -378,7 +378,7 @@ fn a_restart_goes_on_with_the_servers_that_still_have_their_old_process() {
     let goal = goal(PROD);
     let mut views = running(&goal, "zk1");
     let mut restart = wanted(Verb::Restart, &goal, &ALL);
-    restart.before = Some(Control::processes(&views));
+    restart.before = Some(Control::pids(&views));
     facts_mut(&mut views, "zk2").process.as_mut().unwrap().pid = 10;
     assert_eq!(shown(&control(&restart, &views)), ["restart zk3", "restart zk1"]);
 }
@@ -473,9 +473,9 @@ fn the_way_to_keep_what_clients_did_includes_ports() {
 
 /// Carries out the first step of a plan: the nodes run with the files that they get.
 fn carry_out(goal: &Goal, views: &mut [NodeView], step: &Step) {
-    let files_of = goal.at(views);
+    let files_of = goal.next_stage(views);
     for view in views.iter_mut().filter(|view| step.nodes.contains(&view.node.name)) {
-        let files = files_of.files(view, &goal.ensemble.members()).unwrap();
+        let files = files_of.render(view, &goal.ensemble.members()).unwrap();
         let facts = view.facts.as_mut().unwrap();
         let process = facts.process.as_mut().unwrap();
         process.config_sha256 = sha256(files.zoo_cfg.as_bytes());
@@ -586,13 +586,13 @@ fn tls_between_servers_waits_for_one_that_cannot_be_reached() {
     let later = "TLS between servers, when all of them can be reached";
     assert!(plan.later.iter().any(|text| text == later), "{:?}", plan.later);
     for view in &views[1..] {
-        let files = locked.at(&views).files(view, &locked.ensemble.members()).unwrap();
+        let files = locked.next_stage(&views).render(view, &locked.ensemble.members()).unwrap();
         assert!(!files.zoo_cfg.contains("sslQuorum") && files.zoo_cfg.contains("client.portUnification"));
     }
     // It may also be permanently lost.
     let gone = AllowedChanges { gone: BTreeSet::from([Sid(1)]), ..AllowedChanges::default() };
     let without = Goal { allowed: gone, ..locked };
-    assert!(without.at(&views).adopted.values().all(|[tls, _]| *tls > connections::Adoption::Off));
+    assert!(without.next_stage(&views).adopted.values().all(|[tls, _]| *tls > connections::Adoption::Off));
 }
 
 /// zk1 runs but does not find the leader. It must not count towards the quorum while the other two restart.

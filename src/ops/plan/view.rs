@@ -6,10 +6,29 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::NodePlan;
 use super::model::Effect;
 use super::step::{self, Reconfig, Update};
-use super::{NodePlan, Refusal};
+use crate::finding::{self, Finding};
 use zkctl_proto::config::MemberList;
+
+/// Why a plan must not run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Refusal {
+    pub exit: u8,
+    /// The problem and its fix.
+    pub message: String,
+}
+
+impl Refusal {
+    fn of(refusal: &finding::Refusal) -> Refusal {
+        Refusal { exit: refusal.exit, message: refusal.message() }
+    }
+
+    fn to_refusal(&self) -> finding::Refusal {
+        finding::Refusal::new(self.exit, Finding::error(&self.message, ""))
+    }
+}
 
 /// What a step does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -209,7 +228,7 @@ impl Plan {
             nodes: self.nodes.clone(),
             notes: self.notes.clone(),
             later: self.later.clone(),
-            refusals: self.refusals.clone(),
+            refusals: self.refusals.iter().map(Refusal::to_refusal).collect(),
             initialize: self.initialize,
             may_lose_writes: self.may_lose_writes,
             stranded_clients: self.stranded_clients,
@@ -225,7 +244,7 @@ impl super::Plan {
             nodes: self.nodes.clone(),
             notes: self.notes.clone(),
             later: self.later.clone(),
-            refusals: self.refusals.clone(),
+            refusals: self.refusals.iter().map(Refusal::of).collect(),
             initialize: self.initialize,
             may_lose_writes: self.may_lose_writes,
             stranded_clients: self.stranded_clients,

@@ -76,7 +76,7 @@ impl Fleet {
         if matches!(request, Request::Order { .. })
             && let Some(why) = without_control_socket(&facts)
         {
-            return Err(why);
+            return Err(why.to_string());
         }
         let first = match &host.agent {
             Some(agent) => Some(connected.ask(agent, request, within).await),

@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io, slice};
 
-use thiserror::Error;
-
 use super::release_archive::version_and_arch;
 use super::upload::{Program, ProgramError};
 use crate::agent::protocol::HostFacts;
+use crate::finding::Finding;
 use crate::inventory::{Connection, Ensemble};
 use crate::support::locked;
 
@@ -21,14 +20,8 @@ const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// What `read` found last at each path. A plan is made again before every step, and must not change with the files.
 static READ: Mutex<BTreeMap<PathBuf, &'static [Arc<Program>]>> = Mutex::new(BTreeMap::new());
 
-/// Why a host can run none of the binaries.
-#[derive(Debug, Error)]
-#[error("the host {what}; {fix}")]
-pub(crate) struct Unfit {
-    /// A sentence without its subject, the host.
-    pub(crate) what: String,
-    pub(crate) fix: String,
-}
+/// Why a host can run none of the binaries. `what` is a sentence without its subject, the host.
+pub(crate) type Unfit = Box<Finding>;
 
 /// Reads the binaries at a path: at least one, the newest version first. Of a directory's other versions it reads only the
 /// running binary's, for agents.
@@ -93,9 +86,11 @@ fn usual_name(arch: &str) -> &str {
 fn named(ensemble: &Ensemble) -> Result<&'static [Arc<Program>], Unfit> {
     let Some(path) = &ensemble.binary else { return Ok(&[]) };
     let known = locked(&READ).get(path).copied();
-    known.map_or_else(|| read(path), Ok).map_err(|error| Unfit {
-        what: format!("needs another binary than this one: {error}"),
-        fix: "correct `binary` in the inventory".into(),
+    known.map_or_else(|| read(path), Ok).map_err(|error| {
+        Box::new(Finding::error(
+            format!("needs another binary than this one: {error}"),
+            "correct `binary` in the inventory",
+        ))
     })
 }
 
@@ -121,9 +116,11 @@ pub(crate) fn agent_for(
     host: &HostFacts,
 ) -> Result<Arc<Program>, Unfit> {
     let own = if program.is_own { Ok(Arc::clone(program)) } else { Program::own() };
-    let own = own.map_err(|error| Unfit {
-        what: format!("needs this binary, which cannot be read: {error}"),
-        fix: "make it readable".into(),
+    let own = own.map_err(|error| {
+        Box::new(Finding::error(
+            format!("needs this binary, which cannot be read: {error}"),
+            "make it readable",
+        ))
     })?;
     let runs_own = fits(ensemble, &own, host);
     let mut usable = named(ensemble)
@@ -142,10 +139,10 @@ pub(crate) fn agent_for(
     let Err(unfit) = runs_own else { return Ok(own) };
     let Some(other) = named(ensemble)?.first() else { return Err(unfit) };
     let other = server_for(ensemble, other, host)?;
-    Err(Unfit {
-        what: format!("{}; {} is too old to be its agent", unfit.what, other.file.display()),
-        fix: supply(ensemble, OWN_VERSION, &other.arch),
-    })
+    Err(Box::new(Finding::error(
+        format!("{}; {} is too old to be its agent", unfit.what, other.file.display()),
+        supply(ensemble, OWN_VERSION, &other.arch),
+    )))
 }
 
 /// Why a host cannot get what it lacks: the agent, or (`for_server`) the binary for a server.
@@ -154,9 +151,16 @@ pub(crate) fn obstacle(
     program: &Arc<Program>,
     host: &HostFacts,
     for_server: bool,
-) -> Option<Unfit> {
-    let of_server = for_server.then(|| server_for(ensemble, program, host).err()).flatten();
-    of_server.or_else(|| host.agent.is_none().then(|| agent_for(ensemble, program, host).err()).flatten())
+) -> Option<Finding> {
+    if for_server && let Err(unfit) = server_for(ensemble, program, host) {
+        return Some(*unfit);
+    }
+    if host.agent.is_none()
+        && let Err(unfit) = agent_for(ensemble, program, host)
+    {
+        return Some(*unfit);
+    }
+    None
 }
 
 /// Checks a binary against what is known of a host.
@@ -180,7 +184,7 @@ fn fits(ensemble: &Ensemble, program: &Program, host: &HostFacts) -> Result<(), 
             _ => return Ok(()),
         },
     };
-    Err(Unfit { what, fix })
+    Err(Box::new(Finding::error(what, fix)))
 }
 
 /// How to provide the binary of a version for an architecture.

@@ -9,11 +9,11 @@ use super::command::{Command, TIMED_OUT};
 use super::prelude::decoded;
 use super::ssh::Remote;
 use super::upload::Program;
-use crate::agent::ExtraFacts;
-use crate::agent::earlier_wording::is_closed_connection;
+use crate::agent::earlier_wording::{is_closed_connection, missing_user};
 use crate::agent::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
+use crate::agent::{ExtraFacts, OldUnit};
 use crate::agent::{
     FIND_JAVA, Java, State, UNIT_FUNCTIONS, apache_process_facts, members_in, process_facts, socket_address,
     srvr_answer,
@@ -71,7 +71,11 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
             request.nodes.iter().any(|node| node.name == name && old_unit(node).as_deref() == Some(unit))
         };
         for facts in host.nodes.iter_mut().filter(|facts| owns(&facts.name)) {
-            ExtraFacts::change(facts, |all| all.old_unit = Some(state.into()));
+            let old_unit = Some(if state == "enabled" { OldUnit::Enabled } else { OldUnit::Required });
+            match ExtraFacts::take_from(facts) {
+                Ok(extra) => ExtraFacts { old_unit, ..extra }.encode_into(facts),
+                Err(why) => facts.unknown = Some(why),
+            }
         }
     }
     if host.schema < SCHEMA {
@@ -163,10 +167,7 @@ impl NodeReader {
                 let free = value.parse::<u64>().ok().map(|kb| kb << 10);
                 node.free_bytes = node.free_bytes.into_iter().chain(free).min();
             }
-            "no_user" => {
-                node.problem = Some(format!("{}{value}` on this host", crate::agent::protocol::NO_USER));
-                node.problem_fix = "create it, or change service.user".into();
-            }
+            "no_user" => node.set_finding(missing_user(value)),
             "unknown" => node.unknown = Some(format!("whether a server runs is not known: reading {value}")),
             "state" => {
                 self.state = decoded(value).and_then(|text| serde_json::from_str::<State>(&text).ok());

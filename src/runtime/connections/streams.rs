@@ -231,8 +231,8 @@ impl<W: Copy> Streams<W> {
         self.ready_for_long.len().div_ceil(PARTS)
     }
 
-    /// These streams had to wait, and can be read now.
-    pub(crate) fn are_ready(&mut self, tokens: impl Iterator<Item = usize>) {
+    /// Puts streams that had to wait back into the queue of readable streams.
+    pub(crate) fn mark_readable_again(&mut self, tokens: impl Iterator<Item = usize>) {
         self.ready.extend(tokens);
     }
 

@@ -123,7 +123,7 @@ impl Clients {
         self.waiting = rest;
         // Clients from which nothing was read in their last turn come first.
         let (served, unserved): (Vec<_>, Vec<_>) = admitted.into_iter().partition(|(_, served)| *served);
-        ctx.streams.are_ready(unserved.into_iter().chain(served).map(|(token, _)| token));
+        ctx.streams.mark_readable_again(unserved.into_iter().chain(served).map(|(token, _)| token));
     }
 
     /// Whether a stream may be read now. `has_read`: something was read from it in this turn.

@@ -69,12 +69,12 @@ impl<T> Mailbox<T> {
     }
 }
 
-/// The bytes that a thread has passed on, and that the other one has not handled yet.
+/// The backlog between two threads: bytes that the producer has passed on, and the consumer has not handled yet.
 #[derive(Debug)]
 pub(super) struct Unhandled {
     bytes: AtomicUsize,
     most: usize,
-    /// The thread passes on nothing more until there are fewer.
+    /// Whether the producer waits for the backlog to shrink.
     waits: AtomicBool,
 }
 
@@ -83,23 +83,23 @@ impl Unhandled {
         Unhandled { bytes: AtomicUsize::new(0), most, waits: AtomicBool::new(false) }
     }
 
-    /// The thread is about to pass on so many.
+    /// Adds `bytes` to the backlog, before the producer passes them on.
     pub(super) fn add(&self, bytes: usize) {
         self.bytes.fetch_add(bytes, Ordering::SeqCst);
     }
 
-    /// Whether the thread has to wait. `handled` wakes it then.
+    /// Whether the producer has to wait. `handled` wakes it then.
     pub(super) fn is_full(&self) -> bool {
         let is_full = || self.bytes.load(Ordering::SeqCst) > self.most;
         if !is_full() {
             return false;
         }
         self.waits.store(true, Ordering::SeqCst);
-        // The other thread may have handled them in between, before it could see `waits`.
+        // The consumer may have handled the backlog in between, before it could see `waits`.
         is_full()
     }
 
-    /// The other thread has handled so many. `inbox` is that of the thread that passes them on.
+    /// Subtracts `bytes` from the backlog, and wakes the producer if it waits. `inbox` is the producer's.
     pub(super) fn handled<T>(&self, bytes: usize, inbox: &Mailbox<T>) {
         self.bytes.fetch_sub(bytes, Ordering::SeqCst);
         if self.waits.swap(false, Ordering::SeqCst) {
@@ -107,7 +107,7 @@ impl Unhandled {
         }
     }
 
-    /// Whether the thread that passes them on may sleep. `has_more`: it could pass on more.
+    /// Whether the producer may sleep. `has_more`: it could pass on more.
     pub(super) fn may_sleep<T>(&self, inbox: &Mailbox<T>, has_more: bool) -> bool {
         // In this order: `handled` wakes only a thread that is about to sleep.
         inbox.may_sleep() && (!has_more || self.is_full())

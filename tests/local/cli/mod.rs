@@ -1,5 +1,6 @@
 //! The command line: help, errors, exit codes, files, and the commands that need no inventory.
 
+mod advice;
 mod bench;
 mod commands;
 mod compat;
