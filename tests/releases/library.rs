@@ -47,14 +47,19 @@ use {crate::breaks::check_what_is_left_of_29a6d4f, check};
 record!(release_29a6d4f, "29a6d4f/library.rs", check_what_is_left_of_29a6d4f);
 record!(release_81ba01f, "81ba01f/library.rs", check);
 record!(release_5e5bc183, "5e5bc183/library.rs", check);
+record!(release_ea156115, "ea156115/library.rs", check);
 
-/// The records leave out this function and the next: their signatures name a type without a public path.
+/// The records leave out this function and the next two: their signatures name a type without a public path.
 fn majority_of(voters: std::collections::BTreeSet<zkctl::ids::Sid>) -> zkctl::zab::Majority {
     zkctl::zab::Majority::of([voters])
 }
 
 fn kerberos(initiator: zkctl_gssapi::Initiator) -> zkctl::client::Sasl {
     zkctl::client::Sasl::kerberos(initiator, |host: &str| host.to_owned())
+}
+
+fn keep_copy(disk: &mut impl zkctl::storage::Disk) -> Result<(), zkctl::storage::DiskError> {
+    disk.keep_copy(any())
 }
 
 #[test]

@@ -18,7 +18,7 @@ impl Record {
             .map(|entry| Record { commit: entry.file_name().into_string().unwrap(), directory: entry.path() })
             .filter(|record| record.commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
             .collect();
-        assert!(records.len() >= 3, "a record is missing in tests/releases");
+        assert!(records.len() >= 4, "a record is missing in tests/releases");
         records
     }
 

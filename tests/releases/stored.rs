@@ -1,4 +1,5 @@
-//! What each release stored still opens: data directories, member lists, host state, the inventory, its backup and its export.
+//! What each release stored still opens: data directories, member lists, host state, the inventory, backups, exports and
+//! copies of truncated transactions.
 
 use std::fs;
 use std::net::TcpListener;
@@ -100,6 +101,11 @@ fn assert_recorded_znodes(project: &Project, record: &Record) {
     }
 }
 
+/// Lines of `znodes.txt` without zxids, times and versions, which `data import` and `data copy` do not keep.
+fn without_stat(lines: Vec<String>) -> Vec<String> {
+    lines.iter().map(|line| line.rsplit_once('\t').unwrap().0.to_owned()).collect()
+}
+
 /// Files that a takeover must leave as they are, or only append to.
 fn lasting_files(project: &Project) -> Vec<(PathBuf, String)> {
     let names = [INVENTORY, "myid", "zkctl.database", "audit.log"];
@@ -143,16 +149,52 @@ fn a_backup_verifies_and_restores() {
 }
 
 #[test]
+fn a_backup_with_history_restores_and_reaches_back_before_its_newest_snapshot() {
+    for record in &Record::having("history.tar.gz") {
+        let project = Project::new("history");
+        for archive in ["history.tar.gz", "backup.tar.gz"] {
+            fs::copy(record.directory.join(archive), project.path.join(archive)).unwrap();
+        }
+        project.expect("backup verify history.tar.gz", 0);
+        project.expect("deploy --yes", 0);
+        project.expect("restore history.tar.gz --yes --confirm local", 0);
+        project.wait_until_healthy();
+        assert_recorded_znodes(&project, record);
+
+        // This znode was deleted before the newest snapshot, so a backup without history cannot bring it back.
+        let deleted = "/in-snapshot/deleted";
+        project.expect(&format!("data copy backup.tar.gz {deleted} --before-delete --yes"), 1);
+        project.expect(&format!("data copy history.tar.gz {deleted} --before-delete --yes"), 0);
+        project.expect(&format!("shell stat {deleted}"), 0);
+    }
+}
+
+#[test]
+fn a_copy_of_truncated_transactions_is_reported_and_can_be_copied_back() {
+    for record in Record::having("truncated.tar.gz") {
+        let project = Project::new("truncated");
+        project.expect("deploy --yes", 0);
+        let archive = record.directory.join("truncated.tar.gz");
+        let database = project.node("zk1").join("data/version-2");
+        must("tar", &["-xzmf", archive.to_str().unwrap(), "-C", database.to_str().unwrap()]);
+        let status = project.expect("status", 10);
+        assert!(status.contains("zkctl.truncated.1"), "{}: {status}", record.commit);
+
+        fs::rename(database.join("zkctl.truncated.1"), project.path.join("zkctl.truncated.1")).unwrap();
+        project.expect("txnlog verify zkctl.truncated.1", 0);
+        project.expect("data copy ./zkctl.truncated.1 / --only-missing --yes", 0);
+        let copied = znodes_of(project.servers().remove(0));
+        assert_eq!(without_stat(copied), without_stat(record.lines("truncated.txt")), "{}", record.commit);
+    }
+}
+
+#[test]
 fn an_export_is_imported_with_all_values_acls_and_modes() {
     for record in Record::having("export.zk") {
         let project = Project::new("imported");
         fs::copy(record.directory.join("export.zk"), project.path.join("export.zk")).unwrap();
         project.expect("deploy --yes", 0);
         project.expect("data import export.zk --yes", 0);
-        // An export has no zxids, times or versions.
-        let without_stat = |lines: Vec<String>| -> Vec<String> {
-            lines.iter().map(|line| line.rsplit_once('\t').unwrap().0.to_owned()).collect()
-        };
         let imported = znodes_of(project.servers().remove(0));
         assert_eq!(without_stat(imported), without_stat(record.lines("znodes.txt")), "{}", record.commit);
         // Only the export of a file shows the modes.

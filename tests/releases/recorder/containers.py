@@ -114,11 +114,15 @@ def record(binary: Path, sources: Path, installed: Path, directory: Path) -> Non
     for name in ("kubernetes", "image"):
         if not (sources / "target" / name).exists():
             (sources / "target" / name).symlink_to(installed / name)
+    # The cluster builds the image without cargo, so the image's notices must be cached.
+    if (sources / "packaging/notices").exists():
+        subprocess.run([sources / "packaging/notices", "--cached", binary], stdout=subprocess.DEVNULL, check=True)
     for name in ("image", "chart"):
         (directory / name).mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
         state = Path(temporary)
-        command = [next(sources.glob("tests/**/kubernetes/node")), state, binary, state / "images"]
+        scripts = [*sources.glob("tests/**/kubernetes-node"), *sources.glob("tests/**/kubernetes/node")]
+        command = [scripts[0], state, binary, state / "images"]
         with Popen(command, stdin=PIPE, stdout=PIPE, text=True) as node:
             pid = next(iter(node.stdout or []), "").strip()
             if not pid:

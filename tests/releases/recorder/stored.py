@@ -1,4 +1,4 @@
-"""Lets a release store znodes, and keeps what it wrote: data directories, host state, the inventory, a backup, an export."""
+"""Lets a release store znodes, and keeps what it wrote: data directories, host state, the inventory, backups, an export."""
 
 import gzip
 import io
@@ -6,7 +6,9 @@ import re
 import shutil
 import socket
 import struct
+import subprocess
 import tarfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -141,6 +143,45 @@ def pack(project: Project, archive: Path) -> None:
             tar.addfile(entry, io.BytesIO(data))
 
 
+def wait_until_serving(server: Address) -> None:
+    deadline = time.monotonic() + 60
+    while True:
+        try:
+            Client(server).call(CLOSE)
+            return
+        except (OSError, struct.error):
+            if time.monotonic() > deadline:
+                raise SystemExit(f"the release does not serve on port {server[1]}") from None
+            time.sleep(0.1)
+
+
+def record_truncation(project: Project, server: Address, directory: Path) -> None:
+    """Lets zk1 of the stopped ensemble write alone and join again. Keeps the copy that zk1 makes of the txns that it loses."""
+    node = project.directory / ".zkctl/local/zk1"
+    settings = [
+        f"dataDir={node}/data",
+        f"dataLogDir={node}/txlog",
+        f"clientPortAddress={server[0]}",
+        f"clientPort={server[1]}",
+        "preAllocSize=64",
+        "admin.enableServer=false",
+    ]
+    project.write("alone.cfg", "\n".join(settings) + "\n")
+    with subprocess.Popen([project.binary, "serve", project.directory / "alone.cfg"]) as process:
+        try:
+            wait_until_serving(server)
+            write_znodes(server, "/alone", has_containers=True)
+            (directory / "truncated.txt").write_text(list_znodes(server))
+        finally:
+            process.terminate()
+    project.must("start", "zk2", "zk3")
+    project.must("start", "zk1")
+    copies = project.directory / "copies"
+    copies.mkdir()
+    shutil.move(node / "data/version-2/zkctl.truncated.1", copies)
+    pack(Project(project.binary, copies), directory / "truncated.tar.gz")
+
+
 def record(project: Project, inventory: str, commands: str, directory: Path) -> None:
     """`commands` is the release's `commands.txt`."""
     # The first release had neither container znodes nor backups.
@@ -156,6 +197,11 @@ def record(project: Project, inventory: str, commands: str, directory: Path) -> 
     if not is_first:
         project.must("backup", "--to", "backups")
         shutil.move(project.fill("{backup}"), directory / "backup.tar.gz")
+    # The release that added this flag also began to copy truncated txns.
+    has_history = "\nzkctl backup | --history" in commands
+    if has_history:
+        project.must("backup", "--history", "--to", "backups")
+        shutil.move(project.fill("{backup}"), directory / "history.tar.gz")
     if "\nzkctl data export\n" in commands:
         # Only the export of a file has the modes of znodes.
         shutil.copy(directory / "backup.tar.gz", project.directory)
@@ -164,3 +210,5 @@ def record(project: Project, inventory: str, commands: str, directory: Path) -> 
         shutil.move(project.directory / "export.zk", directory / "export.zk")
     project.must("stop", "--yes")
     pack(project, directory / "project.tar.gz")
+    if has_history:
+        record_truncation(project, server, directory)
