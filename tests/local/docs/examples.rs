@@ -3,8 +3,10 @@
 use super::{Page, assert_none, pages};
 use harness::examples::{blocks, commands, fits};
 use harness::paths;
-use harness::project::Project;
+use harness::project::{INVENTORY, Project};
 use std::collections::BTreeSet;
+use std::fs;
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 /// Pages whose `console` blocks need three hosts. The tests in tests/system/operate/hosts run them.
@@ -45,6 +47,31 @@ fn console_blocks_are_true_of_a_local_ensemble() {
         }
     }
     assert!(count >= 15, "{count}");
+}
+
+/// A command without `-i` would act on the ensemble that was deployed last, which may be production.
+#[test]
+fn the_readme_removes_the_local_ensemble_and_no_other() {
+    let readme = pages().into_iter().find(|page| page.path == "README.md").unwrap();
+    let advice = readme.code_spans().into_iter().find(|span| span.starts_with("zkctl destroy")).unwrap();
+    let project = Project::new("readme");
+    let other_ports = Project::new("readme-ports");
+    let other = fs::read_to_string(other_ports.path.join(INVENTORY)).unwrap();
+    let other = other.replace("cluster: local", "cluster: prod").replace(".zkctl/local", ".zkctl/prod");
+    project.write("inventories/prod.yaml", &other);
+    project.expect("deploy inventories/local.yaml --yes", 0);
+    project.expect("deploy inventories/prod.yaml --yes", 0);
+
+    project.expect(advice.strip_prefix("zkctl ").unwrap(), 0);
+
+    for server in project.servers() {
+        assert!(TcpStream::connect(&server).is_err(), "{server:?} still listens");
+    }
+    for node in ["zk1", "zk2", "zk3"] {
+        assert!(!project.node(node).join("data").exists(), "{node} still has its data");
+    }
+    project.wait_until_healthy();
+    assert_eq!(project.json("status")["cluster"], "prod");
 }
 
 /// The arguments of each `zkctl` command in a line of shell.
