@@ -37,7 +37,7 @@ pub mod limits {
 }
 
 pub mod mutants {
-    pub use zkctl_proto::mutants::{Mutant, on, replace};
+    pub use zkctl_proto::released_mutants::{Mutant, on, replace};
 }
 
 pub mod pipeline {

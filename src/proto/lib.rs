@@ -15,6 +15,7 @@ pub mod memory;
 pub mod mutants;
 pub mod optional_calls;
 pub mod prng;
+pub mod released_mutants;
 pub mod text;
 pub mod time;
 pub mod top;

@@ -6,6 +6,8 @@
 //! Only the feature `mutants` makes this possible: `choose` then puts a bug back in the current thread. Without the
 //! feature, `on` is the constant `false`, and the binary contains neither the bugs nor their names. Deliberately
 //! absent: the tests that detect them.
+//!
+//! The library exports `released_mutants` in place of this list, so a new mutant adds no public path.
 
 #[cfg(feature = "mutants")]
 use std::cell::Cell;
@@ -366,15 +368,6 @@ macro_rules! mutant {
     ($correct:expr, $($mutant:ident => $broken:expr),+ $(,)?) => {
         $(if $crate::mutants::on($crate::mutants::Mutant::$mutant) { $broken } else)+ { $correct }
     };
-}
-
-/// Overwrites `value` if `mutant` is put back. Kept for callers of earlier releases; new code uses `mutant!`.
-#[doc(hidden)]
-#[inline(always)]
-pub fn replace<T>(mutant: Mutant, value: &mut T, broken: T) {
-    if on(mutant) {
-        *value = broken;
-    }
 }
 
 /// Puts a bug back in the current thread, instead of the one chosen before; `None` puts none back.
