@@ -324,8 +324,15 @@ impl Driver {
         }
     }
 
+    /// Runs the driver as a task. An async function is compiled in each crate that awaits or spawns it. Spawning it here
+    /// compiles the driver once, with this crate's optimization.
+    #[inline(never)]
+    pub(super) fn spawn(self, stream: Option<Stream>, queue: mpsc::Receiver<Request>) {
+        tokio::spawn(self.run(stream, queue));
+    }
+
     /// Runs until the client is closed or ends with its session.
-    pub(super) async fn run(mut self, mut stream: Option<Stream>, mut queue: mpsc::Receiver<Request>) {
+    async fn run(mut self, mut stream: Option<Stream>, mut queue: mpsc::Receiver<Request>) {
         loop {
             if stream.is_none() {
                 let link = self.link.clone();

@@ -86,7 +86,7 @@ pub async fn connect_with_cause(
         attached.map_err(|error| ConnectFailure { error, refuses_sessions: driver.refuses_sessions })?;
     let (requests, queue) = mpsc::channel(QUEUE);
     let session = driver.identity.session;
-    tokio::spawn(driver.run(Some(stream), queue));
+    driver.spawn(Some(stream), queue);
     Ok(Client { requests, link, session, chroot: "".into(), watches, connection_wait: None })
 }
 
@@ -123,7 +123,7 @@ impl Client {
         let mut driver = Driver::new(list.servers, options, state, watches.clone());
         (driver.events, driver.sasl) = (Some(report), sasl);
         let (requests, queue) = mpsc::channel(QUEUE);
-        tokio::spawn(driver.run(None, queue));
+        driver.spawn(None, queue);
         let chroot = list.chroot.as_str().into();
         (Client { requests, link, session: 0, chroot, watches, connection_wait }, events)
     }

@@ -4,6 +4,7 @@
 //! size, so memory grows only with the names that are listed and not yet visited.
 
 use std::collections::VecDeque;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use super::pace::Pace;
@@ -72,11 +73,20 @@ impl Walk {
                 }
                 return Ok(Some(znode));
             }
-            match self.pending.last() {
-                None => return Ok(None),
-                Some((_, State::Unlisted)) => self.list().await?,
-                Some(_) => self.read().await?,
+            if self.pending.is_empty() {
+                return Ok(None);
             }
+            self.next_batch().await?;
+        }
+    }
+
+    /// Lists or reads the next pending znodes. The future is boxed so that it is compiled in this crate, which the release
+    /// profile optimizes, and not in the crate that awaits it.
+    #[inline(never)]
+    fn next_batch(&mut self) -> Pin<Box<dyn Future<Output = Result<(), ClientError>> + Send + Sync + '_>> {
+        match self.pending.last() {
+            Some((_, State::Unlisted)) => Box::pin(self.list()),
+            _ => Box::pin(self.read()),
         }
     }
 
