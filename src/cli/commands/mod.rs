@@ -134,12 +134,13 @@ pub(super) fn add_to(mut root: Command) -> (Command, String) {
     (root, listing)
 }
 
-/// Runs a server or a probe without defining the other commands, whose code would stay resident in every server. `None` for
+/// Runs a server or an agent without defining the other commands, whose code would stay resident in every server. `None` for
 /// any other command line, also one with an error or `--help`.
 pub(super) fn run_alone(definition: fn() -> Command) -> Option<u8> {
     let entry = match std::env::args_os().nth(1)?.to_str()? {
         "serve" => entry::<serve::Serve>(),
         "probe" => entry::<agent::Probe>(),
+        "host" => entry::<agent::Host>(),
         _ => return None,
     };
     let root = Globals::augment_args(Command::new("zkctl").subcommand((entry.define)()));
