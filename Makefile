@@ -6,16 +6,17 @@
 deps:
 	./tests/install-deps
 
+# The checks that use one core come first: in `.ci/run` they then overlap with the tests.
+# `--benches` selects the unit tests, and `--test '*'` includes `system`, which `--all-targets` leaves out.
 check:
 	cargo fmt --check
-	cargo clippy --locked --all-targets -- -D warnings
-	cargo clippy --locked --test system -- -D warnings
-	cargo clippy --locked --features mutants --test sim -- -D warnings
-	./tests/releases/growth.py
 	./tests/reliability --check
 	python3 -B -m doctest benches/page.py
 	./.ci/lint
 	./.ci/deny
+	cargo clippy --locked --features mutants --test sim -- -D warnings
+	cargo clippy --locked --lib --bins --benches --test '*' -- -D warnings
+	./tests/releases/growth.py
 
 # BESIDE is a command that runs while the tests do.
 test:
