@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// Each crate's folder, and the crates of the workspace that it may use.
 const CRATES: &[(&str, &[&str])] = &[
+    ("allocator", &[]),
     ("proto", &[]),
     ("core", &["proto"]),
     ("security", &["proto"]),
@@ -185,6 +186,20 @@ fn a_crate_uses_only_the_crates_that_it_may() {
             assert!(allowed.contains(&used), "src/{folder} may not use zkctl-{used}");
         }
     }
+}
+
+/// `dist` inherits the overrides of `release`, so a missing line would ship unoptimized code.
+#[test]
+fn the_dist_profile_optimizes_every_crate_that_the_release_profile_does_not() {
+    let manifest = include_str!("../Cargo.toml");
+    let crates_with = |table: &str, setting: &str| -> BTreeSet<&str> {
+        let lines = manifest.split_once(table).unwrap().1.lines().take_while(|line| !line.starts_with('['));
+        lines.filter(|line| line.contains(setting)).filter_map(|line| line.split(['.', ' ']).next()).collect()
+    };
+    assert_eq!(
+        crates_with("[profile.release.package]", "opt-level"),
+        crates_with("[profile.dist.package]", "opt-level = 3")
+    );
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 use crate::client::{connect_to_learner, create};
 use crate::scripted_leader::{LEARNER, Leader};
-use zkctl::ids::ConnId;
-use zkctl::server::{Event, Server};
-use zkctl::wire::quorum::{AuthInfo, encode_auth};
-use zkctl::zab::Message;
+use zkctl_core::server::{Event, Server};
+use zkctl_core::zab::Message;
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::wire::quorum::{AuthInfo, encode_auth};
 
 /// The leader checks ACLs with the identities that come with a write. The certificate's subject was once missing there.
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::client::connect;
 use harness::memory::cluster::MemoryCluster;
-use zkctl::server::Server;
+use zkctl_core::server::Server;
 
 #[test]
 fn a_flood_of_one_kind_of_line_is_counted_and_hides_no_other() {

@@ -2,14 +2,14 @@
 
 use crate::client::{connect, create, exists, request, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::ConnId;
-use zkctl::jute;
-use zkctl::server::{Event, Intake, Server, ServerParts, Settings};
-use zkctl::wire::acl::{AclBuf, AclEntry, AclList, perms};
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::put_multi_end;
-use zkctl::wire::request::{CreateRequest, MultiOp, PathIntRequest, SetDataRequest, WatchedRequest};
+use zkctl_core::server::{Event, Intake, Server, ServerParts, Settings};
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::jute;
+use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList, perms};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::put_multi_end;
+use zkctl_proto::wire::request::{CreateRequest, MultiOp, PathIntRequest, SetDataRequest, WatchedRequest};
 
 fn copying(parts: ServerParts) -> Server {
     Server::new(ServerParts {
@@ -91,7 +91,7 @@ fn with_identities(count: usize) -> MemoryCluster {
 #[test]
 fn a_long_acl_costs_a_multi_no_more_than_a_short_one() {
     let addresses = (1..4096).map(|n| format!("10.0.{}.{}", n / 256, n % 256)).chain(["127.0.0.0/8".into()]);
-    let users = (1..4096).map(|n| format!("{n}:x")).chain([zkctl::auth::digest_id("1299:password")]);
+    let users = (1..4096).map(|n| format!("{n}:x")).chain([zkctl_core::auth::digest_id("1299:password")]);
     for (identities, acl) in [(0, acl("ip", addresses)), (1300, acl("digest", users))] {
         let mut stage = with_identities(identities);
         assert!(error(&ask(&mut stage, 1, &create_with("/a", acl.list(), 0))).is_ok());
@@ -147,7 +147,7 @@ fn short_requests_that_many_identities_make_long_are_spread_over_turns() {
 fn events_of(make: fn(ServerParts) -> Server) -> (Vec<Vec<u8>>, usize) {
     let mut stage = MemoryCluster::standalone_made(make);
     (1..=10).for_each(|conn| connect(&mut stage, 1, conn));
-    let secret = acl("digest", [zkctl::auth::digest_id("anna:password")].into_iter());
+    let secret = acl("digest", [zkctl_core::auth::digest_id("anna:password")].into_iter());
     let paths: Vec<_> = (0..2500).map(|n| format!("/a/{n:0900}")).collect();
     ask(&mut stage, 1, &[add_auth("anna"), create(2, "/a", b""), create(2, "/b", b"")].concat());
     for (n, path) in paths.iter().enumerate() {

@@ -1,10 +1,10 @@
 //! A learner whose tree differs from its leader's.
 
 use crate::scripted_leader::{LEARNER, Leader};
-use zkctl::ids::SessionId;
-use zkctl::server::Server;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::Txn;
+use zkctl_core::server::Server;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::Txn;
 
 /// After one difference the digest of every later txn differs too, and each once wrote a warning.
 #[test]

@@ -2,12 +2,12 @@
 
 use crate::client::{connect, create};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::{LinkId, Sid};
-use zkctl::server::{PeerPort, Server, ServerParts};
-use zkctl::storage::{Dir, Disk, FileRef};
-use zkctl::wire::quorum::LearnerInfo;
-use zkctl::zab::{Message, Service};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::server::{PeerPort, Server, ServerParts};
+use zkctl_core::storage::{Dir, Disk, FileRef};
+use zkctl_core::zab::{Message, Service};
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::wire::quorum::LearnerInfo;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 const LEADER: i64 = 2;
 

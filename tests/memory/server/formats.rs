@@ -4,25 +4,26 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::Path;
-use zkctl::auth::{AuthRules, digest_id, identities_of};
-use zkctl::format::{snapshot, txn_log};
-use zkctl::ids::{ConnId, SessionId, Sid};
-use zkctl::jute::{self, Reader};
-use zkctl::pipeline::{After, AnsweredRequest, Prepare, ReadRequest, Reads, WriteRequest, answer};
-use zkctl::session::password::Passwords;
-use zkctl::session::{SessionTable, SessionTracker};
-use zkctl::time::{Millis, Now, WallMillis};
-use zkctl::tree::{DigestCheck, ExtendedTypes, LoadError, Loader, Tree, TreeOptions, Trigger, WatchTable};
-use zkctl::wire::connect::{ConnectRequest, ConnectResponse};
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::quorum::AuthInfo;
-use zkctl::wire::reply::{ReplyHeader, put_event, put_header_only};
-use zkctl::wire::request::{AuthPacket, MultiOps, RequestHeader, SetWatches};
-use zkctl::wire::txn::{CreateTxn, Txn, TxnHeader, TxnRecord};
-use zkctl::wire::words::{self, Mode, ServerReport};
-use zkctl::wire::{errcode::ErrorCode, frame};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::auth::{AuthRules, digest_id, identities_of};
+use zkctl_core::pipeline::{After, AnsweredRequest, Prepare, ReadRequest, Reads, WriteRequest, answer};
+use zkctl_core::session::password::Passwords;
+use zkctl_core::session::{SessionTable, SessionTracker};
+use zkctl_core::tree::{
+    DigestCheck, ExtendedTypes, LoadError, Loader, Tree, TreeOptions, Trigger, WatchTable,
+};
+use zkctl_proto::format::{snapshot, txn_log};
+use zkctl_proto::ids::{ConnId, SessionId, Sid};
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::time::{Millis, Now, WallMillis};
+use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::quorum::AuthInfo;
+use zkctl_proto::wire::reply::{ReplyHeader, put_event, put_header_only};
+use zkctl_proto::wire::request::{AuthPacket, MultiOps, RequestHeader, SetWatches};
+use zkctl_proto::wire::txn::{CreateTxn, Txn, TxnHeader, TxnRecord};
+use zkctl_proto::wire::words::{self, Mode, ServerReport};
+use zkctl_proto::wire::{errcode::ErrorCode, frame};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 const LOGS: [&str; 2] = ["log.100000001", "log.200000001"];
 const SNAPSHOTS: [(&str, u64); 3] =
@@ -30,7 +31,7 @@ const SNAPSHOTS: [(&str, u64); 3] =
 const OPTIONS: TreeOptions = TreeOptions { seed: 7, extended_types: ExtendedTypes::On };
 
 fn golden(name: &str) -> Vec<u8> {
-    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/golden").join(name)).unwrap()
+    fs::read(harness::paths::root().join("tests/fixtures/golden").join(name)).unwrap()
 }
 
 fn unhex(text: &str) -> Vec<u8> {
@@ -380,7 +381,7 @@ impl Replayed {
             watches.fire(t.kind, t.path, &mut told);
             for id in &told {
                 let conn = conns.get_mut(&id.0).unwrap();
-                if zkctl::auth::may_read(rules, t.acl, &conn.ids) {
+                if zkctl_core::auth::may_read(rules, t.acl, &conn.ids) {
                     put_event(&mut conn.out, t.kind, t.path, t.zxid.wire());
                 }
             }

@@ -2,13 +2,13 @@
 
 use crate::scripted_leader::{LEARNER, Leader};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::SessionId;
-use zkctl::server::{Server, ServerParts};
-use zkctl::storage::DiskSpaceMarks;
-use zkctl::wire::acl::AclList;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::{CreateKind, CreateTxn, Txn};
-use zkctl::zab::Service;
+use zkctl_core::server::{Server, ServerParts};
+use zkctl_core::storage::DiskSpaceMarks;
+use zkctl_core::zab::Service;
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn};
 
 /// Bytes that must stay free.
 const RESERVE: u64 = 100_000;

@@ -2,14 +2,14 @@
 
 use crate::client::{connect, create, exists, request, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::ConnId;
-use zkctl::server::{Event, Front, FrontOutput};
-use zkctl::wire::acl::{AclBuf, AclEntry, perms};
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::{put_multi_end, put_multi_header};
-use zkctl::wire::request::{SetAclRequest, WatchedRequest};
-use zkctl::{jute, limits};
+use zkctl_core::server::{Event, Front, FrontOutput};
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::wire::acl::{AclBuf, AclEntry, perms};
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::{put_multi_end, put_multi_header};
+use zkctl_proto::wire::request::{SetAclRequest, WatchedRequest};
+use zkctl_proto::{jute, limits};
 
 /// A server with one client, which has made `/a` and is at a front now.
 fn client_at_front() -> (MemoryCluster, Front) {

@@ -2,19 +2,19 @@
 
 use crate::client::{connect, exists, request, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
-use zkctl::config::{Draft, MyId};
-use zkctl::ids::{ConnId, LinkId, Sid};
-use zkctl::jute::{self, Reader};
-use zkctl::server::{
+use zkctl_core::auth::digest_md5::{Accounts, CLIENTS, SERVERS};
+use zkctl_core::server::{
     Event, GssAction, GssEvent, GssOutcome, Intake, KerberosRoles, Party, PeerLogins, PeerPort,
     PeerPrincipals, Server, ServerParts,
 };
-use zkctl::wire::frame;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::peer_login::{PeerLoginPacket, Progress};
-use zkctl::wire::reply::ReplyHeader;
-use zkctl::wire::vote::Hello;
+use zkctl_proto::config::{Draft, MyId};
+use zkctl_proto::ids::{ConnId, LinkId, Sid};
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::peer_login::{PeerLoginPacket, Progress};
+use zkctl_proto::wire::reply::ReplyHeader;
+use zkctl_proto::wire::vote::Hello;
 
 const CLIENT: Party = Party::Client(ConnId(1));
 const TICKET: &[u8] = b"\x60ticket";
@@ -266,7 +266,7 @@ fn a_peer_that_talks_out_of_turn_or_stalls_is_closed_and_freed() {
         stage.give_gss(1, GssEvent::Stepped(Party::Caller(link), GssOutcome::Token(b"offer".into())));
     }
     assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Forget(Party::Caller(hasty))]);
-    stage.pass(zkctl::limits::ELECTION_HELLO_MS);
+    stage.pass(zkctl_proto::limits::ELECTION_HELLO_MS);
     assert!(stage.outside[&(1, stalled)].closed);
     assert_eq!(stage.server_mut(1).take_gss_actions(), [GssAction::Forget(Party::Caller(stalled))]);
 }

@@ -2,8 +2,8 @@
 
 use crate::client::{connect, exists, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::ConnId;
-use zkctl::server::Event;
+use zkctl_core::server::Event;
+use zkctl_proto::ids::ConnId;
 
 /// The lines of a long answer, piece by piece.
 fn pieces(stage: &mut MemoryCluster, word: &str) -> Vec<Vec<String>> {

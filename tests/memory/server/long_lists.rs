@@ -1,15 +1,15 @@
 //! The memory and the work that long lists of children take in the answer to a multiRead.
 
-use zkctl::auth::AuthRules;
-use zkctl::ids::{ConnId, SessionId};
-use zkctl::pipeline::{ReadRequest, Reads};
-use zkctl::tree::{Tree, TreeOptions, WatchTable};
-use zkctl::wire::acl::AclList;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::put_multi_end;
-use zkctl::wire::request::{MultiOp, WatchedRequest};
-use zkctl::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
-use zkctl::zxid::Zxid;
+use zkctl_core::auth::AuthRules;
+use zkctl_core::pipeline::{ReadRequest, Reads};
+use zkctl_core::tree::{Tree, TreeOptions, WatchTable};
+use zkctl_proto::ids::{ConnId, SessionId};
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::put_multi_end;
+use zkctl_proto::wire::request::{MultiOp, WatchedRequest};
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader};
+use zkctl_proto::zxid::Zxid;
 
 const SESSION: SessionId = SessionId(1);
 

@@ -2,9 +2,9 @@
 
 use crate::client::connect_to_learner;
 use crate::scripted_leader::{LEARNER, Leader};
-use zkctl::ids::ConnId;
-use zkctl::server::{Event, Server};
-use zkctl::zab::Service;
+use zkctl_core::server::{Event, Server};
+use zkctl_core::zab::Service;
+use zkctl_proto::ids::ConnId;
 
 /// A client that has asked for a word is no client of the session service, and is answered whatever becomes of that.
 /// It once got an empty answer.

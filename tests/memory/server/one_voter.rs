@@ -2,9 +2,9 @@
 
 use crate::client::{connect, request, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::server::{Server, ServerParts};
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::request::ReconfigRequest;
+use zkctl_core::server::{Server, ServerParts};
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::ReconfigRequest;
 
 /// `standaloneEnabled=false`
 fn growing(mut parts: ServerParts) -> Server {

@@ -3,8 +3,8 @@
 use crate::client::{connect, exists};
 use harness::memory::cluster::MemoryCluster;
 use harness::memory::settings::TICK_MS;
-use zkctl::server::{Event, Server, ServerParts};
-use zkctl::zab::Service;
+use zkctl_core::server::{Event, Server, ServerParts};
+use zkctl_core::zab::Service;
 
 /// A server that had been suspended for half a second closed the connections on which it had read nothing meanwhile. A
 /// client with a short timeout could then lose its session before it had reconnected.

@@ -2,14 +2,14 @@
 
 use crate::client::{connect_to_learner, create, hello_of, request, take};
 use crate::scripted_leader::{LEARNER, Leader};
-use zkctl::ids::{ConnId, SessionId};
-use zkctl::jute;
-use zkctl::server::{Event, Server};
-use zkctl::session::password::Passwords;
-use zkctl::wire::acl::AclList;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::{CreateKind, CreateTxn, Txn};
-use zkctl::zab::Message;
+use zkctl_core::server::{Event, Server};
+use zkctl_core::session::password::Passwords;
+use zkctl_core::zab::Message;
+use zkctl_proto::ids::{ConnId, SessionId};
+use zkctl_proto::jute;
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn};
 
 fn created(path: &str) -> Txn<'_> {
     let acl = AclList::OPEN;

@@ -2,9 +2,9 @@
 
 use crate::client::{connect_to_learner, create, exists, take};
 use crate::scripted_leader::{LEARNER, Leader};
-use zkctl::jute;
-use zkctl::server::Server;
-use zkctl::zab::Message;
+use zkctl_core::server::Server;
+use zkctl_core::zab::Message;
+use zkctl_proto::jute;
 
 /// More than 64 reads wait for a write, so the next write is held back. The leader refuses the first write: the reads
 /// are answered, and the second write once went to the leader only with the next event.

@@ -2,21 +2,21 @@
 
 use harness::memory::disk::{DiskFault, Fuse, SimDisk};
 use harness::memory::settings;
-use zkctl::format::{snapshot, txn_log};
-use zkctl::ids::SessionId;
-use zkctl::prng::Prng;
-use zkctl::storage::{
+use zkctl_core::storage::{
     self, Batch, Dir, Disk, DiskError, DiskOp, DurableMark, FileRef, Found, Lane, LogItem, LogPosition,
     Recovered, RecoveryOptions, Rest, SnapshotName, Storage, StorageOptions, read_all, recover,
     recover_repairable,
 };
-use zkctl::time::Millis;
-use zkctl::tree::{ExtendedTypes, Tree, TreeOptions};
-use zkctl::wire::errcode::ErrorCode;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::{Txn, TxnDigest, TxnHeader, TxnRecord};
-use zkctl::zab::{self, DatabaseState, Ticket};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::tree::{ExtendedTypes, Tree, TreeOptions};
+use zkctl_core::zab::{self, DatabaseState, Ticket};
+use zkctl_proto::format::{snapshot, txn_log};
+use zkctl_proto::ids::SessionId;
+use zkctl_proto::prng::Prng;
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{Txn, TxnDigest, TxnHeader, TxnRecord};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 const OPTIONS: RecoveryOptions =
     RecoveryOptions { seed: 7, extended_types: ExtendedTypes::Off, may_begin: false, trust_empty: false };

@@ -2,18 +2,18 @@
 //! `cargo test --profile dist --test server scale -- --ignored --nocapture --test-threads 1`.
 
 use std::time::Instant;
-use zkctl::auth::AuthRules;
-use zkctl::ids::{ConnId, SessionId, Sid};
-use zkctl::pipeline::{Prepare, ReadRequest, Reads, WriteRequest};
-use zkctl::session::{SessionTable, SessionTracker};
-use zkctl::time::{Millis, Now};
-use zkctl::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
-use zkctl::wire::acl::AclList;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::EventKind;
-use zkctl::wire::request::{CreateRequest, SetDataRequest, WatchedRequest};
-use zkctl::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader, TxnRecord};
-use zkctl::zxid::Zxid;
+use zkctl_core::auth::AuthRules;
+use zkctl_core::pipeline::{Prepare, ReadRequest, Reads, WriteRequest};
+use zkctl_core::session::{SessionTable, SessionTracker};
+use zkctl_core::tree::{Loader, Tree, TreeOptions, WatchMode, WatchTable};
+use zkctl_proto::ids::{ConnId, SessionId, Sid};
+use zkctl_proto::time::{Millis, Now};
+use zkctl_proto::wire::acl::AclList;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::EventKind;
+use zkctl_proto::wire::request::{CreateRequest, SetDataRequest, WatchedRequest};
+use zkctl_proto::wire::txn::{CreateKind, CreateTxn, Txn, TxnHeader, TxnRecord};
+use zkctl_proto::zxid::Zxid;
 
 const ZNODES: u64 = 1_000_000;
 

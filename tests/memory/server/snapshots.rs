@@ -3,10 +3,10 @@
 use crate::client::{connect, create};
 use bytes::Bytes;
 use harness::memory::cluster::MemoryCluster;
-use zkctl::server::{PeerPort, Server, ServerParts};
-use zkctl::storage::{Dir, Disk};
-use zkctl::zab::{Message, Service};
-use zkctl::zxid::Zxid;
+use zkctl_core::server::{PeerPort, Server, ServerParts};
+use zkctl_core::storage::{Dir, Disk};
+use zkctl_core::zab::{Message, Service};
+use zkctl_proto::zxid::Zxid;
 
 /// A server that writes a snapshot after a few txns, in many small pieces.
 pub(crate) fn with_small_snapshots(mut parts: ServerParts) -> Server {

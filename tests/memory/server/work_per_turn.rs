@@ -2,12 +2,12 @@
 
 use crate::client::{connect, create, exists, request, take};
 use harness::memory::cluster::MemoryCluster;
-use zkctl::ids::ConnId;
-use zkctl::jute::{self, Reader};
-use zkctl::server::{Intake, Server, ServerParts, Settings};
-use zkctl::wire::frame;
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::reply::ReplyHeader;
+use zkctl_core::server::{Intake, Server, ServerParts, Settings};
+use zkctl_proto::ids::ConnId;
+use zkctl_proto::jute::{self, Reader};
+use zkctl_proto::wire::frame;
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::reply::ReplyHeader;
 
 fn count_below(xid: i32, path: &str) -> Vec<u8> {
     let mut body = Vec::new();

@@ -6,11 +6,11 @@ use crate::members::Members;
 use crate::notation;
 use crate::script::{INIT_MS, ZK1, ZK2, ZK3};
 use bytes::Bytes;
-use zkctl::ids::{LinkId, Sid};
-use zkctl::time::Millis;
-use zkctl::wire::vote::{NOTIFICATION_VERSION, Notification, PeerState};
-use zkctl::zab::{Action, Input, Message, Service, Zab};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{Action, Input, Message, Service, Zab};
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::vote::{NOTIFICATION_VERSION, Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// zk1. Its disk completes each write at once.
 struct Follower {

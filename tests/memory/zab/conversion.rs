@@ -2,7 +2,7 @@
 
 use crate::members::Members;
 use crate::script::{INIT_MS, RESEND_MS, Script, ZK1, ZK2, ZK3};
-use zkctl::ids::Sid;
+use zkctl_proto::ids::Sid;
 
 fn old() -> Members {
     Members::voters(&[ZK1, ZK2, ZK3])

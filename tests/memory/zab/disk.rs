@@ -1,7 +1,7 @@
 //! A disk as Zab sees it: epoch files, a snapshot, a log, and whether all that may be voted with.
 
-use zkctl::zab::{self, DatabaseState, Proposal, Recovered};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{self, DatabaseState, Proposal, Recovered};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// A disk operation under way.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use crate::members::Members;
 use crate::script::{INIT_MS, RESEND_MS, SETTLE_MS, Script, ZK1, ZK2, ZK3, ZK4, ZK5};
-use zkctl::wire::vote::PeerState;
+use zkctl_proto::wire::vote::PeerState;
 
 fn three() -> Script {
     Script::new(&Members::voters(&[ZK1, ZK2, ZK3]))

@@ -2,9 +2,9 @@
 
 use crate::members::Members;
 use crate::script::{Script, ZK1, ZK2, ZK3, ZK4};
-use zkctl::ids::Sid;
-use zkctl::prng::Prng;
-use zkctl::zab::{DiskSpace, Service};
+use zkctl_core::zab::{DiskSpace, Service};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::prng::Prng;
 
 const ALL: [Sid; 3] = [ZK1, ZK2, ZK3];
 /// Longer than any of these things takes: a term, a hand-over, an election.

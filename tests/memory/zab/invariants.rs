@@ -4,9 +4,9 @@
 
 use crate::notation::{of_txns, of_zxid};
 use crate::script::{Host, Script};
-use zkctl::ids::Sid;
-use zkctl::zab::{Action, Message, Proposal, Service};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{Action, Message, Proposal, Service};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// Called before the action is carried out.
 pub(crate) fn hold(script: &Script, sid: Sid, action: &Action) {

@@ -3,12 +3,12 @@
 use crate::script::{INIT_MS, RESEND_MS, SETTLE_MS};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use zkctl::config::{DEFAULTS, MemberList, SyncsMax};
-use zkctl::ids::{SessionId, Sid};
-use zkctl::wire::opcode::OpCode;
-use zkctl::wire::txn::{Txn, TxnHeader, TxnRecord};
-use zkctl::zab::{self, Config, Proposal};
-use zkctl::zxid::Zxid;
+use zkctl_core::zab::{self, Config, Proposal};
+use zkctl_proto::config::{DEFAULTS, MemberList, SyncsMax};
+use zkctl_proto::ids::{SessionId, Sid};
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
+use zkctl_proto::zxid::Zxid;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Members {

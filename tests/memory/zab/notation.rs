@@ -2,9 +2,9 @@
 
 use crate::disk::Write;
 use crate::script::Item;
-use zkctl::wire::vote::{Notification, PeerState};
-use zkctl::zab::{Message, Proposal};
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::{Message, Proposal};
+use zkctl_proto::wire::vote::{Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 pub(crate) fn of_zxid(zxid: Zxid) -> String {
     format!("{}:{}", zxid.epoch(), zxid.counter())

@@ -2,7 +2,7 @@
 
 use crate::members::Members;
 use crate::script::{INIT_MS, RESEND_MS, Script, ZK1, ZK2, ZK3, ZK4};
-use zkctl::zab::Service;
+use zkctl_core::zab::Service;
 
 /// zk3 leads zk1 and zk2; zk4 observes through zk2.
 fn observed() -> Script {

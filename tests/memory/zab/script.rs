@@ -10,14 +10,14 @@ use crate::invariants;
 use crate::members::Members;
 use crate::notation;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use zkctl::ids::{LinkId, Sid};
-use zkctl::time::Millis;
-use zkctl::wire::vote::{Notification, PeerState};
-use zkctl::zab::{
+use zkctl_core::zab::{
     self, Action, DatabaseState, DiskSpace, Input, LearnerPort, Message, Proposal, Reloaded, Service, Ticket,
     Zab,
 };
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::time::Millis;
+use zkctl_proto::wire::vote::{Notification, PeerState};
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 pub(crate) const ZK1: Sid = Sid(1);
 pub(crate) const ZK2: Sid = Sid(2);

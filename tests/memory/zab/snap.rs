@@ -2,7 +2,7 @@
 
 use crate::members::Members;
 use crate::script::{INIT_MS, SETTLE_MS, Script, ZK1, ZK2, ZK3, ZK4, ZK5};
-use zkctl::zab::DatabaseState;
+use zkctl_core::zab::DatabaseState;
 
 /// zk3 leads zk2 and has forgotten the txns before 1:3; zk1 holds the first only.
 fn far_behind() -> Script {

@@ -3,8 +3,8 @@
 use crate::members::Members;
 use crate::script::{INIT_MS, SETTLE_MS, SYNC_MS, Script, ZK1, ZK2, ZK3, ZK4, ZK5};
 use crate::stalled_disk::live_without_zk3_s_disk;
-use zkctl::ids::Sid;
-use zkctl::zab::DatabaseState;
+use zkctl_core::zab::DatabaseState;
+use zkctl_proto::ids::Sid;
 
 /// zk3 led epoch 1, proposed 1:2 and 1:3, and died before anybody else had them; zk1 and zk2 went on.
 fn overtaken() -> Script {

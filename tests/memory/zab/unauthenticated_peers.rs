@@ -3,11 +3,11 @@
 
 use crate::members::Members;
 use crate::script::{INIT_MS, SYNC_MS, Script, ZK1, ZK2, ZK3};
-use zkctl::ids::{LinkId, Sid};
-use zkctl::limits;
-use zkctl::wire::quorum::LearnerInfo;
-use zkctl::zab::Message;
-use zkctl::zxid::{Epoch, Zxid};
+use zkctl_core::zab::Message;
+use zkctl_proto::ids::{LinkId, Sid};
+use zkctl_proto::limits;
+use zkctl_proto::wire::quorum::LearnerInfo;
+use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The epoch that three packets once made every server store.
 const LATE: u32 = 0x7fff_ffff;
