@@ -485,6 +485,12 @@ impl State {
                 write_dynamic_file(facts, &text);
             }
         }
+        // A leader that has lost its vote transfers its leadership.
+        if !list.voters().any(|voter| Some(voter.sid.0) == self.leader) {
+            let (registry, mut model) = self.model();
+            model.elect(None);
+            self.leader = model.leader().map(|i| registry.sids[i].0);
+        }
         self.decided = Some(list);
         self.elect();
         Response::Ordered(order::members_changed(version))

@@ -199,7 +199,9 @@ impl<'a> Draft<'a> {
         }
         if members_change {
             let remaining = self.reachable_nodes().chain(self.kept_nodes());
-            let nodes = remaining.map(|view| view.node.name.clone()).collect();
+            // When a server has left, every cluster file changes.
+            let outdated = remaining.filter(|view| has_leavers || !self.joins_with_last_list(view));
+            let nodes = outdated.map(|view| view.node.name.clone()).collect();
             self.plan.steps.push(Step::new(Action::Configure(update), nodes));
         }
     }
@@ -301,6 +303,17 @@ impl<'a> Draft<'a> {
             lists.insert(registry.sids[server], registry.member_list(list));
         }
         lists
+    }
+
+    /// Whether a new server starts with the desired member list, as an observer does. Its files then need no second change.
+    fn joins_with_last_list(&self, view: &NodeView) -> bool {
+        if view.is_deployed() || view.node.engine.profile().rewrites_zoo_cfg {
+            return false;
+        }
+        let start =
+            self.plan.steps.iter().rfind(|step| step.starts() && step.nodes.contains(&view.node.name));
+        let members = start.and_then(|step| step.update()?.members.as_ref());
+        members.is_some_and(|members| members.is_same_but_for_clients(&self.goal.ensemble.members()))
     }
 
     fn restarts_with_new_list(&self, view: &NodeView) -> bool {

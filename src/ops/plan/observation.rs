@@ -141,8 +141,8 @@ impl Observation {
     fn step(&self, views: &[NodeView], next: &Move, before: &Model, after: &Model) -> Step {
         let members = self.registry.member_list(&next.list);
         let count = members.voters().count();
-        let count_changes =
-            views.iter().filter_map(NodeView::members).any(|now| now.voters().count() != count);
+        let mut lists = each(before.configured() & !self.change.unreachable).filter_map(|i| before.list(i));
+        let count_changes = lists.any(|list| list.voters.count_ones() != next.list.voters.count_ones());
         let voters = count_changes.then_some(count);
         let action = match next.act {
             Act::Start => Action::Start(Update { members: Some(members), voters, release: None }),

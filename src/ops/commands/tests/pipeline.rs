@@ -88,7 +88,6 @@ table! {
 fn check_rules(row: &Row) {
     nothing_changes_without_consent_or_the_locks(row);
     the_steps_of_the_dry_run_are_run_under_the_locks_and_audited(row);
-    there_is_one_plan_one_question_one_lock_and_one_audit_entry(row);
     a_run_can_end_after_any_step_and_be_resumed(row);
     no_step_goes_by_the_facts_from_before_the_locks(row);
     a_voter_that_fails_before_the_locks_costs_no_quorum(row);
@@ -140,7 +139,7 @@ impl World {
     }
 
     /// Runs a command, and asserts that it shows one plan, asks once, locks each host once and before its first step, and makes
-    /// one audit entry. A command that does not ask shows no plan.
+    /// one audit entry with the steps that ran. A command that does not ask shows no plan.
     #[track_caller]
     pub(super) fn run_as_one(&self, verb: &Invocation, asks: bool) -> Result<Outcome, Failure> {
         let entries = self.audit_entries();
@@ -154,6 +153,11 @@ impl World {
         assert_eq!(locked.len(), BTreeSet::from_iter(&locked).len(), "{locked:?}");
         assert_eq!(*counts.locks_during_steps.lock().unwrap(), BTreeSet::from([locked.len()]));
         assert_eq!(self.audit_entries(), entries + 1, "audit entries");
+        assert_eq!(
+            *counts.steps.lock().unwrap(),
+            self.last_entry().steps,
+            "the steps that ran, and the plan"
+        );
         result
     }
 
@@ -177,6 +181,8 @@ struct Counts {
     hosts: Hosts,
     plans: AtomicUsize,
     questions: AtomicUsize,
+    /// The titles of the steps that began.
+    steps: Mutex<Vec<String>>,
     /// The numbers of locks that were held when a step began.
     locks_during_steps: Mutex<BTreeSet<usize>>,
 }
@@ -187,7 +193,8 @@ impl Reporter for Counts {
             Event::Plan(_) => {
                 self.plans.fetch_add(1, Ordering::Relaxed);
             }
-            Event::Step { .. } => {
+            Event::Step { text, .. } => {
+                self.steps.lock().unwrap().push(text.clone());
                 self.locks_during_steps.lock().unwrap().insert(self.hosts.locks_held());
             }
             _ => {}
@@ -235,11 +242,8 @@ fn nothing_changes_without_consent_or_the_locks(row: &Row) {
 
 fn the_steps_of_the_dry_run_are_run_under_the_locks_and_audited(row: &Row) {
     let (world, verb, plan) = row.fresh();
-    let steps = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&steps);
-    let reporter = Arc::new(Begun(move |text: &str| seen.lock().unwrap().push(text.to_owned())));
-    let outcome = world.run_in(&Context { reporter, ..world.context() }, &verb).unwrap();
-    assert_eq!(*steps.lock().unwrap(), titles(&plan));
+    let outcome = world.run_as_one(&verb, row.asks).unwrap();
+    assert_eq!(titles(&outcome.plan), titles(&plan));
     assert_eq!((world.shown().as_str(), world.hosts.changed_without_lock()), (row.result, [].into()));
     let entry = world.last_entry();
     assert!(
@@ -265,11 +269,6 @@ fn a_run_can_end_after_any_step_and_be_resumed(row: &Row) {
         world.run(&verb).unwrap_or_else(|failure| panic!("after step {last}: {failure}"));
         assert_eq!(world.shown(), row.result, "after step {last}");
     }
-}
-
-fn there_is_one_plan_one_question_one_lock_and_one_audit_entry(row: &Row) {
-    let (world, verb, _) = row.fresh();
-    world.run_as_one(&verb, row.asks).unwrap();
 }
 
 /// Just before the command gets its locks, the nodes become those of another cluster, with another CA.
