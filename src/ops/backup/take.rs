@@ -83,7 +83,7 @@ fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView,
             let next = advice!(
                 "`{}` shows each server's state; `{}` reads the files of one that is down",
                 zkctl!("status"),
-                zkctl!("backup", "NODE"; "--to", "DIR")
+                zkctl!("backup", "NODE", "--to", "DIR")
             );
             Failure::new(exit::NO_QUORUM, "no server serves, so none is known to have the newest data")
                 .advise(next)
@@ -201,5 +201,5 @@ fn failed(view: &NodeView, why: String) -> Failure {
     let mut failure = Failure::new(exit::FAILED, "its database could not be copied");
     failure.at = Some((view.node.name.clone(), view.node.host.clone()));
     failure.answer = Some(why);
-    failure.advise(advice!("`{}` takes the files of another node", zkctl!("backup", "NODE"; "--to", "DIR")))
+    failure.advise(advice!("`{}` takes the files of another node", zkctl!("backup", "NODE", "--to", "DIR")))
 }
