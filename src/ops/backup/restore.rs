@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use super::manifest::Manifest;
-use super::source::zxid_of;
 use crate::advice::{advice, zkctl};
 use crate::agent::protocol::Answer;
 use crate::event::Question;
@@ -189,7 +188,7 @@ impl Operation for Restore<'_> {
             views.iter().filter(|view| view.facts.is_ok() && self.wanted.nodes.contains(&view.node.name))
         {
             pipeline::serves(view, views)?;
-            if zxid_of(view).is_none_or(|zxid| zxid.epoch() < epoch) {
+            if view.zxid().is_none_or(|zxid| zxid.epoch() < epoch) {
                 let what = format!("{}: its server does not serve the restored database", view.node.name);
                 let next =
                     format!("check that its zoo.cfg has `dataDir={}`; then {AGAIN}", view.node.paths.data);

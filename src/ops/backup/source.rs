@@ -5,11 +5,6 @@ use crate::facts::{NodeView, Service};
 use zkctl_proto::format::files::{SnapshotName, parse};
 use zkctl_proto::zxid::Zxid;
 
-/// The last zxid of a server that serves.
-pub fn zxid_of(view: &NodeView) -> Option<Zxid> {
-    Zxid::parse(&view.srvr()?.zxid)
-}
-
 /// The node whose files are copied: a follower or an observer that serves, the most up to date and then the one with the
 /// fewest clients; the leader only if there is no other.
 pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
@@ -19,7 +14,7 @@ pub fn choose(views: &[NodeView]) -> Option<&NodeView> {
             Service::As(Mode::Leader | Mode::Standalone) => false,
             _ => return None,
         };
-        Some((follows, zxid_of(view)?, std::cmp::Reverse(view.clients())))
+        Some((follows, view.zxid()?, std::cmp::Reverse(view.clients())))
     };
     let here = views.iter().filter(|view| view.in_inventory && rank(view).is_some());
     // `max_by_key` takes the last of equals; prefer the first.
@@ -34,7 +29,7 @@ pub(super) fn serves(view: &NodeView) -> bool {
 /// The highest zxid among the serving servers. `None` if its counter is 0: that marks the start of an epoch, and a server that
 /// serves in it has all earlier txns.
 pub fn last_txn(views: &[NodeView]) -> Option<Zxid> {
-    views.iter().filter_map(zxid_of).max().filter(|zxid| zxid.counter() > 0)
+    views.iter().filter_map(NodeView::zxid).max().filter(|zxid| zxid.counter() > 0)
 }
 
 /// A file on a host.

@@ -12,7 +12,7 @@ use crate::engine::JVM_OPTIONS;
 use crate::facts::NodeView;
 use crate::failure::{Failure, exit};
 use crate::inventory::edited::edited;
-use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, set_engine};
+use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, secrets, set_engine};
 use crate::job::{Context, Job, Outcome, chosen, renderer};
 use crate::migration::carry::{self, Carried};
 use crate::migration::observed;
@@ -98,7 +98,7 @@ fn with_settings(
         let file = file
             .map(|file| SecretFile::new(file, secret.clone(), "a secret of Apache ZooKeeper"))
             .transpose()?;
-        let value = file.as_ref().map_or_else(|| carry::literal(secret), |file| reference(&file.path));
+        let value = file.as_ref().map_or_else(|| secrets::literal(secret), |file| reference(&file.path));
         secret_files.extend(file);
         let write = |file: &str, text: &str, base: &Path| {
             carried.write((file, text, base), &inventory.ensemble, &value)

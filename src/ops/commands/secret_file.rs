@@ -7,8 +7,8 @@ use crate::durable::{self, Access};
 use crate::failure::{Failure, exit};
 use crate::git_ignore;
 use crate::inventory::Ensemble;
+use crate::inventory::secrets::literal;
 use crate::job::Context;
-use crate::migration::carry::literal;
 
 pub(super) struct SecretFile {
     /// Beside the inventory.

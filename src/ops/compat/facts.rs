@@ -127,7 +127,7 @@ pub fn last_txn(views: &[NodeView]) -> Option<Zxid> {
 }
 
 pub fn zxid_of(view: &NodeView) -> Option<Zxid> {
-    source::zxid_of(&view.decode())
+    view.decode().zxid()
 }
 
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {

@@ -7,7 +7,6 @@ use tokio::task::JoinSet;
 
 use super::Executor;
 use crate::backup::replace;
-use crate::backup::source::zxid_of;
 use crate::clock::utc_now;
 use crate::event::Event;
 use crate::facts::NodeView;
@@ -60,7 +59,7 @@ impl Executor {
     ) -> Result<Epoch, Failure> {
         let answers = self.run_on_all(nodes, "reading epochs", replace::ask_epochs).await?;
         let on_disk = answers.iter().map(|answer| replace::epoch_in(answer));
-        let served = views.iter().filter_map(zxid_of).map(|zxid| zxid.epoch());
+        let served = views.iter().filter_map(NodeView::zxid).map(|zxid| zxid.epoch());
         let highest = on_disk.chain(served).fold(backup.epoch, Epoch::max);
         replace::epoch_after(highest).ok_or_else(|| {
             Failure::new(exit::FAILED, format!("no epoch is left after {highest}: zxids are used up"))

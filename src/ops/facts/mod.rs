@@ -28,6 +28,7 @@ use crate::finding::Finding;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::format::files::RESTORING;
 use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::Zxid;
 
 /// Timeout of each query while facts are gathered.
 pub const ANSWER: Duration = Duration::from_millis(1500);
@@ -209,6 +210,11 @@ impl NodeView {
     pub fn says_it_leads(&self) -> bool {
         let srvr = self.srvr().or_else(|| self.facts.as_ref().err()?.srvr.as_ref());
         srvr.is_some_and(|srvr| matches!(srvr.mode, Mode::Leader | Mode::Standalone))
+    }
+
+    /// The last zxid of a server that serves.
+    pub fn zxid(&self) -> Option<Zxid> {
+        Zxid::parse(&self.srvr()?.zxid)
     }
 
     /// The number of client connections, if the server reports it.

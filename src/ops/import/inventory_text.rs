@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_checks::Checked;
 use super::{Found, Imported, Server, client_port, deployed_login};
+use crate::inventory::secrets::literal;
 use crate::inventory::tls::own_authority;
 use crate::inventory::{Destination, StartMethod, kerberos, quoted, secrets};
 use crate::jvm_settings;
-use crate::migration::carry::literal;
 use zkctl_proto::config::{DEFAULTS, Role, names_members};
 use zkctl_proto::ids::Sid;
 

@@ -18,6 +18,15 @@ pub(super) fn is_elsewhere(value: &str) -> bool {
     ["env:", "file:", "cmd:"].iter().any(|start| value.starts_with(start))
 }
 
+/// A value as `config` must have it to mean this text, and not a reference to a secret.
+pub(crate) fn literal(value: &str) -> String {
+    if ["env:", "file:", "cmd:"].iter().any(|start| value.starts_with(start)) {
+        format!("cmd:printf %s '{}'", value.replace('\'', r"'\''"))
+    } else {
+        value.to_owned()
+    }
+}
+
 /// Replaces references with their secrets. Returns the config keys that hold secrets.
 pub fn look_up(ensemble: &mut Ensemble) -> Result<BTreeSet<String>, String> {
     let mut keys = BTreeSet::new();

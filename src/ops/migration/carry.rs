@@ -73,14 +73,6 @@ impl Carried {
     }
 }
 
-/// A value as `config` must have it to mean this text, and not a reference to a secret.
-pub(crate) fn literal(value: &str) -> String {
-    match ["env:", "file:", "cmd:"].iter().any(|start| value.starts_with(start)) {
-        true => format!("cmd:printf %s '{}'", value.replace('\'', r"'\''")),
-        false => value.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::agent::Mode;
 use crate::backup::fetch::{copy, list};
-use crate::backup::source::{Listed, needed, zxid_of};
+use crate::backup::source::{Listed, needed};
 use crate::backup::store::Stage;
 use crate::facts::{NodeView, Service};
 use crate::files::snapshot_file;
@@ -100,7 +100,7 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
         skipped += 1;
     };
     // An observer need not log. A zxid with the counter 0 marks an epoch, and is no txn.
-    let applied = zxid_of(view).filter(|zxid| zxid.counter() > 0);
+    let applied = view.zxid().filter(|zxid| zxid.counter() > 0);
     let promised = applied.filter(|_| view.service() != Service::As(Mode::Observer));
     for (at, log) in logs.iter().enumerate() {
         let written_after = applied.filter(|_| at + 1 == logs.len());
