@@ -103,21 +103,21 @@ pub(crate) mod page {
 }
 
 pub(crate) mod check {
-    old! { pub use zkctl_ops::check::CheckedDirectory as Place; }
+    old! { pub use zkctl_ops::features::check::CheckedDirectory as Place; }
 }
 
 pub(crate) mod import {
-    old! { pub use zkctl_ops::import::ServerDirectory as Place; }
+    old! { pub use zkctl_ops::features::import::ServerDirectory as Place; }
 }
 
 pub(crate) mod transport {
-    old! { pub use zkctl_ops::transport::{FactsTimeout as Patience, Program as Release, ProgramError as ReleaseError}; }
+    old! { pub use zkctl_ops::hosts::transport::{FactsTimeout as Patience, Program as Release, ProgramError as ReleaseError}; }
 }
 
 pub(crate) mod run {
     old! {
         pub use zkctl_ops::compat::execute::Executor as Runner;
-        pub fn title(step: &zkctl_ops::plan::view::Step) -> String {
+        pub fn title(step: &zkctl_ops::planner::view::Step) -> String {
             step.title()
         }
     }
@@ -125,10 +125,10 @@ pub(crate) mod run {
 
 pub(crate) mod plan {
     use zkctl_ops::compat::facts::NodeView;
-    use zkctl_ops::facts::Service;
+    use zkctl_ops::hosts::facts::Service;
     use zkctl_ops::inventory::Ensemble;
-    use zkctl_ops::plan::view::{Plan, Step};
-    use zkctl_ops::plan::{control, goal};
+    use zkctl_ops::planner::view::{Plan, Step};
+    use zkctl_ops::planner::{control, goal};
     old! {
         pub use control::Verb;
         pub type Goal = goal::Goal;
@@ -154,11 +154,11 @@ pub(crate) mod plan {
 }
 
 pub(crate) mod verbs {
-    use zkctl_ops::commands::{Context, ConvergeOptions, MemberChange, NewMember, Outcome, change_members};
-    use zkctl_ops::failure::Failure;
+    use zkctl_ops::base::failure::Failure;
+    use zkctl_ops::features::{Context, ConvergeOptions, MemberChange, NewMember, Outcome, change_members};
     use zkctl_proto::config::Role;
     old! {
-        pub use zkctl_ops::commands::NodeReply as Said;
+        pub use zkctl_ops::features::NodeReply as Said;
         pub type ControlOutcome = Outcome;
         #[derive(Clone, Debug, Default)]
         pub struct AddObserver {

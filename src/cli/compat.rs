@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::{Value, json};
 
-use zkctl_ops::commands::ConvergeOptions;
-use zkctl_ops::failure::exit;
+use zkctl_ops::base::failure::exit;
+use zkctl_ops::features::ConvergeOptions;
 use zkctl_ops::inventory::{load, locate};
-use zkctl_ops::plan::Need;
-use zkctl_ops::plan::model::Effect;
-use zkctl_ops::plan::view::{Action, Plan, Step};
+use zkctl_ops::planner::Need;
+use zkctl_ops::planner::model::Effect;
+use zkctl_ops::planner::view::{Action, Plan, Step};
 use zkctl_proto::ids::Sid;
 
 /// `--limit` of `start`, `stop` and `restart`, which now take nodes as arguments.

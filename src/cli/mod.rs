@@ -59,7 +59,7 @@ const LONG_VERSION: &str =
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    if let Some(code) = zkctl_ops::transport::run_as_helper(std::io::stdout()) {
+    if let Some(code) = zkctl_ops::hosts::transport::run_as_helper(std::io::stdout()) {
         return ExitCode::from(code);
     }
     zkctl_runtime::fit_allocator_to_rlimit();

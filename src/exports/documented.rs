@@ -77,7 +77,7 @@ pub mod format {
 
     pub mod backup {
         //! The manifest of a backup.
-        pub use zkctl_ops::backup::manifest::{FileSum, Manifest, VERSION};
+        pub use zkctl_ops::features::backup::manifest::{FileSum, Manifest, VERSION};
         pub use zkctl_proto::format::contents::{Contents, Digest};
     }
 
@@ -185,7 +185,7 @@ pub mod tools {
     pub mod archive {
         //! The archive of a backup: a gzipped tar file that can be opened without zkctl. Its one directory holds `backup.json` and a
         //! `version-2` from which a server can start.
-        pub use zkctl_ops::backup::archive::{ArchiveError, pack, unpack};
+        pub use zkctl_ops::features::backup::archive::{ArchiveError, pack, unpack};
     }
 
     pub mod bench {
@@ -209,7 +209,7 @@ pub mod tools {
         //! for a server's own purging. A server may run on the same directories meanwhile.
         //!
         //! Files are never deleted by age: that could delete logs that a snapshot needs.
-        pub use zkctl_ops::files::purge::{PurgeError, find, remove};
+        pub use zkctl_ops::features::files::purge::{PurgeError, find, remove};
     }
 
     pub mod snapshot_file {
@@ -217,14 +217,14 @@ pub mod tools {
         //!
         //! The whole file is held in memory, without building the server's tree. The caller decompresses it
         //! (`kind::expand`).
-        pub use zkctl_ops::files::snapshot_file::{Difference, Size, Snapshot, differences, read};
+        pub use zkctl_ops::features::files::snapshot_file::{Difference, Size, Snapshot, differences, read};
     }
 
     pub mod txn_log_file {
         //! `zkctl txnlog`: reads and verifies a txn log file, and truncates a corrupt one.
         //!
         //! A server that can resynchronize from other servers needs no repair: it recovers by itself.
-        pub use zkctl_ops::files::txn_log_file::{
+        pub use zkctl_ops::features::files::txn_log_file::{
             RepairError, Repaired, damage, describe_header, read, repair,
         };
     }

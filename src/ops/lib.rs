@@ -14,48 +14,11 @@
 //! This crate neither prints nor prompts. It keeps no private state to decide by: the inventory and the hosts are the only
 //! sources of truth.
 
-pub mod advice;
-pub mod agent;
-pub mod audit;
-pub mod backup;
-pub mod certificates;
-pub mod check;
-mod clock;
-pub mod commands;
+pub mod base;
 pub mod compat;
-pub mod data;
-mod deploy_goal;
-pub mod direct;
-pub mod durable;
 mod engine;
-pub mod event;
-pub mod execute;
-pub mod facts;
-pub mod failure;
-pub mod files;
-pub mod finding;
-pub mod git_ignore;
-pub mod import;
+pub mod features;
+pub mod hosts;
 pub mod inventory;
-mod jaas_file;
-mod job;
-mod jvm_settings;
-pub mod kubernetes;
-mod migration;
-mod monitoring;
-mod operator;
-pub mod pem;
-mod pipeline;
-pub mod plan;
-mod releases;
-pub mod render;
-#[cfg(test)]
-mod scratch;
-#[cfg(test)]
-mod simulated;
-pub mod status;
-pub mod stragglers;
-mod support;
-mod template;
-pub mod top;
-pub mod transport;
+pub mod planner;
+pub mod runner;

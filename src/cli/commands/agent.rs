@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 
 use super::prelude::*;
 use super::shell::zkcli;
-use zkctl_ops::agent::{self, DropIn, JvmFlags, ScriptCall, ScriptOutput};
-use zkctl_ops::durable::{self, Access};
-use zkctl_ops::render::SCRIPTS;
+use zkctl_ops::base::durable::{self, Access};
+use zkctl_ops::hosts::agent::{self, DropIn, JvmFlags, ScriptCall, ScriptOutput};
+use zkctl_ops::planner::render::SCRIPTS;
 use zkctl_proto::text::{Kind, Text, raw_byte};
 
 /// Print this host's facts as JSON

@@ -1,7 +1,7 @@
 //! `zkctl audit`: the commands that changed an ensemble, oldest first.
 
 use super::prelude::*;
-use zkctl_ops::audit::Entry;
+use zkctl_ops::runner::audit::Entry;
 
 /// Show who changed the ensemble, when, and how
 #[derive(Parser)]
@@ -26,7 +26,7 @@ pub(super) struct Audit {
 impl Run for Audit {
     fn run(self, cli: Invocation) -> u8 {
         cli.on(self.nodes.inventory()).operate(async |context, screen| {
-            let (entries, silent) = commands::audit(context, &self.nodes.names()).await?;
+            let (entries, silent) = features::audit(context, &self.nodes.names()).await?;
             let code = missing(&silent);
             let last = &entries[entries.len().saturating_sub(self.lines)..];
             if screen.json {

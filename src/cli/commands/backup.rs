@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
-use zkctl_ops::backup::manifest::Manifest;
-use zkctl_ops::backup::store::{self, Stage, oldest_snapshot, purge};
-use zkctl_ops::backup::{backup_here_with, backup_with};
-use zkctl_ops::event::Event;
-use zkctl_ops::kubernetes::Release;
+use zkctl_ops::features::backup::manifest::Manifest;
+use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot, purge};
+use zkctl_ops::features::backup::{backup_here_with, backup_with};
+use zkctl_ops::features::kubernetes::Release;
+use zkctl_ops::runner::event::Event;
 use zkctl_proto::format::contents::{Contents, Digest};
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::{Database, Until};

@@ -14,8 +14,8 @@ use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
 use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_app, run_as};
 use zkctl_client::{ServerList, Tls, mismatch};
-use zkctl_ops::commands::ClientPorts;
-use zkctl_ops::event::Question;
+use zkctl_ops::features::ClientPorts;
+use zkctl_ops::runner::event::Question;
 
 /// Load servers and measure them
 #[derive(Parser)]

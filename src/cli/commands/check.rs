@@ -1,7 +1,7 @@
 //! `zkctl check`: prints each finding with its fix.
 
 use super::prelude::*;
-use zkctl_ops::check::{Checked, Finding, Severity, exit_code};
+use zkctl_ops::features::check::{Checked, Finding, Severity, exit_code};
 
 /// Find what would make a deploy fail or a server slow
 #[derive(Parser)]
@@ -27,7 +27,7 @@ pub(super) struct Check {
 impl Run for Check {
     fn run(self, cli: Invocation) -> u8 {
         cli.on(self.nodes.inventory()).operate(async |context, screen| {
-    let checked = zkctl_ops::check::check(context, &self.nodes.names()).await?;
+    let checked = features::check::check(context, &self.nodes.names()).await?;
     if screen.json {
         let Checked { cluster, hosts, findings } = &checked;
         print_json(&json!({

@@ -1,7 +1,7 @@
 //! The commands that start and stop servers or transfer leadership: `start`, `stop`, `restart` and `lead`.
 
 use super::prelude::*;
-use zkctl_ops::commands::{ControlOptions, Verb};
+use zkctl_ops::features::{ControlOptions, Verb};
 
 /// Start nodes
 #[derive(Parser)]
@@ -88,7 +88,7 @@ pub(super) struct Lead {
 impl Run for Lead {
     fn run(self, cli: Invocation) -> u8 {
         let options = ControlOptions { nodes: vec![self.node], force: false, dry_run: self.dry.dry_run };
-        cli.change(&self.dry, async |context| commands::control(context, Verb::Lead, &options).await)
+        cli.change(&self.dry, async |context| features::control(context, Verb::Lead, &options).await)
     }
 }
 
@@ -108,7 +108,7 @@ impl Control {
         let (inventory, mut nodes) = self.nodes.split();
         nodes.extend_from_slice(&self.old.limit);
         let options = ControlOptions { nodes, force, dry_run: self.dry.dry_run };
-        let work = async |context: &Context| commands::control(context, verb, &options).await;
+        let work = async |context: &Context| features::control(context, verb, &options).await;
         self.old.exit_code(cli.on(inventory).change(&self.dry, work))
     }
 }

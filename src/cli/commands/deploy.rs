@@ -29,6 +29,6 @@ impl Run for Deploy {
     fn run(self, cli: Invocation) -> u8 {
         let options = self.forget.allow(self.converge.options());
         let cli = cli.on(self.file).allowing(&self.converge.older);
-        cli.change(&self.converge.dry, async |context| commands::deploy(context, &options).await)
+        cli.change(&self.converge.dry, async |context| features::deploy(context, &options).await)
     }
 }

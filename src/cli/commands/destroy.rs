@@ -26,6 +26,6 @@ pub(super) struct Destroy {
 impl Run for Destroy {
     fn run(self, mut cli: Invocation) -> u8 {
         cli.confirm = self.confirm;
-        cli.change(&self.dry, async |context| commands::destroy(context, self.data, self.dry.dry_run).await)
+        cli.change(&self.dry, async |context| features::destroy(context, self.data, self.dry.dry_run).await)
     }
 }

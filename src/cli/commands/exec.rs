@@ -1,8 +1,8 @@
 //! `zkctl exec`: prints the output of each host behind the names of its nodes.
 
 use super::prelude::*;
-use zkctl_ops::commands::NodeReply;
-use zkctl_ops::transport::Output;
+use zkctl_ops::features::NodeReply;
+use zkctl_ops::hosts::transport::Output;
 
 /// Run a command on all hosts
 #[derive(Parser)]
@@ -60,7 +60,7 @@ impl Run for Exec {
                     worst = worst.max(exit::PARTIAL);
                 }
             };
-            commands::exec(context, &self.nodes.names(), &self.command, told).await?;
+            features::exec(context, &self.nodes.names(), &self.command, told).await?;
             Ok(worst)
         })
     }

@@ -5,10 +5,10 @@ use std::io;
 use super::init::{host, name, user, write_new};
 use super::prelude::*;
 use crate::cli::output::{plan, table};
-use zkctl_ops::agent::protocol::Answer;
+use zkctl_ops::base::finding::{Finding, Severity};
 use zkctl_ops::compat::import::weighted;
-use zkctl_ops::finding::{Finding, Severity};
-use zkctl_ops::import::{self, Found, ImportOptions, Login, has_secrets, version};
+use zkctl_ops::features::import::{self, Found, ImportOptions, Login, has_secrets, version};
+use zkctl_ops::hosts::agent::protocol::Answer;
 
 /// Write the inventory of an ensemble that is already running
 #[derive(Parser)]

@@ -6,8 +6,8 @@ use dialoguer::{Confirm, Input};
 
 use super::prelude::*;
 use crate::cli::output::prompt::Prompt;
-use zkctl_ops::durable::{self, Access};
-use zkctl_ops::git_ignore;
+use zkctl_ops::base::durable::{self, Access};
+use zkctl_ops::base::git_ignore;
 use zkctl_ops::inventory::{
     Draft, DraftOptions, ansible, refuse_host, refuse_name, refuse_path, refuse_user,
 };
@@ -151,7 +151,7 @@ fn report(as_json: bool, draft: &Draft, file: &Path, key: Option<&Path>) {
 /// Writes a new session key. An existing one stays: an ensemble may be using it.
 fn write_key(file: &Path) -> io::Result<()> {
     git_ignore::add(file)?;
-    if file.is_file() { Ok(()) } else { write_new(file, &format!("{}\n", commands::random_digits()?), true) }
+    if file.is_file() { Ok(()) } else { write_new(file, &format!("{}\n", features::random_digits()?), true) }
 }
 
 /// Sets the service user, and returns whether to make a session key: by the flags, or else by the answers if `ask` is set.

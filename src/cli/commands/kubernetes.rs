@@ -8,9 +8,9 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::backup::open;
 use super::prelude::*;
-use zkctl_ops::agent::{note_members, write_state};
-use zkctl_ops::backup::store::Stage;
-use zkctl_ops::kubernetes::{self, Hook, Release, Restore, ServerFiles};
+use zkctl_ops::features::backup::store::Stage;
+use zkctl_ops::features::kubernetes::{self, Hook, Release, Restore, ServerFiles};
+use zkctl_ops::hosts::agent::{note_members, write_state};
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::zxid::Epoch;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::prelude::*;
 use super::serve::define;
-use zkctl_ops::agent::{read_config, read_draft};
+use zkctl_ops::hosts::agent::{read_config, read_draft};
 use zkctl_proto::config::lint::{LintInput, lint_with};
 use zkctl_proto::config::{Draft, DynamicFile, MyId, ServerConfig};
 use zkctl_runtime::{ServeOptions, preflight};
@@ -37,7 +37,7 @@ impl Run for Lint {
         for path in &self.files {
             let file = path.display().to_string();
             let read = if complete::is_yaml(path) {
-                commands::lint(path).map(|found| {
+                features::lint(path).map(|found| {
                     errors.extend(found.errors);
                     warnings.extend(found.warnings);
                 })

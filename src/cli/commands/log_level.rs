@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::prelude::*;
-use zkctl_ops::commands::NodeReply;
+use zkctl_ops::features::NodeReply;
 use zkctl_proto::wire::order::Order;
 
 /// Change the log level of running servers
@@ -42,7 +42,7 @@ pub(super) fn send(cli: Invocation, nodes: &Nodes, order: &Order) -> u8 {
             }
             done.insert(said.node, text);
         };
-        commands::order(context, &nodes.names(), order, told).await?;
+        features::order(context, &nodes.names(), order, told).await?;
         if screen.json {
             print_json(&json!({ "schema": 1, "nodes": done }));
         }

@@ -44,7 +44,7 @@ impl Run for Logs {
             let lines = self.lines.unwrap_or(if since.is_some() || self.session.is_some() { usize::MAX } else { LINES });
             let how = (lines, since.as_deref(), self.follow);
             let (session, mut is_found) = (self.session.map(|id| format!("{id:#x}")), false);
-            let line = |line: &commands::LogLine| {
+            let line = |line: &features::LogLine| {
                 let mut words = line.text.split(|c: char| !c.is_ascii_alphanumeric());
                 if session.as_ref().is_some_and(|id| !words.any(|word| word == id)) {
                     return;
@@ -56,7 +56,7 @@ impl Run for Logs {
                     out(&format!("{} {} {}\n", line.time, line.node, line.text));
                 }
             };
-            let failed = commands::logs(context, &self.nodes.names(), how, line).await?;
+            let failed = features::logs(context, &self.nodes.names(), how, line).await?;
             if let Some(id) = session.filter(|_| !is_found) {
                 err(&format!("no line names session {id}: it may be older than these logs, or left out by their rate limit\n"));
             }

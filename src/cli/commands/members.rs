@@ -4,7 +4,7 @@ use clap::value_parser;
 
 use super::prelude::*;
 use crate::cli::invocation::flags::Older;
-use zkctl_ops::commands::{ConvergeOptions, MemberChange, NewMember, Ports};
+use zkctl_ops::features::{ConvergeOptions, MemberChange, NewMember, Ports};
 use zkctl_proto::config::Role;
 
 /// Add a node as a voter
@@ -210,5 +210,5 @@ impl Endpoints {
 
 fn change(cli: &Invocation, dry: &DryRun, options: ConvergeOptions, wanted: &MemberChange) -> u8 {
     let options = ConvergeOptions { dry_run: dry.dry_run, ..options };
-    cli.change(dry, async |context| commands::change_members(context, &options, wanted).await)
+    cli.change(dry, async |context| features::change_members(context, &options, wanted).await)
 }

@@ -40,8 +40,8 @@ impl Run for Migrate {
         let (options, nodes) = (self.converge.options(), self.nodes.names());
         let cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| match self.to {
-            Some(engine) => commands::migrate(context, &options, engine.into(), &nodes).await,
-            None => commands::finish_migration(context, &options, &nodes).await,
+            Some(engine) => features::migrate(context, &options, engine.into(), &nodes).await,
+            None => features::finish_migration(context, &options, &nodes).await,
         })
     }
 }

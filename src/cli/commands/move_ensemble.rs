@@ -34,7 +34,7 @@ impl Run for Move {
         options.allowed.keep_old = self.keep_old;
         let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
-            commands::move_ensemble(context, &options, &self.from).await
+            features::move_ensemble(context, &options, &self.from).await
         })
     }
 }

@@ -14,5 +14,5 @@ pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete};
 pub(super) use crate::cli::output::{
     Screen, can_redraw, err, failure_json, missing, out, paint, print_json, refuse,
 };
-pub(super) use zkctl_ops::commands::{self, Context};
-pub(super) use zkctl_ops::failure::{Failure, exit};
+pub(super) use zkctl_ops::base::failure::{Failure, exit};
+pub(super) use zkctl_ops::features::{self, Context};

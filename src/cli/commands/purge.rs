@@ -1,8 +1,8 @@
 //! `zkctl purge`, which `bin/zkCleanup.sh` calls.
 
 use super::prelude::*;
-use zkctl_ops::agent::data_directories;
-use zkctl_ops::files::purge::{PurgeError, find, remove};
+use zkctl_ops::features::files::purge::{PurgeError, find, remove};
+use zkctl_ops::hosts::agent::data_directories;
 use zkctl_proto::time::rfc3339;
 
 /// Delete snapshots and logs that are no longer needed

@@ -30,8 +30,8 @@ impl Run for Render {
         cli.on(self.file).operate(async |context, screen| {
             let to = self.to.as_deref();
             let files = match self.monitoring {
-                true => commands::render_monitoring(context, to)?,
-                false => commands::render(context, self.template_dir.as_deref(), to)?,
+                true => features::render_monitoring(context, to)?,
+                false => features::render(context, self.template_dir.as_deref(), to)?,
             };
             let mut listed = Vec::new();
             for file in &files {

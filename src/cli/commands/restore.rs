@@ -6,11 +6,11 @@ use jiff::tz::TimeZone;
 use super::prelude::*;
 use super::snapshot::{rebuild, until};
 use crate::cli::invocation::time;
-use zkctl_ops::backup::history::{Moment, missed};
-use zkctl_ops::backup::restorable::{self, Restorable};
-use zkctl_ops::backup::restore_named;
-use zkctl_ops::backup::store::Stage;
-use zkctl_ops::event::Event;
+use zkctl_ops::features::backup::history::{Moment, missed};
+use zkctl_ops::features::backup::restorable::{self, Restorable};
+use zkctl_ops::features::backup::restore_named;
+use zkctl_ops::features::backup::store::Stage;
+use zkctl_ops::runner::event::Event;
 use zkctl_proto::zxid::Zxid;
 use zkctl_runtime::Database;
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::prelude::*;
-use zkctl_ops::agent::protocol::Answer;
-use zkctl_ops::agent::{Unit, ask, note_members, script_settings, write_state};
+use zkctl_ops::hosts::agent::protocol::Answer;
+use zkctl_ops::hosts::agent::{Unit, ask, note_members, script_settings, write_state};
 use zkctl_proto::config::{MemberList, escaped};
 use zkctl_proto::ids::Sid;
 use zkctl_runtime::{
@@ -107,7 +107,7 @@ pub(super) fn serve_unrecorded(options: &ServeOptions) -> u8 {
 /// Runs a server whose zoo.cfg, data and control socket are in a temporary directory.
 fn serve_throwaway(port: u16, options: ServeOptions) -> u8 {
     let prepare = || {
-        let dir = std::env::temp_dir().join(format!("zkctl-dev-{}", &commands::random_digits()?[..12]));
+        let dir = std::env::temp_dir().join(format!("zkctl-dev-{}", &features::random_digits()?[..12]));
         DirBuilder::new().mode(0o700).create(&dir)?;
         let data = escaped(&dir.join("data").to_string_lossy());
         std::fs::write(dir.join("zoo.cfg"), format!("{THROWAWAY}clientPort={port}\ndataDir={data}\n"))?;

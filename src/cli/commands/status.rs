@@ -44,8 +44,8 @@ impl Run for Status {
             let context = if self.watch && direct.is_none() { context.settled()? } else { context.clone() };
             loop {
                 let (status, builds) = match &direct {
-                    Some(direct) => (direct.survey(true).await.status, commands::Builds::new()),
-                    None => commands::show_builds(&context, &nodes).await?,
+                    Some(direct) => (direct.survey(true).await.status, features::Builds::new()),
+                    None => features::show_builds(&context, &nodes).await?,
                 };
                 if screen.json {
                     print_json(&status::json(&status, &builds));

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::prelude::*;
-use zkctl_ops::certificates::{self, RotateOptions};
-use zkctl_ops::durable::{self, Access};
-use zkctl_ops::pem::is_update_of;
+use zkctl_ops::base::durable::{self, Access};
+use zkctl_ops::base::pem::is_update_of;
+use zkctl_ops::features::certificates::{self, RotateOptions};
 
 /// Make and revoke client certificates, and rotate the CA
 #[derive(Parser)]
@@ -103,7 +103,7 @@ struct PlainHost {
 }
 
 async fn check(context: &Context, screen: Screen) -> Result<u8, Failure> {
-    let told = commands::connections(context).await?;
+    let told = features::connections(context).await?;
     let code = missing(&told);
     let mut hosts = BTreeMap::<String, PlainHost>::new();
     for connection in told.into_iter().flat_map(|said| said.result.unwrap_or_default()) {
@@ -145,7 +145,7 @@ fn client(context: &Context, name: &str, to: &Path, screen: Screen) -> Result<u8
         std::path::absolute(to).is_ok_and(|to| to.ancestors().any(|dir| dir.join(".git").exists()));
     if is_in_git
         && !own.exists()
-        && let Err(error) = zkctl_ops::git_ignore::add(&own)
+        && let Err(error) = zkctl_ops::base::git_ignore::add(&own)
     {
         err(&format!("warning: git does not ignore {}: {error}\n", own.display()));
     }

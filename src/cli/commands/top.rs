@@ -10,8 +10,8 @@ use crate::cli::invocation::direct::DirectFlags;
 use crate::cli::invocation::time;
 use crate::cli::output::full_screen::FullScreen;
 use crate::cli::output::top::{Column, Layout, List};
+use zkctl_ops::features::top::{Top as Viewer, of_ports};
 use zkctl_ops::inventory::locate;
-use zkctl_ops::top::{Top as Viewer, of_ports};
 use zkctl_proto::container;
 
 /// How often keys and the terminal's size are read.

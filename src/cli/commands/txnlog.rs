@@ -7,11 +7,11 @@ use jiff::Timestamp;
 
 use super::prelude::*;
 use super::restore::{announced, local_time};
-use zkctl_ops::backup::history::{History, logs_of_ensemble};
-use zkctl_ops::data::znode_path;
-use zkctl_ops::files::kind::is_backup;
-use zkctl_ops::files::subtree_changes::SubtreeChanges;
-use zkctl_ops::files::txn_log_file::{self, Repaired, damage, describe_header, repair};
+use zkctl_ops::features::backup::history::{History, logs_of_ensemble};
+use zkctl_ops::features::data::znode_path;
+use zkctl_ops::features::files::kind::is_backup;
+use zkctl_ops::features::files::subtree_changes::SubtreeChanges;
+use zkctl_ops::features::files::txn_log_file::{self, Repaired, damage, describe_header, repair};
 use zkctl_proto::format::txn_log::Follows;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::txn::{CreateKind, Txn, TxnHeader};

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::cli::invocation::direct::DirectFlags;
-use zkctl_ops::direct::Direct;
+use zkctl_ops::features::direct::Direct;
 use zkctl_web::{Servers, serve_on};
 
 /// Show servers, znodes and sessions in a browser

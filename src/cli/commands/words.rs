@@ -31,7 +31,7 @@ const KEYED: [&str; 4] = ["srvr", "mntr", "conf", "envi"];
 impl Run for Words {
     fn run(self, cli: Invocation) -> u8 {
         cli.on(self.nodes.inventory()).operate(async |context, screen| {
-            let said = commands::words(context, &self.nodes.names(), &self.word).await?;
+            let said = features::words(context, &self.nodes.names(), &self.word).await?;
             let code = missing(&said);
             let answers = said.iter().filter_map(|said| Some((&*said.node, said.result.as_deref().ok()?)));
             let answers: Vec<(&str, &str)> = answers.collect();

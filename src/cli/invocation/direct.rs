@@ -6,10 +6,10 @@ use super::flags::TlsFiles;
 use super::sasl::SaslUser;
 use crate::cli::output::err;
 use zkctl_client::ServerList;
-use zkctl_ops::commands::Context;
-use zkctl_ops::data::{Credentials, credentials_line};
-use zkctl_ops::direct::{Direct, Login};
-use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::Context;
+use zkctl_ops::features::data::{Credentials, credentials_line};
+use zkctl_ops::features::direct::{Direct, Login};
 
 #[derive(Args)]
 pub(crate) struct DirectFlags {

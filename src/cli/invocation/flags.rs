@@ -7,9 +7,9 @@ use clap::{Arg, Args, Command, ValueEnum};
 use super::complete;
 use crate::cli::compat;
 use zkctl_client::Tls;
-use zkctl_ops::commands::ConvergeOptions;
+use zkctl_ops::features::ConvergeOptions;
 use zkctl_ops::inventory::Engine;
-use zkctl_ops::plan::goal::AllowedChanges;
+use zkctl_ops::planner::goal::AllowedChanges;
 use zkctl_proto::config::{Store, TlsSettings};
 use zkctl_proto::ids::Sid;
 

@@ -26,11 +26,11 @@ use crate::cli::output::{Screen, can_redraw, err, error_json, out, plan, print_j
 pub(crate) use flags::Globals;
 use flags::{Colour, DryRun, Format, Older};
 use zkctl_client::Tls;
-use zkctl_ops::commands::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
-use zkctl_ops::event::Question;
-use zkctl_ops::failure::{Failure, exit};
-use zkctl_ops::status::Status;
-use zkctl_ops::transport::SshClient;
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
+use zkctl_ops::hosts::transport::SshClient;
+use zkctl_ops::planner::status::Status;
+use zkctl_ops::runner::event::Question;
 
 /// A command: its flags and help, and what it does.
 pub(crate) trait Run: clap::Parser {
@@ -114,7 +114,7 @@ impl Invocation {
         let (_, inventory) =
             context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
         if let Some(question) = question(&inventory.ensemble.name) {
-            commands::confirm(&context, &question)?;
+            features::confirm(&context, &question)?;
         }
         let reached = block_on(async {
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;
@@ -201,7 +201,7 @@ impl Invocation {
         if let Some(status) = status.as_ref().filter(|_| !screen.json) {
             status::print(status, false, screen.colour_out);
         }
-        if let Some(failure) = commands::left_over(plan) {
+        if let Some(failure) = features::left_over(plan) {
             return screen.print_error(&failure);
         }
         // The final check has observed the goal, so a change succeeds even if the ensemble is degraded for other reasons. But it

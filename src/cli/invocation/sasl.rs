@@ -12,9 +12,9 @@ use crate::cli::output::err;
 use zkctl_client::{Sasl, Tls};
 use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 use zkctl_gssapi::{Cause, Error};
-use zkctl_ops::agent::JvmFlags;
-use zkctl_ops::commands::ClientPorts;
-use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::ClientPorts;
+use zkctl_ops::hosts::agent::JvmFlags;
 use zkctl_proto::text::Kind;
 
 /// A SASL user. The password is no argument, since other users can see those.

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 pub(crate) use streams::{can_redraw, err, out, paint, print_json, refuse};
 pub(crate) use table::table;
-use zkctl_ops::commands::NodeReply;
-use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::NodeReply;
 
 /// The output format and what the terminal can show.
 #[derive(Clone, Copy)]

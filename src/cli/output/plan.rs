@@ -1,8 +1,8 @@
 //! A plan as text.
 
 use super::streams::paint;
-use zkctl_ops::plan::view::Plan;
-use zkctl_ops::plan::{FileChange, Need, NodePlan};
+use zkctl_ops::planner::view::Plan;
+use zkctl_ops::planner::{FileChange, Need, NodePlan};
 
 /// What differs on each node, the changed files, the notes and the steps.
 pub(crate) fn plan(plan: &Plan, colour: bool) -> String {
@@ -97,7 +97,7 @@ fn describe(node: &NodePlan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zkctl_ops::plan::view::Refusal;
+    use zkctl_ops::planner::view::Refusal;
 
     #[test]
     fn what_is_refused_is_not_still_to_do_as_well() {

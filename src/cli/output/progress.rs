@@ -8,7 +8,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::plan;
 use super::streams::{err, paint};
-use zkctl_ops::event::{Event, Reporter};
+use zkctl_ops::runner::event::{Event, Reporter};
 
 /// Where plans are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

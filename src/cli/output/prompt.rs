@@ -8,7 +8,7 @@ use dialoguer::Input;
 use signal_hook::consts::SIGINT;
 
 use super::streams::err;
-use zkctl_ops::event::{Approval, Approver, Question};
+use zkctl_ops::runner::event::{Approval, Approver, Question};
 
 /// Asks at the terminal, unless a flag has given the answer.
 pub(crate) struct Prompt {

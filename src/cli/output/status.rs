@@ -4,8 +4,8 @@ use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
 use super::streams::out;
-use zkctl_ops::commands::Builds;
-use zkctl_ops::status::{Health, NodeState, Row, Status, TlsStates, duration};
+use zkctl_ops::features::Builds;
+use zkctl_ops::planner::status::{Health, NodeState, Row, Status, TlsStates, duration};
 
 /// Prints the table, as wide as the terminal allows.
 pub(crate) fn print(status: &Status, wide: bool, colour: bool) {

@@ -16,8 +16,8 @@ use tokio::time::sleep;
 
 use super::progress::Progress;
 use super::streams::err;
-use zkctl_ops::event::{Event, Reporter as _};
-use zkctl_ops::transport::{Reply, Terminal};
+use zkctl_ops::hosts::transport::{Reply, Terminal};
+use zkctl_ops::runner::event::{Event, Reporter as _};
 
 /// How often the terminal is read. macOS cannot wait for /dev/tty, and a blocked thread could not be cancelled.
 const POLL: Duration = Duration::from_millis(20);

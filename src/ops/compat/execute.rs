@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::facts::{NodeView, decode, encode};
-use crate::event::{Question, Reporter};
-use crate::execute::{self, needs_client_reconfig};
-use crate::facts;
-use crate::facts::member_history::MemberHistory;
-use crate::failure::Failure;
+use crate::base::failure::Failure;
+use crate::hosts::facts;
+use crate::hosts::facts::member_history::MemberHistory;
+use crate::hosts::transport::{Fleet, Program};
 use crate::inventory::Ensemble;
-use crate::pipeline::{self, Operation};
-use crate::plan::goal::Goal;
-use crate::plan::view::Plan;
-use crate::transport::{Fleet, Program};
+use crate::planner::goal::Goal;
+use crate::planner::view::Plan;
+use crate::runner::event::{Question, Reporter};
+use crate::runner::executor::{self, needs_client_reconfig};
+use crate::runner::{self, Operation};
 
 /// Plans the remaining steps from fresh facts.
 pub type Planner = Arc<dyn Fn(&[NodeView]) -> Plan + Send + Sync>;
@@ -41,9 +41,7 @@ impl Executor {
     /// step in the plan responds and has nothing left to do.
     pub async fn run(&self, agreed: &Plan, views: Vec<NodeView>) -> Result<(), Failure> {
         let mut planner = Arc::clone(&self.planner);
-        pipeline::execute(&self.to_executor(), &mut planner, &agreed.to_plan(), decode(&views))
-            .await
-            .map(drop)
+        runner::execute(&self.to_executor(), &mut planner, &agreed.to_plan(), decode(&views)).await.map(drop)
     }
 
     /// Checks that Apache ZooKeeper permits the plan's reconfigs. The check needs an agent, so uploads run first.
@@ -60,21 +58,21 @@ impl Executor {
         executor.check_reconfig_permission(&plan, views).await
     }
 
-    fn to_executor(&self) -> execute::Executor {
+    fn to_executor(&self) -> executor::Executor {
         let Executor { ensemble, fleet, planner: _, goal, agent, program, archive, reporter, interrupted } =
             self.clone();
-        execute::Executor { ensemble, fleet, goal, agent, program, archive, reporter, interrupted }
+        executor::Executor { ensemble, fleet, goal, agent, program, archive, reporter, interrupted }
     }
 }
 
 impl Operation for Planner {
     type Facts = Vec<facts::NodeView>;
 
-    fn plan(&self, views: &Vec<facts::NodeView>) -> crate::plan::Plan {
+    fn plan(&self, views: &Vec<facts::NodeView>) -> crate::planner::Plan {
         self(&encode(views)).to_plan()
     }
 
-    fn question(&self, _: &crate::plan::Plan, _: &Vec<facts::NodeView>) -> Option<Question> {
+    fn question(&self, _: &crate::planner::Plan, _: &Vec<facts::NodeView>) -> Option<Question> {
         None
     }
 

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::agent::protocol::{HostFacts, NodeFacts};
-use crate::backup::source;
-use crate::facts::{self, ClusterFile, Service, Unreachable};
+use crate::features::backup::source;
+use crate::features::check;
+use crate::hosts::agent::protocol::{HostFacts, NodeFacts};
+use crate::hosts::facts::{self, ClusterFile, Service, Unreachable};
+use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{Ensemble, Node};
-use crate::plan::control::{self, Control};
-use crate::plan::fitness;
-use crate::plan::goal::Goal;
-use crate::render::{RenderError, Rendered};
-use crate::status::Status;
-use crate::transport::{FactsTimeout, Fleet};
-use crate::{check, plan};
+use crate::planner;
+use crate::planner::control::{self, Control};
+use crate::planner::fitness;
+use crate::planner::goal::Goal;
+use crate::planner::render::{RenderError, Rendered};
+use crate::planner::status::Status;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::zxid::Zxid;
 
@@ -109,7 +110,7 @@ pub fn live_members(views: &[NodeView]) -> Option<MemberList> {
 }
 
 pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
-    crate::status::status(ensemble, &decode(views))
+    planner::status::status(ensemble, &decode(views))
 }
 
 pub fn lacks_quorum(views: &[NodeView]) -> bool {
@@ -131,11 +132,11 @@ pub fn zxid_of(view: &NodeView) -> Option<Zxid> {
 }
 
 pub fn several_leaders(views: &[NodeView]) -> Option<String> {
-    plan::several_leaders(&decode(views))
+    planner::several_leaders(&decode(views))
 }
 
 pub fn split(views: &[NodeView]) -> Option<(String, String)> {
-    plan::split(&decode(views))
+    planner::split(&decode(views))
 }
 
 pub fn leads(view: &NodeView) -> bool {
@@ -188,8 +189,8 @@ impl Goal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::tests::goal;
-    use crate::status::NodeState;
+    use crate::planner::status::NodeState;
+    use crate::planner::tests::goal;
 
     const INVENTORY: &str = "cluster: c\nnodes: [{ name: a, id: 1, host: h }]\n";
 

@@ -3,12 +3,12 @@
 use serde::Serialize;
 
 use super::facts::{NodeView, decode};
-use crate::check::{self, CheckedHost};
-use crate::failure::Failure;
-use crate::finding::{self, Severity};
-use crate::job::Context;
-use crate::plan::goal::Goal;
-use crate::plan::{converge, fitness};
+use crate::base::failure::Failure;
+use crate::base::finding::{self, Severity};
+use crate::features::check::{self, CheckedHost};
+use crate::planner::goal::Goal;
+use crate::planner::{converge, fitness};
+use crate::runner::job::Context;
 
 /// The result of a check that has found something: its cause, and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -90,7 +90,7 @@ mod tests {
     use serde_json::to_string;
 
     use super::*;
-    use crate::advice::Advice;
+    use crate::base::advice::Advice;
 
     #[test]
     fn the_private_finding_has_the_json_of_the_released_one() {

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use crate::failure::Failure;
-use crate::finding::{self, Severity};
-use crate::import::{self, ImportOptions, Imported};
-use crate::job::Context;
-use crate::plan::view::Plan;
+use crate::base::failure::Failure;
+use crate::base::finding::{self, Severity};
+use crate::features::import::{self, ImportOptions, Imported};
+use crate::planner::view::Plan;
+use crate::runner::job::Context;
 
 /// The severity of a finding, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -3,32 +3,32 @@
 use std::sync::Arc;
 
 use super::facts::{NodeView, decode};
-use crate::plan;
-use crate::plan::control::Control;
-use crate::plan::goal::Goal;
-use crate::plan::view::Plan;
+use crate::planner;
+use crate::planner::control::Control;
+use crate::planner::goal::Goal;
+use crate::planner::view::Plan;
 
 /// Plans a deploy.
 pub fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
-    plan::converge::converge(goal, &decode(views)).view()
+    planner::converge::converge(goal, &decode(views)).view()
 }
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
-    plan::control::control(wanted, &decode(views)).view()
+    planner::control::control(wanted, &decode(views)).view()
 }
 
 /// The plan that stops all servers and removes what `deploy` made.
 pub fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
-    plan::control::destroy(cluster, data, &decode(views)).view()
+    planner::control::destroy(cluster, data, &decode(views)).view()
 }
 
 /// Plans the permanent stop of one server.
 pub fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
-    plan::control::leave(cluster, name, &decode(views)).view()
+    planner::control::leave(cluster, name, &decode(views)).view()
 }
 
 /// Plans a restore of the nodes that `wanted` starts.
 pub fn restore(wanted: &Control, views: &[NodeView]) -> Plan {
-    plan::control::restore(wanted, &Arc::default(), &decode(views)).view()
+    planner::control::restore(wanted, &Arc::default(), &decode(views)).view()
 }

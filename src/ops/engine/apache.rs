@@ -10,9 +10,9 @@ use std::time::Duration;
 use uzers::os::unix::UserExt as _;
 
 use super::{Driver, Installation, Layout, Profile};
-use crate::durable;
-use crate::finding::Finding;
-use crate::support::names_in;
+use crate::base::durable;
+use crate::base::finding::Finding;
+use crate::base::support::names_in;
 use zkctl_proto::config::{Properties, text_of};
 use zkctl_proto::format::files::{TRUNCATED, UNTRUSTED};
 

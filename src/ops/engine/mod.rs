@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Finding;
+use crate::base::finding::Finding;
 pub use apache::{APACHE_RELEASE, ARCHIVE};
 pub(crate) use apache::{INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_numbers, script_of};
 

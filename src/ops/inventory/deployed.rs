@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use super::ensemble::Ensemble;
 use super::locate::state_dir;
-use crate::advice::{advice, zkctl};
-use crate::durable;
-use crate::finding::Finding;
+use crate::base::advice::{advice, zkctl};
+use crate::base::durable;
+use crate::base::finding::Finding;
 
 fn file(directory: &Path, cluster: &str) -> PathBuf {
     state_dir(directory).join(format!("nodes-of-{cluster}"))

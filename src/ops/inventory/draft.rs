@@ -8,7 +8,7 @@ use super::InventoryError;
 use super::destination::{Destination, HOST_FORM, is_user};
 use super::parse::{NAME_FORM, is_name, parse};
 use super::walk::boolean;
-use crate::template::environment;
+use crate::base::template::environment;
 
 /// The parameters of a new inventory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{EditError, Inventory, base_of, of_text};
-use crate::failure::{Failure, exit};
+use crate::base::failure::{Failure, exit};
 
 /// Applies an edit to `text`, which belongs to the inventory at `path`, and parses the result. The edit gets the file's name, the
 /// text, and the directory that relative paths refer to.

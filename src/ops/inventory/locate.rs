@@ -60,7 +60,7 @@ pub fn state_dir(directory: &Path) -> PathBuf {
 /// Creates `state_dir`, which git ignores.
 pub(crate) fn create_state_dir(directory: &Path) -> io::Result<PathBuf> {
     let dir = state_dir(directory);
-    crate::git_ignore::create_dir(&dir).map(|()| dir)
+    crate::base::git_ignore::create_dir(&dir).map(|()| dir)
 }
 
 /// The file that names the last successfully deployed inventory.
@@ -131,5 +131,5 @@ pub fn remember(directory: &Path, inventory: &Path) -> io::Result<()> {
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         return Ok(());
     }
-    crate::durable::rewrite(&file, text)
+    crate::base::durable::rewrite(&file, text)
 }

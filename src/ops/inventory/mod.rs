@@ -12,6 +12,7 @@ mod edit;
 pub(crate) mod edited;
 mod ensemble;
 mod extra;
+pub(crate) mod jvm_settings;
 pub(crate) mod kerberos;
 mod layout;
 mod limits;

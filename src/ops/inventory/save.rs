@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::read_text;
-use crate::durable;
-use crate::failure::{Failure, exit};
+use crate::base::durable;
+use crate::base::failure::{Failure, exit};
 
 /// Durably replaces an inventory's text, unless the file has changed since `before` was read. Symlinks, the owner, the
 /// mode, the encoding and the line ends are kept.
@@ -30,7 +30,7 @@ mod tests {
 
     #[test]
     fn an_edit_keeps_what_others_wrote_meanwhile_and_links() {
-        let place = crate::scratch::dir("replace");
+        let place = crate::base::scratch::dir("replace");
         std::fs::create_dir_all(place.join("real")).unwrap();
         let (file, link) = (place.join("real/inv.yaml"), place.join("inv.yaml"));
         std::fs::write(&file, "a").unwrap();

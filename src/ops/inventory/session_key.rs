@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::edited::edited;
 use super::{Inventory, set_config};
-use crate::failure::Failure;
+use crate::base::failure::Failure;
 
 /// The secret from which passwords are derived.
 pub(crate) const KEY: &str = "zkctl.session.key";

@@ -359,7 +359,7 @@ fn ports_for_monitoring_become_lines_of_zoo_cfg() {
 
 #[test]
 fn the_inventory_is_found_in_the_documented_order() {
-    let dir = crate::scratch::dir("locate");
+    let dir = crate::base::scratch::dir("locate");
     fs::create_dir_all(dir.join("inventories")).unwrap();
     assert!(locate(&dir, None, None).unwrap_err().0.starts_with("no inventory"));
     fs::write(dir.join("inventories/a.yaml"), "").unwrap();

@@ -8,7 +8,7 @@ use super::limits::PROBLEMS_MAX;
 use super::problem::InventoryProblem;
 use super::spans::{Step, Tree};
 use super::yaml::{MERGE_KEY, Value};
-use crate::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity};
 use zkctl_proto::config::nearest;
 
 /// The inventory being read, and what has been found so far.

@@ -16,13 +16,13 @@ use tokio::time::{Instant, timeout};
 use super::tree::explain;
 use super::{Refusal, Reply, Shared};
 use zkctl_client::{Tls, four_letter_word};
-use zkctl_ops::agent::protocol::{NodeSpec, Request, Response};
-use zkctl_ops::commands::{self, Context};
-use zkctl_ops::direct::{Direct, Survey};
+use zkctl_ops::base::stragglers::{LAG, Requests, SUSPECT};
+use zkctl_ops::features::direct::{Direct, Survey};
+use zkctl_ops::features::{self, Context};
+use zkctl_ops::hosts::agent::protocol::{NodeSpec, Request, Response};
+use zkctl_ops::hosts::transport::Fleet;
 use zkctl_ops::inventory::Ensemble;
-use zkctl_ops::status::{NodeState, Row};
-use zkctl_ops::stragglers::{LAG, Requests, SUSPECT};
-use zkctl_ops::transport::Fleet;
+use zkctl_ops::planner::status::{NodeState, Row};
 use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{ServerReport, Word};
 use zkctl_reports::znode::{MODE_COMMAND, ZnodeWanted};
@@ -97,7 +97,7 @@ impl Observer {
                 let fleet = self
                     .whole_fleet()
                     .unwrap_or_else(|| Arc::new(Fleet::new(Arc::clone(&context.transport))));
-                let status = commands::show_through(context, &fleet, &[])
+                let status = features::show_through(context, &fleet, &[])
                     .await
                     .map_err(|failure| Refusal(StatusCode::INTERNAL_SERVER_ERROR, failure.to_string()))?;
                 let port = |row: &Row| {

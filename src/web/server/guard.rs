@@ -15,7 +15,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use sha2::{Digest, Sha256};
 
-use zkctl_ops::commands::random_digits;
+use zkctl_ops::features::random_digits;
 use zkctl_reports::http::{HEADERS, host_name};
 
 /// Names of this machine that a browser may use. Any other name could be a DNS rebinding attack.

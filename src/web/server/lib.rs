@@ -30,12 +30,12 @@ use guard::Guard;
 use sessions::SessionCache;
 use tree::Tree;
 use zkctl_client::{Sasl, Tls};
-use zkctl_ops::commands::{ClientPorts, Context};
-use zkctl_ops::direct::{Direct, Login, Survey};
-use zkctl_ops::event::{Event, Reporter};
-use zkctl_ops::failure::{Failure, exit};
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::direct::{Direct, Login, Survey};
+use zkctl_ops::features::{ClientPorts, Context};
 use zkctl_ops::inventory::Connection;
-use zkctl_ops::status::NodeState;
+use zkctl_ops::planner::status::NodeState;
+use zkctl_ops::runner::event::{Event, Reporter};
 use zkctl_web_assets::FILES;
 
 struct Site {

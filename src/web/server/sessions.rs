@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::ensemble::{Seen, Server};
 use super::{Reply, Shared, Site};
-use zkctl_ops::agent::earlier_wording::is_unknown_command;
-use zkctl_ops::direct::Login;
-use zkctl_ops::stragglers::LAG;
+use zkctl_ops::base::stragglers::LAG;
+use zkctl_ops::features::direct::Login;
+use zkctl_ops::hosts::agent::earlier_wording::is_unknown_command;
 use zkctl_proto::wire::order::Order;
 use zkctl_proto::wire::words::{NOT_SERVING, Word, refusal};
 use zkctl_reports::sessions::{Sessions, SessionsWanted};

@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Refusal, Reply, Shared};
-use zkctl_ops::top::{Top, View, of_ports};
+use zkctl_ops::features::top::{Top, View, of_ports};
 
 /// How often a page asks.
 const EVERY: Duration = Duration::from_secs(2);

@@ -20,8 +20,8 @@ use zkctl_client::subtree::Size;
 use zkctl_client::{
     AclItem, Client, ClientError, CreateMode, ErrorCode, Link, NewZnode, Options, ServerList, Stat,
 };
-use zkctl_ops::data::{Access, Credentials};
-use zkctl_ops::direct::Login;
+use zkctl_ops::features::data::{Access, Credentials};
+use zkctl_ops::features::direct::Login;
 use zkctl_proto::wire::acl::perms;
 use zkctl_reports::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use harness::project::Project;
-use zkctl_ops::advice::Advice;
-use zkctl_ops::facts::{ANSWER, gather};
+use zkctl_ops::base::advice::Advice;
+use zkctl_ops::hosts::facts::{ANSWER, gather};
+use zkctl_ops::hosts::transport::{FactsTimeout, Fleet, SshClient};
 use zkctl_ops::inventory;
-use zkctl_ops::status::{Diagnosis, diagnose};
-use zkctl_ops::transport::{FactsTimeout, Fleet, SshClient};
+use zkctl_ops::planner::status::{Diagnosis, diagnose};
 
 fn diagnosis(project: &Project) -> Diagnosis {
     let ensemble = inventory::load(&project.path.join("inventories/local.yaml")).unwrap().ensemble;

@@ -13,7 +13,7 @@ use super::serve::serve_unrecorded;
 use crate::cli::invocation::sasl;
 use crate::cli::invocation::time;
 use zkctl_client::{Client, Options, ServerList};
-use zkctl_ops::agent::{self, JvmFlags};
+use zkctl_ops::hosts::agent::{self, JvmFlags};
 use zkctl_proto::config::Properties;
 use zkctl_proto::container::{Dialect, SCRIPTS, run_dir};
 use zkctl_runtime::container::{Start, configure, prepare, unreadable_files};

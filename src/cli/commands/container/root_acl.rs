@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::cli::invocation::block_on;
 use crate::cli::invocation::sasl;
 use zkctl_client::{AclItem, Client, ClientError, ErrorCode, Options, Sasl, ServerList};
-use zkctl_ops::agent::{self, JvmFlags};
+use zkctl_ops::hosts::agent::{self, JvmFlags};
 use zkctl_proto::container::run_dir;
 use zkctl_proto::wire::acl::perms;
 use zkctl_runtime::container::ROOT_ACL_PENDING;

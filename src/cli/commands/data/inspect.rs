@@ -6,8 +6,8 @@ use super::sources::{Common, Sides};
 use crate::cli::commands::prelude::*;
 use crate::cli::commands::snapshot::describe;
 use zkctl_client::subtree::Detail;
-use zkctl_ops::data::{self, Filter, Location};
-use zkctl_ops::event::Event;
+use zkctl_ops::features::data::{self, Filter, Location};
+use zkctl_ops::runner::event::Event;
 
 pub(super) const EVERYTHING: Detail = Detail { data: true, acl: true };
 

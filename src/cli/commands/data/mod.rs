@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::prelude::*;
 use super::restore::{announced, local_time};
 use sources::{Common, Sides};
-use zkctl_ops::data::{Filter, Location};
+use zkctl_ops::features::data::{Filter, Location};
 use zkctl_proto::limits;
 
 /// Measure, search, export, compare and copy subtrees

@@ -10,9 +10,11 @@ use crate::cli::commands::restore::{local_time, moment, zxid};
 use crate::cli::commands::snapshot::rebuild;
 use zkctl_client::ServerList;
 use zkctl_client::subtree::{DEFAULT_RATE, Detail};
-use zkctl_ops::commands::ClientPorts;
-use zkctl_ops::data::{self, Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path};
-use zkctl_ops::event::{Event, Reporter};
+use zkctl_ops::features::ClientPorts;
+use zkctl_ops::features::data::{
+    self, Access, Credentials, Location, Reading, Selection, Servers, Source, znode_path,
+};
+use zkctl_ops::runner::event::{Event, Reporter};
 use zkctl_proto::zxid::Zxid;
 
 /// The flags of every subcommand.

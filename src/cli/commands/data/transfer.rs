@@ -7,11 +7,11 @@ use super::sources::{Common, Opener, Sides};
 use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
-use zkctl_ops::commands::confirm;
-use zkctl_ops::data::{self, Action, ExtraOptions, Location, Plan, PlanOptions, Undo, counted};
-use zkctl_ops::event::Event;
-use zkctl_ops::event::Question;
+use zkctl_ops::features::confirm;
+use zkctl_ops::features::data::{self, Action, ExtraOptions, Location, Plan, PlanOptions, Undo, counted};
 use zkctl_ops::inventory;
+use zkctl_ops::runner::event::Event;
+use zkctl_ops::runner::event::Question;
 
 #[derive(Args)]
 pub(crate) struct WriteFlags {

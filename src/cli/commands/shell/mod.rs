@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::prelude::*;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
 use zkctl_client::{Options, Sasl, ServerList};
-use zkctl_ops::data::put_responsive_first;
+use zkctl_ops::features::data::put_responsive_first;
 
 /// Read and change znodes, as with zkCli.sh
 #[derive(Parser)]

@@ -7,8 +7,8 @@ use crate::cli::invocation::sasl;
 use crate::cli::output::{err, out};
 use zkctl_client::shell::OutputStyle;
 use zkctl_client::{Options, ServerList};
-use zkctl_ops::agent::{self, JvmFlags};
-use zkctl_ops::failure::exit;
+use zkctl_ops::base::failure::exit;
+use zkctl_ops::hosts::agent::{self, JvmFlags};
 
 /// Parsed arguments of `zkCli.sh`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::*;
 
 fn read(name: &str, text: &[u8]) -> Result<Group, String> {
-    let place = crate::scratch::dir("ansible");
+    let place = crate::base::scratch::dir("ansible");
     std::fs::write(place.join(name), text).unwrap();
     let read = read_group(&place.join(name), None, &place, None);
     read.map_err(|why| why.replace(&format!("{}/", place.display()), ""))

@@ -26,7 +26,7 @@ fn refused(text: &str, place: &str, part: &str) {
 
 #[test]
 fn every_encoding_gives_the_same_ensemble() {
-    let dir = crate::scratch::dir("encodings");
+    let dir = crate::base::scratch::dir("encodings");
     let file = dir.join("inv.yaml");
     let loaded = |bytes: &[u8]| {
         fs::write(&file, bytes).unwrap();
@@ -374,7 +374,7 @@ fn what_is_past_a_limit_is_refused_in_a_few_lines() {
 
 #[test]
 fn a_secret_file_is_its_one_line() {
-    let dir = crate::scratch::dir("secret-files");
+    let dir = crate::base::scratch::dir("secret-files");
     let secret = |bytes: &[u8]| {
         fs::write(dir.join("secret"), bytes).unwrap();
         let ensemble = read(&format!("{THREE}config:\n  ssl.keyStore.password: \"file:secret\"\n"));

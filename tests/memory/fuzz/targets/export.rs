@@ -3,7 +3,7 @@
 use super::Target;
 use harness::generate;
 use zkctl::prng::Prng;
-use zkctl_ops::data::reformat_export;
+use zkctl_ops::features::data::reformat_export;
 
 pub(crate) const TARGET: Target = Target { name: "export", run, sample, memory: (256, 1 << 19), runs: 2000 };
 

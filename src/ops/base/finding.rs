@@ -1,0 +1,212 @@
+//! Findings of checks, and which of them refuse a plan.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::base::advice::Advice;
+use crate::base::failure::{Failure, exit};
+
+/// Severity of a finding, most severe first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Severity {
+    /// A deploy would fail, or the ensemble would not form.
+    Error,
+    /// The host could not be checked.
+    Unreachable,
+    /// The ensemble would be slow or fragile, or something could not be checked.
+    Warning,
+}
+
+impl Severity {
+    /// The exit code of `check` if no finding is more severe.
+    pub(crate) fn exit_code(self) -> u8 {
+        match self {
+            Severity::Error => exit::PREFLIGHT,
+            Severity::Unreachable => exit::PARTIAL,
+            Severity::Warning => 0,
+        }
+    }
+}
+
+/// The result of a check that has found something: its cause, and its fix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub severity: Severity,
+    /// The affected nodes.
+    pub nodes: Vec<String>,
+    /// The hosts of these nodes.
+    pub hosts: Vec<String>,
+    /// For network problems, the nodes from whose hosts the problem was observed.
+    pub from: Vec<String>,
+    pub what: String,
+    pub fix: Advice,
+}
+
+impl Finding {
+    /// A finding about the whole ensemble, until `on` names a node.
+    pub(crate) fn new(severity: Severity, what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding {
+            severity,
+            nodes: Vec::new(),
+            hosts: Vec::new(),
+            from: Vec::new(),
+            what: what.into(),
+            fix: fix.into(),
+        }
+    }
+
+    pub(crate) fn error(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding::new(Severity::Error, what, fix)
+    }
+
+    pub(crate) fn warning(what: impl Into<String>, fix: impl Into<Advice>) -> Finding {
+        Finding::new(Severity::Warning, what, fix)
+    }
+
+    /// An error that prevents any deploy and concerns no particular host.
+    pub(crate) fn of_ensemble(why: &Failure) -> Finding {
+        Finding::error(&why.what, why.advice())
+    }
+
+    /// Adds an affected node.
+    pub(crate) fn on(mut self, node: &str) -> Finding {
+        self.nodes.push(node.to_owned());
+        self
+    }
+
+    /// Puts a text, such as the subject of the sentence, in front of `what`.
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Finding {
+        self.what.insert_str(0, prefix);
+        self
+    }
+
+    /// Whether the findings differ at most in the affected nodes and hosts.
+    pub(crate) fn is_like(&self, other: &Finding) -> bool {
+        self.severity == other.severity
+            && self.from == other.from
+            && self.what == other.what
+            && self.fix == other.fix
+    }
+
+    /// The failure of a command that the finding stops.
+    pub(crate) fn into_failure(self, exit: u8) -> Failure {
+        let failure = Failure::new(exit, self.cause());
+        if self.fix.is_empty() { failure } else { failure.advise(self.fix) }
+    }
+
+    fn cause(&self) -> String {
+        let Finding { nodes, what, .. } = self;
+        if nodes.is_empty() { what.clone() } else { format!("{}: {what}", nodes.join(", ")) }
+    }
+}
+
+/// The finding for a log, or for a list of warnings. After a `what` that ends its line, the fix begins the next line.
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.fix.is_empty() || self.what.ends_with('\n') { "" } else { "; " };
+        write!(f, "{}{separator}{}", self.cause(), self.fix)
+    }
+}
+
+/// A finding that keeps a plan from running, with the command's exit code.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) exit: u8,
+    pub(crate) finding: Finding,
+}
+
+impl Refusal {
+    pub(crate) fn new(exit: u8, finding: Finding) -> Refusal {
+        Refusal { exit, finding }
+    }
+
+    /// The problem and its fix.
+    pub(crate) fn message(&self) -> String {
+        self.finding.to_string()
+    }
+}
+
+impl Failure {
+    /// Combines a plan's refusals, with the exit code of the first. `None` if there are none.
+    pub(crate) fn refused(refusals: &[Refusal]) -> Option<Failure> {
+        let exit = refusals.first()?.exit;
+        let findings = refusals.iter().map(|refusal| &refusal.finding);
+        Some(Failure::listing(exit, findings).state("nothing was changed"))
+    }
+
+    /// A failure with one line for each finding and its fix.
+    pub(crate) fn listing<'a>(exit: u8, findings: impl IntoIterator<Item = &'a Finding>) -> Failure {
+        let (mut lines, mut commands) = (Vec::new(), Vec::new());
+        for finding in findings {
+            lines.push(finding.to_string());
+            commands.extend_from_slice(finding.fix.commands());
+        }
+        let mut failure = Failure::new(exit, lines.join("\n"));
+        failure.commands = commands;
+        failure
+    }
+}
+
+/// The findings of a command's checks, each with an exit code if it refuses the plan. Nodes with the same finding share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Verdict {
+    findings: Vec<(Finding, Option<u8>)>,
+    /// Whether the findings include the planner's own refusals, and so replace them.
+    pub(crate) includes_planner: bool,
+}
+
+impl Verdict {
+    pub(crate) fn refusing(exit: u8, findings: impl IntoIterator<Item = Finding>) -> Verdict {
+        let mut verdict = Verdict::default();
+        verdict.refuse(exit, findings);
+        verdict
+    }
+
+    pub(crate) fn refuse(&mut self, exit: u8, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| self.add(finding, Some(exit)));
+    }
+
+    /// Adds findings that do not refuse the plan. One that refuses it for other nodes stays a refusal.
+    pub(crate) fn warn(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        findings.into_iter().for_each(|finding| self.add(finding, None));
+    }
+
+    pub(crate) fn append(&mut self, other: Verdict) {
+        other.findings.into_iter().for_each(|(finding, exit)| self.add(finding, exit));
+    }
+
+    fn add(&mut self, new: Finding, exit: Option<u8>) {
+        let Some((known, refuses)) = self.findings.iter_mut().find(|(known, _)| known.is_like(&new)) else {
+            return self.findings.push((new, exit));
+        };
+        let nodes: Vec<String> = new.nodes.into_iter().filter(|node| !known.nodes.contains(node)).collect();
+        known.nodes.extend(nodes);
+        *refuses = refuses.or(exit);
+    }
+
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &(Finding, Option<u8>)> {
+        self.findings.iter()
+    }
+
+    /// Consecutive refusals with the same fix state it once.
+    pub(crate) fn refusals(&self) -> Vec<Refusal> {
+        let mut refusals: Vec<Refusal> = Vec::new();
+        for (finding, exit) in self.findings() {
+            let Some(exit) = *exit else { continue };
+            if let Some(previous) = refusals.last_mut()
+                && previous.finding.fix == finding.fix
+            {
+                previous.finding.fix = Advice::default();
+            }
+            refusals.push(Refusal::new(exit, finding.clone()));
+        }
+        refusals
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let others = self.findings().filter(|(_, exit)| exit.is_none());
+        others.map(|(finding, _)| finding.to_string())
+    }
+}

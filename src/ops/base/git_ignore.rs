@@ -1,0 +1,67 @@
+//! Keeps keys and zkctl's state out of git, with a `.gitignore` in their directory. It works before `git init` too.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const FILE: &str = ".gitignore";
+
+/// Creates a directory that git ignores with all its content.
+pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    append(&dir.join(FILE), "*")
+}
+
+/// Makes git ignore a file. Call it before the file is written.
+pub fn add(file: &Path) -> io::Result<()> {
+    let (list, line) = entry(file);
+    append(&list, &line)
+}
+
+/// Whether `git add -A` would take this file as a new one. False without git or a repository.
+pub(crate) fn is_exposed(file: &Path) -> bool {
+    let (Some(dir), Some(name)) = (file.parent(), file.file_name()) else { return false };
+    let mut git = Command::new("git");
+    git.arg("-C").arg(dir).args(["--literal-pathspecs", "ls-files", "--others", "--exclude-standard", "--"]);
+    git.arg(name).output().is_ok_and(|output| output.status.success() && !output.stdout.is_empty())
+}
+
+/// The `.gitignore` beside a file, and the pattern that matches only that file.
+fn entry(file: &Path) -> (PathBuf, String) {
+    let mut line = String::from("/");
+    for c in file.file_name().unwrap_or_default().to_string_lossy().chars() {
+        if matches!(c, '\\' | '*' | '?' | '[' | ' ') {
+            line.push('\\');
+        }
+        line.push(c);
+    }
+    (file.with_file_name(FILE), line)
+}
+
+fn append(list: &Path, line: &str) -> io::Result<()> {
+    let known = fs::read(list).unwrap_or_default();
+    if String::from_utf8_lossy(&known).lines().any(|known| known == line) {
+        return Ok(());
+    }
+    let start = if known.is_empty() || known.ends_with(b"\n") { "" } else { "\n" };
+    let file = fs::OpenOptions::new().create(true).append(true).open(list);
+    let written = file.and_then(|mut file| file.write_all(format!("{start}{line}\n").as_bytes()));
+    written.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", list.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_added_once_and_the_others_stay() {
+        let place = crate::base::scratch::dir("git-ignore");
+        let (list, key) = (place.join(FILE), place.join("my [ca].pem"));
+        fs::create_dir_all(&*place).unwrap();
+        fs::write(&list, "*.bak").unwrap();
+        add(&key).unwrap();
+        add(&key).unwrap();
+        assert_eq!(fs::read_to_string(&list).unwrap(), "*.bak\n/my\\ \\[ca].pem\n");
+    }
+}

@@ -1,0 +1,16 @@
+//! What every layer uses: failures, findings and advice, durable files, the clock.
+
+pub mod advice;
+pub(crate) mod checksum;
+pub(crate) mod clock;
+pub mod durable;
+pub mod failure;
+pub mod finding;
+pub mod git_ignore;
+pub(crate) mod operator;
+pub mod pem;
+#[cfg(test)]
+pub(crate) mod scratch;
+pub mod stragglers;
+pub(crate) mod support;
+pub(crate) mod template;

@@ -1,0 +1,208 @@
+//! Copies a database from a host while its server keeps writing to it.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use flate2::bufread::GzDecoder;
+
+use super::source::{Listed, needed};
+use crate::base::support::keyed_lines;
+use crate::hosts::agent::free_at;
+use crate::hosts::transport::{Command, Fleet};
+use crate::inventory::{Ensemble, Node};
+use zkctl_proto::zxid::Epoch;
+
+/// Timeout for copying one file.
+const FILE: Duration = Duration::from_secs(6 * 3600);
+
+const LIST: &str = include_str!("fetch/list.sh");
+
+/// The database files on a host.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Listing {
+    files: Vec<Listed>,
+    /// Epoch files with their texts.
+    epochs: Vec<(String, String)>,
+}
+
+impl Listing {
+    async fn of(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Listing, String> {
+        let command = Command::host_script(LIST, [&node.paths.data, &node.paths.txlog]);
+        Ok(Listing::read(&fleet.run(ensemble, node, command).await?.into_text()?))
+    }
+
+    fn read(text: &str) -> Listing {
+        let mut out = Listing::default();
+        for (key, value) in keyed_lines(text) {
+            if matches!(key, "acceptedEpoch" | "currentEpoch") && !value.trim().is_empty() {
+                out.epochs.push((key.into(), value.trim().into()));
+            }
+            let mut words = value.splitn(3, ' ');
+            if key == "file"
+                && let (Some(bytes), Some(end), Some(path)) = (words.next(), words.next(), words.next())
+                && let (Ok(bytes), Ok(end)) = (bytes.parse(), STANDARD.decode(end))
+            {
+                out.files.push(Listed { path: path.into(), bytes, end });
+            }
+        }
+        out
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Fetched {
+    /// All files were copied. Holds the last epoch that the server has accepted.
+    All(Epoch),
+    /// A file could not be copied, perhaps because the server has deleted it meanwhile.
+    Changed(String),
+    /// No snapshot is left after skipping.
+    NoSnapshot,
+    /// The directory for the copy has too little free space.
+    NoRoom(String),
+}
+
+/// Copies a node's database to `stage/version-2`, ignoring the `skipped` newest snapshots. A snapshot that an earlier attempt
+/// copied is reused. Fails if the host's files cannot be listed.
+pub async fn fetch(
+    fleet: &Fleet,
+    ensemble: &Ensemble,
+    node: &Node,
+    (stage, skipped): (&Path, usize),
+    tell: impl Fn(String),
+) -> Result<Fetched, String> {
+    let listing = Listing::of(fleet, ensemble, node).await?;
+    let wanted = needed(&listing.files, skipped);
+    let Some(snapshot) = wanted.first().copied() else { return Ok(Fetched::NoSnapshot) };
+    let dir = stage.join("version-2");
+    let failed = |e: io::Error| format!("writing to {}: {e}", dir.display());
+    clear(&dir, snapshot.name()).map_err(failed)?;
+    let bytes: u64 = wanted.iter().map(|file| file.bytes).sum();
+    let missing = wanted.iter().filter(|file| !dir.join(file.name()).exists());
+    let needed: u64 = missing.map(|file| file.bytes).sum();
+    if let Some(free) = free_at(&dir).filter(|free| *free < needed) {
+        let (free, needed) = (free >> 20, (needed >> 20) + 1);
+        return Ok(Fetched::NoRoom(format!(
+            "{} has {free} MB free, and its files take {needed} MB",
+            stage.display()
+        )));
+    }
+    tell(format!("copying {} files, {} MB in total", wanted.len(), bytes.div_ceil(1_000_000)));
+    for file in &wanted {
+        let to = dir.join(file.name());
+        if !to.exists()
+            && let Err(why) = copy(fleet, ensemble, node, file, to).await
+        {
+            return Ok(Fetched::Changed(why));
+        }
+    }
+    for (name, text) in &listing.epochs {
+        fs::write(dir.join(name), text).map_err(failed)?;
+    }
+    let epochs = listing.epochs.iter().filter_map(|(_, text)| text.parse().ok());
+    Ok(Fetched::All(Epoch(epochs.max().unwrap_or(0))))
+}
+
+/// Creates or empties a directory, keeping only this snapshot.
+fn clear(dir: &Path, snapshot: &str) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name() != snapshot {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+/// The snapshots and txn logs of a node.
+pub(crate) async fn list(fleet: &Fleet, ensemble: &Ensemble, node: &Node) -> Result<Vec<Listed>, String> {
+    Ok(Listing::of(fleet, ensemble, node).await?.files)
+}
+
+/// Copies one of them to this machine.
+pub(crate) async fn copy(
+    fleet: &Fleet,
+    ensemble: &Ensemble,
+    node: &Node,
+    file: &Listed,
+    to: PathBuf,
+) -> Result<(), String> {
+    let mut part = to.clone().into_os_string();
+    part.push(".part");
+    let part = PathBuf::from(part);
+    let command = Command::host_script(include_str!("fetch/read.sh"), [&file.path])
+        .timeout(FILE)
+        .output_to(part.clone());
+    fleet.run(ensemble, node, command).await?.into_text().map_err(|why| format!("{}: {why}", file.path))?;
+    let path = file.path.clone();
+    let expanded = tokio::task::spawn_blocking(move || expand(&part, &to)).await;
+    expanded.map_err(|e| e.to_string())?.map_err(|e| format!("{path}: {e}"))
+}
+
+/// Decodes the output of `fetch/read.sh` into the original file.
+fn expand(part: &Path, to: &Path) -> io::Result<()> {
+    let mut from = BufReader::with_capacity(1 << 18, File::open(part)?);
+    let mut line = Vec::new();
+    let is_compressed = loop {
+        line.clear();
+        if from.by_ref().take(1 << 16).read_until(b'\n', &mut line)? == 0 {
+            return Err(io::Error::other("the host sent no file"));
+        }
+        if line.ends_with(b"zkctl-file gzip\n") {
+            break true;
+        } else if line.ends_with(b"zkctl-file plain\n") {
+            break false;
+        }
+    };
+    let mut file = File::create(to)?;
+    let copied = match is_compressed {
+        true => io::copy(&mut GzDecoder::new(from), &mut file),
+        false => io::copy(&mut from, &mut file),
+    };
+    copied.inspect_err(|_| drop(fs::remove_file(to)))?;
+    fs::remove_file(part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zkctl_proto::format::files::SnapshotName;
+
+    #[test]
+    fn a_host_shows_as_much_of_a_snapshot_s_end_as_is_needed() {
+        assert!(LIST.contains(&format!("tail -c {} ", SnapshotName::COMPLETE_LEN)));
+    }
+
+    #[test]
+    fn what_a_host_lists_is_read_and_what_has_gone_is_left_out() {
+        let text = "Welcome to file server 7\nacceptedEpoch 5\ncurrentEpoch \nfile 12 AAAAAS8= /a b/version-2/snapshot.5\nfile  AAAA /x\n";
+        let listing = Listing::read(text);
+        let file =
+            Listed { path: "/a b/version-2/snapshot.5".into(), bytes: 12, end: b"\0\0\0\x01/".to_vec() };
+        assert_eq!(
+            listing,
+            Listing { files: vec![file], epochs: vec![("acceptedEpoch".into(), "5".into())] }
+        );
+    }
+
+    #[test]
+    fn a_file_arrives_as_it_was_whatever_comes_before_it() {
+        let dir = crate::base::scratch::dir("expand");
+        let (part, to) = (dir.join("part"), dir.join("to"));
+        for (sent, expected) in [
+            (&b"zkctl-file plain\nabc\n"[..], Some(&b"abc\n"[..])),
+            (b"Last login: never\nno newline zkctl-file plain\n", Some(b"")),
+            (b"zkctl-file gzip\nno gzip", None),
+            (b"sh: not found\n", None),
+        ] {
+            fs::write(&part, sent).unwrap();
+            assert_eq!(expand(&part, &to).is_ok(), expected.is_some(), "{}", sent.escape_ascii());
+            assert_eq!(fs::read(&to).ok().as_deref(), expected);
+            let _ = fs::remove_file(&to);
+        }
+    }
+}

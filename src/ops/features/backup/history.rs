@@ -1,0 +1,469 @@
+//! The snapshots and txn logs of a backup, a data directory or a host, and the database that they give at any moment.
+//!
+//! The files are only read: a database is rebuilt from copies in a staging directory.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::archive::unpack;
+use super::fetch;
+use super::source::{Listed, choose, last_txn, needed, serves};
+use super::store::Stage;
+use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::base::support::names_in;
+use crate::features::files::kind::tail;
+use crate::features::files::subtree_changes::{Removal, SubtreeChanges};
+use crate::features::files::txn_log_file;
+use crate::hosts::facts::{self, NodeView};
+use crate::hosts::transport::FactsTimeout;
+use crate::inventory::Node;
+use crate::runner::event::Event;
+use crate::runner::job::{Context, Job};
+use zkctl_proto::format::contents::Contents;
+use zkctl_proto::format::files::{SnapshotName, parse};
+use zkctl_proto::format::txn_log::Follows;
+use zkctl_proto::time::rfc3339;
+use zkctl_proto::wire::txn::TxnHeader;
+use zkctl_proto::zxid::Zxid;
+
+/// How long a host may take to accept the connection, and again to answer. The files of the others are read then.
+const SURVEY: Duration = Duration::from_millis(1800);
+
+/// A moment of the past: the last txn that counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    Zxid(Zxid),
+    /// Milliseconds since 1970.
+    Time(i64),
+}
+
+/// A warning if `moment` is a zxid, and the database that was rebuilt for it ends with another one.
+pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
+    let Some(Moment::Zxid(zxid)) = moment else { return None };
+    let text = format!(
+        "the logs have no txn {zxid}, and the last one before it is {last}. If it has existed, a log is missing"
+    );
+    (zxid != last && zxid.counter() > 0).then_some(text)
+}
+
+/// A database at one moment.
+pub struct Rebuilt {
+    /// The bytes of a snapshot file.
+    pub snapshot: Vec<u8>,
+    pub contents: Contents,
+    /// The first txn of the logs that it does not include.
+    pub next: Option<Zxid>,
+}
+
+/// Reads one snapshot and its logs below a directory, to their end or to a moment. It may change these files.
+pub type Rebuild = fn(&Path, Option<Moment>) -> Result<Rebuilt, String>;
+
+pub struct History<'a> {
+    files: Vec<Listed>,
+    /// Where the files are, unless on this machine.
+    host: Option<(&'a Job<'a>, &'a Node)>,
+    stage: Stage,
+    /// The logs are from another directory than the snapshots.
+    pub(super) has_logs_from_elsewhere: bool,
+}
+
+/// The snapshots and logs in a directory.
+pub(super) fn list(dir: &Path) -> io::Result<Vec<Listed>> {
+    let mut files = Vec::new();
+    for name in names_in(dir)? {
+        let path = dir.join(&name);
+        let (bytes, end) = match SnapshotName::parse(&name) {
+            Some(_) => tail(&path)?,
+            None if parse(&name, "log").is_some() => Default::default(),
+            None => continue,
+        };
+        files.push(Listed { path: path.display().to_string(), bytes, end });
+    }
+    Ok(files)
+}
+
+fn first_zxid(log: &Listed) -> Option<Zxid> {
+    parse(log.name(), "log")
+}
+
+fn snapshot_zxid(file: &Listed) -> Option<Zxid> {
+    SnapshotName::parse(file.name()).map(|name| name.zxid)
+}
+
+/// `dir/version-2`, or `dir` itself if it has snapshots or logs.
+pub(crate) fn database_dir(dir: &Path) -> Option<PathBuf> {
+    let below = dir.join("version-2");
+    let is_database = || dir.ends_with("version-2") || list(dir).is_ok_and(|files| !files.is_empty());
+    if below.is_dir() { Some(below) } else { is_database().then(|| dir.to_owned()) }
+}
+
+pub(crate) fn only_one_moment(name: &str) -> Failure {
+    let what = format!("{name} holds only one moment; earlier ones need txn logs");
+    Failure::new(exit::USAGE, what).next("name a backup or a data directory")
+}
+
+fn stage() -> Result<Stage, String> {
+    Stage::new(&std::env::temp_dir()).map_err(|failure| failure.what.clone())
+}
+
+fn time_text(ms: i64) -> String {
+    rfc3339(u64::try_from(ms / 1000).unwrap_or(0))
+}
+
+impl<'a> History<'a> {
+    /// Unpacks and verifies a backup.
+    pub fn of_backup(archive: impl Read) -> Result<History<'static>, String> {
+        let stage = stage()?;
+        unpack(archive, Some(&stage.0)).map_err(|error| error.to_string())?;
+        let files = list(&stage.0.join("version-2")).map_err(|error| error.to_string())?;
+        Ok(History { files, host: None, stage, has_logs_from_elsewhere: false })
+    }
+
+    /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then in the directory that zkctl and the
+    /// common images have beside it.
+    pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
+        let listed = |dir: &Path| {
+            let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
+            let none = || format!("{none}: it has no version-2, snapshots or txn logs");
+            list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
+        };
+        let mut history =
+            History { files: listed(data)?, host: None, stage: stage()?, has_logs_from_elsewhere: false };
+        let up = if data.ends_with("version-2") { "../.." } else { ".." };
+        let beside = ["txlog", "datalog"].map(|name| data.join(up).join(name));
+        let beside = beside.iter().find(|dir| !history.has_logs() && dir.join("version-2").is_dir());
+        if let Some(dir) = log_dir.or(beside.map(PathBuf::as_path)) {
+            history.has_logs_from_elsewhere = true;
+            history.files.retain(|file| first_zxid(file).is_none());
+            history.files.extend(listed(dir)?.into_iter().filter(|file| first_zxid(file).is_some()));
+        }
+        Ok(history)
+    }
+
+    async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
+        let files = fetch::list(&job.fleet, &job.ensemble, node).await?;
+        Ok(History { files, host: Some((job, node)), stage: stage()?, has_logs_from_elsewhere: false })
+    }
+
+    pub(crate) fn has_logs(&self) -> bool {
+        !self.logs().is_empty()
+    }
+
+    /// The txn logs, oldest first.
+    pub fn logs(&self) -> Vec<&Listed> {
+        let mut logs: Vec<&Listed> = self.files.iter().filter(|file| first_zxid(file).is_some()).collect();
+        logs.sort_by_key(|log| first_zxid(log));
+        logs
+    }
+
+    /// Where a file is on this machine. It is fetched from its host once.
+    async fn local(&self, file: &Listed) -> Result<PathBuf, String> {
+        let Some((job, node)) = self.host else { return Ok(file.path.clone().into()) };
+        let to = self.stage.0.join(file.name());
+        if !to.exists() {
+            let text = format!("copying {}", file.name());
+            job.context.reporter.report(&Event::Working { node: node.name.clone(), text });
+            let copied = fetch::copy(&job.fleet, &job.ensemble, node, file, to.clone()).await;
+            job.context.reporter.report(&Event::Done { node: node.name.clone(), text: String::new() });
+            copied?;
+        }
+        Ok(to)
+    }
+
+    /// The first txn of a log from zxid `from` on, and its last one.
+    async fn ends(&self, log: &Listed, from: Zxid) -> Option<(TxnHeader, TxnHeader)> {
+        let bytes = fs::read(self.local(log).await.ok()?).ok()?;
+        let mut ends = None;
+        let read = txn_log_file::read(&bytes, |txn| {
+            if txn.header.zxid >= from {
+                ends.get_or_insert((txn.header, txn.header)).1 = txn.header;
+            }
+        });
+        read.ok().and(ends)
+    }
+
+    /// The first and the last moment that can be rebuilt, each with its time if a log has it.
+    async fn range(&self) -> Option<[(Zxid, Option<i64>); 2]> {
+        let all = (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty());
+        let oldest = all.last()?;
+        let first = snapshot_zxid(oldest[0])?;
+        let mut range = [(first, None), (snapshot_zxid(needed(&self.files, 0)[0])?, None)];
+        for log in &oldest[1..] {
+            if let Some((txn, _)) = self.ends(log, first).await {
+                range[0].1 = Some(txn.time);
+                break;
+            }
+        }
+        for log in oldest[1..].iter().rev() {
+            if let Some((_, txn)) = self.ends(log, range[1].0).await {
+                range[1] = (txn.zxid, Some(txn.time));
+                break;
+            }
+        }
+        Some(range)
+    }
+
+    /// The database at a moment, or after its last txn. The error names the range of moments.
+    pub async fn rebuild(&self, moment: Option<Moment>, rebuild: Rebuild) -> Result<Rebuilt, String> {
+        let mut problem = None;
+        // A snapshot may be newer than the moment, or hold later changes if an Apache server wrote it.
+        for files in (0..).map(|skipped| needed(&self.files, skipped)).take_while(|files| !files.is_empty()) {
+            match self.rebuild_from(&files, moment, rebuild).await {
+                Ok(Some(rebuilt)) => return Ok(rebuilt),
+                Ok(None) => {}
+                Err(why) if moment.is_none() => _ = problem.get_or_insert(why),
+                Err(why) => problem = Some(why),
+            }
+        }
+        match moment {
+            Some(moment) => Err(self.out_of_reach(moment, problem).await),
+            None => Err(problem.unwrap_or_else(|| "there is no complete snapshot".into())),
+        }
+    }
+
+    /// The last deletion that removed `top` itself, and the database before it. The logs must reach from there to `newest` without a
+    /// gap, in which a later one might be.
+    pub(crate) async fn before_removal(
+        &self,
+        top: &str,
+        newest: Option<Zxid>,
+        rebuild: Rebuild,
+    ) -> Result<(Removal, Rebuilt), String> {
+        let (mut changes, mut last, logs) = (SubtreeChanges::new(top), None, self.logs());
+        let mut unlogged: Vec<Zxid> = self.files.iter().filter_map(snapshot_zxid).collect();
+        let mut corrupt = None;
+        for (at, log) in logs.iter().enumerate() {
+            let bytes =
+                fs::read(self.local(log).await?).map_err(|error| format!("{}: {error}", log.name()))?;
+            let end = txn_log_file::read(&bytes, |record| {
+                changes.add(&record.header, record.txn);
+                unlogged.retain(|zxid| *zxid != record.header.zxid);
+                last = Some(record.header.zxid);
+            });
+            // The last log of a running server may end within a record.
+            let end = end.ok().filter(|end| at + 1 < logs.len() || end.follows != Follows::Nothing);
+            if let Some(why) = end.as_ref().and_then(txn_log_file::damage) {
+                corrupt = Some((last, format!("{}: {why}", log.name())));
+            }
+        }
+        let first = logs.first().and_then(|log| first_zxid(log)).ok_or("there are no txn logs")?;
+        let removal = changes.removal();
+        let removal = removal
+            .ok_or_else(|| format!("its txn logs, from zxid {first} on, have no deletion of {top} itself"))?;
+        let gap = unlogged.into_iter().chain(newest.filter(|_| newest > last));
+        if let Some(zxid) = gap.filter(|zxid| zxid.counter() > 0 && *zxid > removal.before()).min() {
+            return Err(format!(
+                "its logs lack txns before zxid {zxid}, so the last deletion of {top} is unknown"
+            ));
+        }
+        if let Some((_, why)) = corrupt.filter(|(after, _)| *after > Some(removal.before())) {
+            return Err(format!("the last deletion of {top} is unknown: {why}"));
+        }
+        Ok((removal, self.rebuild(Some(Moment::Zxid(removal.before())), rebuild).await?))
+    }
+
+    async fn out_of_reach(&self, moment: Moment, problem: Option<String>) -> String {
+        let Some([first, last]) = self.range().await else { return "there is no complete snapshot".into() };
+        let (wanted, is_within) = match moment {
+            Moment::Zxid(zxid) => (format!("zxid {zxid}"), (first.0..=last.0).contains(&zxid)),
+            Moment::Time(ms) => (time_text(ms), first.1 <= Some(ms) && Some(ms) <= last.1),
+        };
+        let end = |(zxid, time): (Zxid, Option<i64>)| match time {
+            Some(ms) => format!("{zxid} ({})", time_text(ms)),
+            None => zxid.to_string(),
+        };
+        let range = format!("its snapshots and logs reach from zxid {} to {}", end(first), end(last));
+        match problem.filter(|_| is_within) {
+            Some(why) => format!("{wanted} cannot be read, although {range}: {why}"),
+            None => format!("{wanted} is out of range: {range}"),
+        }
+    }
+
+    /// `files` are a snapshot and its logs. `None` if the snapshot is newer than the moment.
+    async fn rebuild_from(
+        &self,
+        files: &[&Listed],
+        moment: Option<Moment>,
+        rebuild: Rebuild,
+    ) -> Result<Option<Rebuilt>, String> {
+        let mut count = files.len();
+        if let Some(Moment::Zxid(zxid)) = moment {
+            if snapshot_zxid(files[0]) > Some(zxid) {
+                return Ok(None);
+            }
+            // One later log shows which txn follows.
+            count = count.min(2 + files[1..].partition_point(|log| first_zxid(log) <= Some(zxid)));
+        }
+        if let (Some(Moment::Time(ms)), Some(log), Some(zxid)) =
+            (moment, files.get(1), snapshot_zxid(files[0]))
+            && self.ends(log, zxid).await.is_some_and(|(first, _)| first.time > ms)
+        {
+            return Ok(None);
+        }
+        let mut copies = Vec::new();
+        for file in &files[..count] {
+            copies.push((self.local(file).await?, file.name().to_owned()));
+        }
+        let work = stage()?;
+        let rebuilt = tokio::task::spawn_blocking(move || {
+            let dir = work.0.join("version-2");
+            fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+            for (from, name) in copies {
+                let copied = File::open(&from)
+                    .and_then(|mut from| io::copy(&mut from, &mut File::create(dir.join(&name))?));
+                copied.map_err(|error| format!("copying {name} to {}: {error}", dir.display()))?;
+            }
+            rebuild(&work.0, moment)
+        });
+        let rebuilt = rebuilt.await.map_err(|error| error.to_string())??;
+        self.check_for_gap(&rebuilt, moment).map(|()| Some(rebuilt))
+    }
+
+    /// A server that got a snapshot from its leader has no log of the txns before it.
+    fn check_for_gap(&self, rebuilt: &Rebuilt, moment: Option<Moment>) -> Result<(), String> {
+        let last = rebuilt.contents.last_zxid;
+        let skips =
+            |zxid: &Zxid| zxid.counter() > 0 && *zxid > last && rebuilt.next.is_none_or(|next| *zxid < next);
+        match self.files.iter().filter_map(snapshot_zxid).filter(skips).min() {
+            Some(zxid) if moment != Some(Moment::Zxid(last)) => {
+                Err(format!("the logs lack the txns between {last} and {zxid}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// All nodes: first the one that a backup would read, then the others that serve, and last those whose hosts did not answer.
+fn candidates(views: &[NodeView]) -> Vec<&NodeView> {
+    let mut all: Vec<&NodeView> = views.iter().filter(|view| view.in_inventory).collect();
+    let best = choose(views).map(|view| &view.node.name);
+    all.sort_by_key(|view| (Some(&view.node.name) != best, !serves(view), view.facts.is_err()));
+    all
+}
+
+/// The facts of the hosts that answer soon. The others are named.
+async fn survey(job: &Job<'_>) -> Vec<NodeView> {
+    let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(SURVEY)).await;
+    if views.iter().all(|view| view.facts.is_err()) {
+        // The way to all of them may be slow. Closing forgets that they were not reached.
+        job.fleet.close().await;
+        return job.facts().await;
+    }
+    for view in views.iter().filter(|view| view.in_inventory && !serves(view)) {
+        let why = view.why_unknown().unwrap_or_else(|| format!("{} does not serve", view.node.name));
+        job.context.note(format!("note: {why}"));
+    }
+    views
+}
+
+/// What `read` makes of the files of the first node for which it succeeds, with that node's name. It gets the ensemble's last txn.
+async fn of_any_node<T>(
+    context: &Context,
+    what: &str,
+    next: Advice,
+    read: impl AsyncFn(History<'_>, Option<Zxid>) -> Result<T, String>,
+) -> Result<(String, T), Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let views = survey(&job).await;
+    let found = async {
+        let mut reasons = String::new();
+        for NodeView { node, .. } in candidates(&views) {
+            match async { read(History::of_host(&job, node).await?, last_txn(&views)).await }.await {
+                Ok(found) => return Ok((node.name.clone(), found)),
+                Err(why) => reasons += &format!("\n  {}: {why}", node.name),
+            }
+        }
+        Err(Failure::new(exit::FAILED, format!("{what} could not be read from any host{reasons}"))
+            .advise(next))
+    };
+    let found = found.await;
+    job.fleet.close().await;
+    found
+}
+
+/// The inventory's ensemble at a moment, from the first node whose files reach it. Returns that node's name too.
+pub(crate) async fn of_ensemble(
+    context: &Context,
+    moment: Moment,
+    rebuild: Rebuild,
+) -> Result<(String, Rebuilt), Failure> {
+    let next = Advice::from("choose a moment that a host keeps, or name a backup as the source");
+    of_any_node(context, "that moment", next, async |history, newest| {
+        of_node(history, (moment, newest), rebuild).await
+    })
+    .await
+}
+
+/// The same for the moment before the last deletion of `top`.
+pub(crate) async fn before_removal_in_ensemble(
+    context: &Context,
+    top: &str,
+    rebuild: Rebuild,
+) -> Result<(String, (Removal, Rebuilt)), Failure> {
+    let next = advice!(
+        "`{}` lists the changes, and --to-zxid chooses a moment; or name a backup as the source",
+        zkctl!("txnlog", "dump", "--path"; "/PATH")
+    );
+    let read = async |history: History<'_>, newest| history.before_removal(top, newest, rebuild).await;
+    of_any_node(context, "the subtree before its deletion", next, read).await
+}
+
+/// `newest` is the last txn of the ensemble. A node that lacks it cannot tell that nothing was written before the moment.
+async fn of_node(
+    history: History<'_>,
+    (moment, newest): (Moment, Option<Zxid>),
+    rebuild: Rebuild,
+) -> Result<Rebuilt, String> {
+    if matches!(moment, Moment::Time(ms) if ms / 1000 > crate::base::clock::unix_seconds() as i64) {
+        return Err(history.out_of_reach(moment, None).await);
+    }
+    let rebuilt = history.rebuild(Some(moment), rebuild).await?;
+    let is_behind = rebuilt.next.is_none() && Some(rebuilt.contents.last_zxid) < newest;
+    match moment {
+        Moment::Time(_) if is_behind => Err(history.out_of_reach(moment, None).await),
+        _ => Ok(rebuilt),
+    }
+}
+
+/// Copies the txn logs of the serving node whose logs reach back furthest, without those that end before `since`
+/// (milliseconds since 1970).
+pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
+    let (job, _) = Job::open(context, &[])?;
+    let views = survey(&job).await;
+    let copied = async {
+        let (mut histories, mut reasons) = (Vec::new(), String::new());
+        for view @ NodeView { node, .. } in candidates(&views) {
+            if !serves(view) && !histories.is_empty() {
+                break;
+            }
+            match History::of_host(&job, node).await {
+                Ok(history) if history.has_logs() => histories.push((node, history)),
+                Ok(_) => reasons += &format!("\n  {}: there is none", node.name),
+                Err(why) => reasons += &format!("\n  {}: {why}", node.name),
+            }
+        }
+        let best = histories.into_iter().min_by_key(|(_, history)| first_zxid(history.logs()[0]));
+        let (node, history) =
+            best.ok_or_else(|| Failure::new(exit::FAILED, format!("no txn log could be read{reasons}")))?;
+        let mut files = Vec::new();
+        for log in history.logs().into_iter().rev() {
+            let local = history.local(log).await;
+            let local = local.map_err(|why| Failure::new(exit::FAILED, format!("{}: {why}", node.name)))?;
+            files.push(Listed { path: local.display().to_string(), ..log.clone() });
+            if let Some(since) = since
+                && history.ends(log, Zxid::ZERO).await.is_some_and(|(first, _)| first.time < since)
+            {
+                break;
+            }
+        }
+        let first = files.last().and_then(first_zxid).unwrap_or(Zxid::ZERO);
+        context.note(format!("reading the txn logs of {}, from zxid {first} on", node.name));
+        Ok(History { files, host: None, stage: history.stage, has_logs_from_elsewhere: false })
+    };
+    let copied = copied.await;
+    job.fleet.close().await;
+    copied
+}

@@ -1,0 +1,21 @@
+//! Backup and restore. The hosts need no agent for either.
+//!
+//! This crate cannot read a database: the caller passes functions that read and write one.
+
+pub mod archive;
+pub mod fetch;
+pub mod history;
+mod local;
+pub mod manifest;
+pub mod restorable;
+mod restore;
+pub mod source;
+pub mod store;
+mod take;
+#[cfg(test)]
+mod tests;
+
+pub use crate::planner::step::WriteSnapshot as Write;
+pub use local::{backup_here, backup_here_with};
+pub use restore::{restore, restore_named};
+pub use take::{Read, backup, backup_with};

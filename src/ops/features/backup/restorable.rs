@@ -1,0 +1,121 @@
+//! Opens what `zkctl restore` is given: a backup, a snapshot or a data directory.
+
+use std::fs;
+use std::io::Read;
+use std::path::Path;
+
+use super::archive::unpack;
+use super::history::{History, Moment, Rebuild, only_one_moment};
+use super::manifest::{Manifest, VERSION};
+use super::store::{in_background, is_as_backed_up};
+use crate::base::failure::{Failure, exit};
+use crate::features::files::kind::{FileKind, expand, name_of, sniff};
+use crate::features::files::snapshot_file;
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::format::snapshot::OPEN_ACL_ID;
+use zkctl_proto::zxid::Zxid;
+
+/// Reads the database below a directory, to its end or to a moment.
+pub type Load<D> = fn(&Path, Option<Moment>) -> Result<(Contents, D), String>;
+
+pub struct Restorable<D> {
+    /// Its contents are those of `database`.
+    pub manifest: Manifest,
+    pub database: D,
+    /// What the plan calls a source that is no backup.
+    pub name: Option<String>,
+}
+
+/// `stage` is an empty directory. `log_dir` is the `dataLogDir` of a data directory.
+pub async fn open<D: Send + 'static>(
+    (file, log_dir): (&Path, Option<&Path>),
+    moment: Option<Moment>,
+    stage: &Path,
+    (rebuild, load): (Rebuild, Load<D>),
+) -> Result<Restorable<D>, Failure> {
+    let name = name_of(file);
+    let failed = |why: String| Failure::new(exit::FAILED, format!("{name}: {why}"));
+    let load = async |moment| {
+        let dir = stage.to_owned();
+        in_background(move || Ok(load(&dir, moment))).await?.map_err(failed)
+    };
+    let (history, backup) = if file.is_dir() {
+        (History::of_directory(file, log_dir).map_err(failed)?, None)
+    } else if log_dir.is_some() {
+        return Err(Failure::new(
+            exit::USAGE,
+            format!("--log-dir is for a data directory, and {name} is none"),
+        ));
+    } else {
+        let ((kind, input), dir) =
+            (sniff(file).map_err(|error| failed(error.to_string()))?, stage.to_owned());
+        match kind {
+            FileKind::Log => {
+                return Err(failed("a txn log alone holds no tree".into()).next("name its data directory"));
+            }
+            FileKind::Snapshot if moment.is_some() => return Err(only_one_moment(&name)),
+            FileKind::Snapshot => {
+                let file = file.to_owned();
+                in_background(move || Ok(stage_file(&file, input, &dir))).await?.map_err(failed)?;
+                let (contents, database) = load(None).await?;
+                return Ok(Restorable {
+                    manifest: manifest_of(contents),
+                    database,
+                    name: Some(name.clone()),
+                });
+            }
+            FileKind::Backup | FileKind::Other => {}
+        }
+        let manifest = in_background(move || Ok(unpack(input, Some(&dir)))).await?;
+        let manifest = manifest.map_err(|error| failed(error.to_string()))?;
+        if moment.is_none() || manifest.files.keys().filter(|path| path.contains("/snapshot.")).count() < 2 {
+            let (contents, database) = load(moment).await?;
+            moment.map_or_else(|| is_as_backed_up(&contents, &manifest), |_| Ok(())).map_err(failed)?;
+            return Ok(Restorable { manifest: Manifest { contents, ..manifest }, database, name: None });
+        }
+        (History::of_directory(stage, None).map_err(failed)?, Some(manifest))
+    };
+    let rebuilt = history.rebuild(moment, rebuild).await.map_err(failed)?;
+    if rebuilt.contents.digest == Digest::Differs && history.has_logs_from_elsewhere {
+        let what = "its txn logs do not give the tree that their digests describe, so they may be another ensemble's";
+        let next = "name its own dataLogDir with --log-dir. If that is the one, the server had diverged: prefer another server's \
+                    files, or copy the logs beside the snapshots to restore them as they are";
+        return Err(failed(what.into()).next(next));
+    }
+    let (dir, contents) = (stage.to_owned(), rebuilt.contents.clone());
+    let zxid = Some(contents.last_zxid);
+    in_background(move || Ok(stage_snapshot(rebuilt.snapshot, zxid, &dir))).await?.map_err(failed)?;
+    let (database, name) = (load(None).await?.1, backup.is_none().then(|| name.clone()));
+    let manifest = Manifest { contents: contents.clone(), ..backup.unwrap_or_else(|| manifest_of(contents)) };
+    Ok(Restorable { manifest, database, name })
+}
+
+fn manifest_of(contents: Contents) -> Manifest {
+    let (cluster, node, taken, files) = Default::default();
+    Manifest { version: VERSION, cluster, node, taken, epoch: contents.last_zxid.epoch(), contents, files }
+}
+
+fn stage_file(file: &Path, mut input: impl Read, stage: &Path) -> Result<(), String> {
+    let mut bytes = Vec::new();
+    input.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    stage_snapshot(expand(file, bytes)?, None, stage)
+}
+
+/// Makes a snapshot the only file of the stage's database. Without `zxid` it is named for the last one in it: its file may have
+/// been renamed, and Apache's hold changes that are later than their names.
+fn stage_snapshot(bytes: Vec<u8>, zxid: Option<Zxid>, stage: &Path) -> Result<(), String> {
+    let snapshot = snapshot_file::read(&bytes).map_err(|why| format!("it is not a whole snapshot: {why}"))?;
+    let mut last = snapshot.tail.last_zxid.unwrap_or(0);
+    for znode in snapshot.znodes.values() {
+        if znode.acl_id != OPEN_ACL_ID && !snapshot.acls.contains_key(&znode.acl_id) {
+            return Err(format!("the ACL of {} is only in the txn log; name the data directory", znode.path));
+        }
+        last = last.max(znode.stat.czxid).max(znode.stat.mzxid).max(znode.stat.pzxid);
+    }
+    let dir = stage.join("version-2");
+    let _ = fs::remove_dir_all(&dir);
+    let file = dir.join(SnapshotName::plain(zxid.unwrap_or(Zxid(last as u64))).to_string());
+    let written = fs::create_dir(&dir).and_then(|()| fs::write(&file, &bytes));
+    written.map_err(|error| format!("{}: {error}", file.display()))
+}

@@ -1,0 +1,205 @@
+//! `zkctl backup`: copies the database of a running server.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::fetch::{self, Fetched, fetch};
+use super::manifest::{Manifest, VERSION};
+use super::source::{choose, last_txn, older, serves};
+use crate::base::advice::{advice, zkctl};
+use crate::base::clock::utc_now;
+use crate::base::failure::{Failure, exit};
+use crate::hosts::facts::NodeView;
+use crate::inventory::Node;
+use crate::runner::event::Event;
+use crate::runner::job::{Context, Job};
+use zkctl_proto::format::contents::{Contents, Digest};
+use zkctl_proto::zxid::{Epoch, Zxid};
+
+/// Attempts to get a complete copy.
+pub(super) const TRIES: u32 = 8;
+/// The first wait between attempts; it doubles. Apache ZooKeeper writes some txns to disk only after clients see them.
+pub(super) const WAIT: Duration = Duration::from_millis(100);
+
+/// Reads the database below a directory.
+pub type Read = fn(&Path) -> Result<Contents, String>;
+
+/// Copies the database of `node`, or else of a serving follower or observer, into `stage`, and verifies it with `read`. The
+/// copy holds every write that was acknowledged before the call. The manifest lists no files yet.
+pub async fn backup(
+    context: &Context,
+    node: Option<&str>,
+    stage: &Path,
+    read: Read,
+) -> Result<Manifest, Failure> {
+    backup_with(context, node, (stage, read), false).await
+}
+
+/// Like `backup`. `with_history` adds the older snapshots and logs that the host keeps.
+pub async fn backup_with(
+    context: &Context,
+    node: Option<&str>,
+    (stage, read): (&Path, Read),
+    with_history: bool,
+) -> Result<Manifest, Failure> {
+    let named: Vec<String> = node.iter().map(|name| (*name).to_owned()).collect();
+    let (job, _) = Job::open(context, &named)?;
+    let taken = utc_now();
+    // After a write through each server, each has every txn acknowledged earlier.
+    job.settled_facts().await;
+    let views = job.facts().await;
+    let source = source(node, &views);
+    let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
+    for missing in hangs.chain(views.iter().filter_map(NodeView::why_unknown)).filter(|_| source.is_ok()) {
+        context.warning(missing);
+    }
+    let copied = match &source {
+        Ok(view) => copy(&job, view, last_txn(&views), (stage, read)).await,
+        Err(failure) => Err(failure.clone()),
+    };
+    let history = match (&source, &copied) {
+        (Ok(view), Ok((_, contents))) if with_history => {
+            add_history(&job, &view.node, contents, (stage, read)).await
+        }
+        _ => Ok(()),
+    };
+    job.fleet.close().await;
+    history.map_err(|why| no_history(&why))?;
+    let ((epoch, contents), node) = (copied?, source?.node.name.clone());
+    let cluster = job.ensemble.name.clone();
+    Ok(Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() })
+}
+
+fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
+    let Some(name) = node else {
+        return choose(views).ok_or_else(|| {
+            let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
+            if unasked.len() * 2 > views.len() {
+                let what =
+                    format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
+                return Failure::new(exit::PARTIAL, what)
+                    .advise(advice!("`{}` says what is in the way", zkctl!("check")));
+            }
+            let next = advice!(
+                "`{}` shows each server's state; `{}` reads the files of one that is down",
+                zkctl!("status"),
+                zkctl!("backup", "NODE", "--to", "DIR")
+            );
+            Failure::new(exit::NO_QUORUM, "no server serves, so none is known to have the newest data")
+                .advise(next)
+        });
+    };
+    let view = views.iter().find(|view| view.node.name == name);
+    let view = view.ok_or_else(|| Failure::new(exit::FAILED, format!("nothing is known of {name}")))?;
+    match &view.facts {
+        Ok(_) => Ok(view),
+        Err(gone) => Err(Failure::new(exit::PARTIAL, format!("{name}: {gone}"))),
+    }
+}
+
+/// Copies until the database can be read back and contains the txn `last`.
+async fn copy(
+    job: &Job<'_>,
+    view: &NodeView,
+    last: Option<Zxid>,
+    (stage, read): (&Path, Read),
+) -> Result<(Epoch, Contents), Failure> {
+    let node = &view.node;
+    let report = |event: Event<'_>| job.context.reporter.report(&event);
+    let tell = |text| report(Event::Working { node: node.name.clone(), text });
+    let serves = serves(view);
+    if !serves {
+        let text = format!("{} does not serve; the backup has what is on its disk", node.name);
+        report(Event::Warning(text));
+    }
+    let last = last.filter(|_| serves);
+    let (mut wait, mut skipped, mut problem) = (WAIT, 0, String::new());
+    for tried in 1..=TRIES {
+        let fetched = fetch(&job.fleet, &job.ensemble, node, (stage, skipped), tell).await;
+        problem = match fetched.map_err(|why| failed(view, why))? {
+            Fetched::Changed(why) => why,
+            // The newest snapshot was unreadable, and may be complete by now.
+            Fetched::NoSnapshot if skipped > 0 => {
+                skipped = 0;
+                problem
+            }
+            Fetched::NoRoom(why) => {
+                let next =
+                    "make room there, or name another directory: with --to, or for `--to -` with TMPDIR";
+                return Err(failed(view, why).next(next));
+            }
+            Fetched::NoSnapshot => return Err(failed(view, "there is no complete snapshot".into())),
+            Fetched::All(epoch) => {
+                tell("reading the copy back".into());
+                match read_back(stage, read).await {
+                    Err(why) => {
+                        let _ = std::fs::remove_dir_all(stage.join("version-2"));
+                        skipped += 1;
+                        why
+                    }
+                    Ok(contents) if last.is_some_and(|last| contents.last_zxid < last) => {
+                        format!("its log ends with zxid {}, and other servers have more", contents.last_zxid)
+                    }
+                    // Retry a digest mismatch only a few times: some trees of Apache ZooKeeper never match the leader's digest.
+                    Ok(contents) if contents.digest == Digest::Differs && tried < TRIES / 2 => String::new(),
+                    Ok(contents) => {
+                        if contents.digest == Digest::Differs {
+                            report(Event::Warning(differs(node, &contents)));
+                        }
+                        report(Event::Done { node: node.name.clone(), text: "copied".into() });
+                        return Ok((epoch, contents));
+                    }
+                }
+            }
+        };
+        tokio::time::sleep(wait).await;
+        wait *= 2;
+    }
+    Err(failed(view, problem))
+}
+
+async fn add_history(
+    job: &Job<'_>,
+    node: &Node,
+    contents: &Contents,
+    (stage, read): (&Path, Read),
+) -> Result<(), String> {
+    let (files, dir) = (fetch::list(&job.fleet, &job.ensemble, node).await?, stage.join("version-2"));
+    let report = |event: Event<'_>| job.context.reporter.report(&event);
+    for file in older(&files, contents.first_zxid, |name| dir.join(name).exists()) {
+        report(Event::Working { node: node.name.clone(), text: format!("copying {}", file.name()) });
+        fetch::copy(&job.fleet, &job.ensemble, node, file, dir.join(file.name())).await?;
+    }
+    report(Event::Done { node: node.name.clone(), text: String::new() });
+    reads_the_same(stage, read, contents).await
+}
+
+/// Older files must not change what a server, or `restore`, makes of the backup.
+pub(super) async fn reads_the_same(stage: &Path, read: Read, contents: &Contents) -> Result<(), String> {
+    let is_same = read_back(stage, read).await? == *contents;
+    is_same.then_some(()).ok_or("with them it reads as another database".into())
+}
+
+pub(super) fn no_history(why: &str) -> Failure {
+    Failure::new(exit::FAILED, format!("the older snapshots and logs could not be added: {why}"))
+        .next("try again, or another node, or leave out --history")
+}
+
+fn differs(node: &Node, contents: &Contents) -> String {
+    format!(
+        "the znodes of {} are not those that the leader had at zxid {}. Compare with a backup of another node",
+        node.name, contents.last_zxid
+    )
+}
+
+pub(super) async fn read_back(stage: &Path, read: Read) -> Result<Contents, String> {
+    let stage: PathBuf = stage.to_owned();
+    tokio::task::spawn_blocking(move || read(&stage)).await.map_err(|e| e.to_string())?
+}
+
+fn failed(view: &NodeView, why: String) -> Failure {
+    let mut failure = Failure::new(exit::FAILED, "its database could not be copied");
+    failure.at = Some((view.node.name.clone(), view.node.host.clone()));
+    failure.answer = Some(why);
+    failure.advise(advice!("`{}` takes the files of another node", zkctl!("backup", "NODE", "--to", "DIR")))
+}

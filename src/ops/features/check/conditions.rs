@@ -1,0 +1,175 @@
+//! Findings about what a server may do on its host: execute its binary, enter and write its directories as the service's user,
+//! read its files from within the unit, and open its ports.
+
+use std::collections::BTreeMap;
+
+use super::Findings;
+use super::host::{no_systemd, unwritable};
+use super::kerberos_script::KerberosReport;
+use crate::hosts::agent::is_server_file;
+use crate::hosts::facts::NodeView;
+use crate::hosts::facts::named_files::named;
+use crate::inventory::{Node, Scope};
+
+/// The first port that any user may open, on kernels that have no setting for it.
+const OPEN_PORTS: u16 = 1024;
+
+/// A line `condition KIND [NODE [DIRECTORY]] VALUE` of the host's script.
+#[derive(Clone, Debug)]
+struct Condition {
+    kind: String,
+    /// Which directory it concerns: `programs`, `dir`, `data`, `txlog` or `logs`.
+    role: String,
+    value: String,
+}
+
+/// The conditions on all hosts, by node.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Conditions {
+    of_node: BTreeMap<String, Vec<Condition>>,
+    /// The nodes whose service user the deploy creates.
+    pub(super) new_users: Vec<Node>,
+    /// Kerberos reports by node name.
+    pub(super) kerberos: BTreeMap<String, KerberosReport>,
+}
+
+impl Conditions {
+    /// Reads the output of the host of these nodes.
+    pub(super) fn read(&mut self, here: &[Node], text: &str) {
+        for line in text.lines().filter_map(|line| line.strip_prefix("condition ")) {
+            let words: Vec<&str> = line.splitn(4, ' ').collect();
+            let (kind, name, role, value) = match words[..] {
+                [kind] => (kind, None, "", ""),
+                [kind @ "open_ports", value] => (kind, None, "", value),
+                [kind, name] => (kind, Some(name), "", ""),
+                [kind, name, role, value] => (kind, Some(name), role, value),
+                _ => continue,
+            };
+            let condition = Condition { kind: kind.into(), role: role.into(), value: value.into() };
+            for node in here.iter().filter(|node| name.is_none_or(|name| name == node.name)) {
+                self.of_node.entry(node.name.clone()).or_default().push(condition.clone());
+            }
+        }
+    }
+
+    fn all<'a>(&'a self, node: &Node, kind: &'a str) -> impl Iterator<Item = &'a Condition> + use<'a> {
+        self.of_node.get(&node.name).into_iter().flatten().filter(move |condition| condition.kind == kind)
+    }
+
+    pub(super) fn has(&self, node: &Node, kind: &str) -> bool {
+        self.all(node, kind).next().is_some()
+    }
+
+    pub(super) fn judge(&self, out: &mut Findings<'_>, view: &NodeView) {
+        let node = &view.node;
+        if view.facts.is_err() {
+            return;
+        }
+        for Condition { role, value, .. } in self.all(node, "noexec") {
+            if role == "programs" || !node.is_foreign() {
+                let what = format!("{value} is mounted noexec, so zkctl's binary cannot run there");
+                let fix = "set paths.base to a directory on another disk (paths.data and paths.txlog may stay on this one), or \
+                           mount it without noexec";
+                out.blocks_files(node, what, fix);
+            }
+        }
+        for condition in self.all(node, "unwritable").filter(|_| view.host.agent.is_none()) {
+            unwritable(out, node, Some(view), &condition.value);
+        }
+        let creates_user = self.new_users.iter().any(|new| new.name == node.name);
+        if creates_user && self.has(node, "read_only_users") {
+            let what = "/etc/passwd is read-only, so service.user cannot be created".to_owned();
+            out.blocks_files(node, what, "name a user that exists there, or make /etc writable");
+        } else if creates_user && self.has(node, "no_useradd") {
+            let what = "there is no `useradd`, so service.user cannot be created".to_owned();
+            out.blocks_files(node, what, "install passwd or shadow-utils, or create the user");
+        }
+        // A foreign server's own unit may give it other groups and capabilities.
+        if !node.is_foreign() {
+            self.unit(out, view);
+            self.ports(out, view);
+            self.directories(out, node);
+        }
+    }
+
+    fn unit(&self, out: &mut Findings<'_>, view: &NodeView) {
+        let node = &view.node;
+        if view.under_systemd() && !view.host.systemd && self.has(node, "no_manager") {
+            let finding = no_systemd();
+            out.blocks_files(node, finding.what, finding.fix);
+        }
+        if !view.under_systemd() || !view.host.systemd {
+            return;
+        }
+        if node.service.scope == Scope::User && self.has(node, "no_manager") {
+            let what = "service.scope is user, and `systemctl --user` reaches no systemd there".to_owned();
+            out.blocks_files(node, what, "use service.scope: system, or service.manager: process");
+        }
+        if node.service.scope == Scope::System && self.has(node, "no_chcon") && !view.is_running() {
+            let what =
+                "SELinux is enforcing, and there is no `chcon` to label the binary for systemd".to_owned();
+            out.blocks_start(node, what, "install coreutils");
+        }
+        for (key, path) in named(node) {
+            if out.hides(view, path) {
+                let what = format!(
+                    "{path}, which `{key}` names, is hidden from the server: its unit has a /tmp of its own"
+                );
+                out.blocks_start(node, what, "move the file to another directory");
+            }
+        }
+    }
+
+    fn ports(&self, out: &mut Findings<'_>, view: &NodeView) {
+        let node = &view.node;
+        let is_root = node.service.user.as_ref().map_or(view.host.uid == 0, |user| user == "root");
+        let Some(first) = self.all(node, "open_ports").next().filter(|_| !is_root) else { return };
+        let first = first.value.parse().unwrap_or(OPEN_PORTS);
+        // A running server may have the capability from a drop-in.
+        let listens =
+            view.process().and_then(|process| process.client.as_ref()).is_some_and(|(_, port)| *port < first);
+        for port in [node.client_port, node.quorum_port, node.election_port] {
+            if port < first && !listens && !(view.under_systemd() && view.is_deployed()) {
+                let what = format!("only root may open port {port}, and the server does not run as root");
+                out.blocks_start(node, what, format!("give the node a port from {first} up"));
+            }
+        }
+    }
+
+    /// What the service's user cannot use, and `deploy` does not hand over to it.
+    fn directories(&self, out: &mut Findings<'_>, node: &Node) {
+        let (Some(user), paths) = (&node.service.user, &node.paths) else { return };
+        let own = [&paths.dir, &paths.data, &paths.txlog, &paths.logs];
+        for Condition { value, .. } in self.all(node, "closed").filter(|closed| !own.contains(&&closed.value))
+        {
+            let what = format!("the user `{user}` may not enter {value}, and the node's files are below it");
+            out.blocks_start(
+                node,
+                what,
+                format!("let it enter, as with `chmod o+x {value}`, or change `paths`"),
+            );
+        }
+        for (role, path, needed) in [
+            ("data", &paths.data, "version-2"),
+            ("txlog", &paths.txlog, "version-2"),
+            ("logs", &paths.logs, "zkctl.log"),
+        ] {
+            let entries = || {
+                self.all(node, "holds").filter(|entry| entry.role == role).map(|entry| entry.value.as_str())
+            };
+            let is_shared = entries().any(|name| !is_server_file(name) && name != "lost+found");
+            let is_fatal = role != "logs" || !node.engine.profile().runs_on_jvm;
+            if is_shared && is_fatal && !entries().any(|name| name == needed) {
+                let what = format!(
+                    "the user `{user}` may not write to {path}, and deploy does not change the owner of a link's target or of a \
+                     directory with other files"
+                );
+                out.blocks_start(
+                    node,
+                    what,
+                    format!("give it to `{user}`, or set paths.{role} to a directory of its own"),
+                );
+            }
+        }
+    }
+}

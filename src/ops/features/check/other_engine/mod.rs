@@ -1,0 +1,274 @@
+//! What a node needs before it changes its engine: the settings of its JVM, and proof that the other engine can start there.
+//!
+//! The proof reads the node's files over ssh, and changes nothing on the host. So it needs no agent, and runs before consent.
+
+mod database;
+pub(crate) mod host_files;
+pub(crate) mod named_files;
+mod quorum_mechanism;
+
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::base::support::keyed_lines;
+use crate::engine::{INCOMPLETE, release_numbers};
+use crate::hosts::agent::configuration;
+use crate::hosts::facts::NodeView;
+use crate::hosts::facts::named_files::named;
+use crate::hosts::transport::{Command, Target};
+use crate::inventory::{Node, secrets};
+use crate::planner::render::Renderer;
+use crate::runner::event::Event;
+use crate::runner::job::Job;
+use host_files::HostFiles;
+use zkctl_proto::config::{Draft, ServerConfig, without};
+use zkctl_security::{ReadFile, Secrets};
+
+/// What would keep the new server from starting on the nodes that are about to change their engine. Of the other nodes, it
+/// examines the key stores and JAAS files. `missing` are the findings of `named_files::look`.
+pub(crate) async fn prove(
+    job: &Job<'_>,
+    renderer: &Renderer,
+    views: &[NodeView],
+    missing: &[Finding],
+) -> Vec<Finding> {
+    let mut found = too_old(views);
+    for view in views.iter().filter(|view| view.in_inventory && view.facts.is_ok()) {
+        let name = &view.node.name;
+        let has_files = !missing.iter().any(|finding| finding.nodes.contains(name));
+        let findings = if changes_engine(view) {
+            of_new_engine(job, renderer, view, has_files).await
+        } else if has_files {
+            unusable_files(job, renderer, view).await.unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        let findings = findings.into_iter().chain(quorum_mechanism::finding(job, view).await);
+        found.extend(findings.map(|finding| finding.on(name)));
+    }
+    found
+}
+
+/// Servers before 3.4.6 misread the first message of every later release in an election, so none can join them.
+fn too_old(views: &[NodeView]) -> Vec<Finding> {
+    let is_old = |view: &&NodeView| {
+        let release = view.srvr().and_then(|srvr| release_numbers(&srvr.version));
+        let has_peers = view.members().is_some_and(|list| list.members.len() > 1) || views.len() > 1;
+        view.runs_apache() && has_peers && release.is_some_and(|release| release < [3, 4, 6])
+    };
+    let old: Vec<&str> = views.iter().filter(is_old).map(|view| view.node.name.as_str()).collect();
+    let what =
+        format!("its server could not join {}, whose Apache ZooKeeper is older than 3.4.6", old.join(", "));
+    let fix = "first upgrade all servers to a release from 3.4.6 to 3.4.14";
+    let is_new = |view: &&NodeView| changes_engine(view) || (view.facts.is_ok() && !view.is_deployed());
+    let new = views.iter().filter(|view| view.in_inventory && !old.is_empty()).filter(is_new);
+    new.map(|view| Finding::error(&what, fix).on(&view.node.name)).collect()
+}
+
+/// What zkctl's server would not find, at once or after a reboot: Apache's launcher may create files, and sets a working directory.
+async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Result<Vec<Finding>, String> {
+    let (node, mut out) = (&view.node, Vec::new());
+    let paths = &node.paths;
+    let dynamic =
+        Draft::read("", view.zoo_cfg().unwrap_or_default(), &[]).dynamic_config_file().map(str::to_owned);
+    if let Some(path) = dynamic.as_ref().filter(|path| !path.starts_with('/')) {
+        out.push(Finding::error(
+            format!("dynamicConfigFile is the relative path {path}"),
+            format!("write the absolute one into {}", paths.zoo_cfg()),
+        ));
+    }
+    let mut needed = vec![paths.data.clone(), paths.zoo_cfg(), paths.txlog.clone(), paths.logs.clone()];
+    needed.extend(named(node).into_iter().map(|(_, path)| path.to_owned()).chain(dynamic));
+    let target = Target::of(&job.ensemble, node);
+    if let Some(file) = config.logins.jaas_file.as_ref().filter(|_| node.principal().is_none())
+        && let Ok(bytes) = HostFiles::new(&job.fleet, target.clone()).read(file).await?
+    {
+        needed.extend(
+            named_files::kerberos_logins(file, &bytes, config)
+                .into_iter()
+                .filter_map(|(_, login)| login.keytab),
+        );
+        if named_files::has_relative_paths(file, &bytes, config) {
+            let fix = advice!(
+                "write the directory in which it begins as `user.dir` below `config:`; `{}` does that for a server that runs",
+                zkctl!("migrate"; "--to", "zkctl")
+            );
+            out.push(Finding::error(
+                format!("{file} names a keytab or ticket cache by a relative path"),
+                fix,
+            ));
+        }
+    }
+    let said = job
+        .fleet
+        .run_on(&target, Command::host_script(include_str!("volatile.sh"), needed))
+        .await?
+        .into_text()?;
+    let lost: Vec<&str> =
+        keyed_lines(&said).filter(|(key, _)| *key == "volatile").map(|(_, path)| path).collect();
+    if !lost.is_empty() {
+        let fix = "restart Apache ZooKeeper with these on a disk, for example zoo.cfg in /etc/zookeeper, and import it again";
+        out.push(Finding::error(
+            format!("zkctl's server would not start after a reboot, which removes {}", lost.join(", ")),
+            fix,
+        ));
+    }
+    Ok(out)
+}
+
+async fn of_new_engine(job: &Job<'_>, renderer: &Renderer, view: &NodeView, has_files: bool) -> Vec<Finding> {
+    let Some(config) = future_config(job, renderer, view) else { return Vec::new() };
+    let (node, title) = (view.node.name.clone(), view.node.engine.profile().title);
+    let text = format!("checking that {title} can start there");
+    job.context.reporter.report(&Event::Working { node: node.clone(), text });
+    let mut findings = of_settings(&view.node, &config);
+    match of_files(job, view, &config, has_files).await {
+        Ok(found) => findings.extend(found),
+        Err(why) => findings
+            .push(Finding::error(format!("its files could not be read: {why}"), "run the command again")),
+    }
+    findings.extend(database::finding(job, view, &config).await);
+    job.context.reporter.report(&Event::Done { node, text: String::new() });
+    findings
+}
+
+/// The key stores and the JAAS file with which zkctl's server would not start, on a node that keeps its engine. `None` if
+/// that is not known.
+async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<Vec<Finding>> {
+    let (node, named) = (&view.node, named(&view.node));
+    if named.is_empty() || node.engine.profile().runs_on_jvm {
+        return None;
+    }
+    let config = future_config(job, renderer, view)?;
+    let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
+    let is_named = |file: &str| named.iter().any(|(_, path)| *path == file);
+    let mut out = Vec::new();
+    if config.logins.jaas_file.as_deref().is_some_and(is_named) {
+        out.extend(named_files::of_jaas(&mut files, node.engine, &config, false).await.ok()?);
+    }
+    let tls = &config.tls;
+    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
+    for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
+        if is_used && is_named(&settings.key_store.location) {
+            // Only the server can resolve a relative path, and the deploy brings the files of the `tls` section.
+            let load = |read: ReadFile<'_>| {
+                let is_known = std::cell::Cell::new(true);
+                let noting = |path: &str| {
+                    is_known.set(is_known.get() && is_named(path));
+                    read(path)
+                };
+                Secrets::load(settings, &noting).err().filter(|_| is_known.get())
+            };
+            let why = files.with(load).await.ok()?;
+            out.extend(
+                why.map(|why| {
+                    Finding::error(format!("its server could not use its certificates: {why}"), "")
+                }),
+            );
+        }
+    }
+    out.dedup();
+    Some(out)
+}
+
+/// Whether the node's server is, or last was, of another engine than the inventory names.
+fn changes_engine(view: &NodeView) -> bool {
+    view.last_engine().is_some_and(|last| last != view.node.engine)
+}
+
+/// The settings of the new server. Passwords that the inventory leaves out stay in a zoo.cfg that zkctl did not write.
+fn future_config(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<ServerConfig> {
+    let rendered = renderer.render(&job.ensemble, &view.node, &job.ensemble.members()).ok()?;
+    let kept = view.zoo_cfg().filter(|_| view.node.paths.zoo_cfg.is_some()).unwrap_or_default();
+    let kept = without(kept, |key| !secrets::is_secret(key) || key.starts_with("zkctl."));
+    configuration(Some(&format!("{kept}\n{}", rendered.zoo_cfg)))
+}
+
+/// Settings that zkctl's server takes and Apache ZooKeeper does not. Rendering finds those of the other direction.
+fn of_settings(node: &Node, config: &ServerConfig) -> Vec<Finding> {
+    let mut out = Vec::new();
+    if node.engine.profile().reads_zkctl_settings {
+        return out;
+    }
+    let has_netty = node.config.get("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
+    if (config.secure_client.is_some() || config.tls.client_port_accepts) && !has_netty {
+        out.push(Finding::error(
+            "clients may use TLS, which Apache ZooKeeper offers only with Netty",
+            "add `serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory` below `config:`",
+        ));
+    }
+    if let Some(value) =
+        node.config.get("autopurge.purgeInterval").filter(|n| n.trim().parse::<i32>().is_err())
+    {
+        out.push(Finding::error(
+            format!(
+                "autopurge.purgeInterval is `{value}`, and Apache ZooKeeper up to 3.9 takes no unit there"
+            ),
+            "write a number of hours",
+        ));
+    }
+    out
+}
+
+/// Problems with the files that the settings name, and marks of an incomplete database. Fails if the host does not answer.
+async fn of_files(
+    job: &Job<'_>,
+    view: &NodeView,
+    config: &ServerConfig,
+    has_files: bool,
+) -> Result<Vec<Finding>, String> {
+    let node = &view.node;
+    let mut files = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node));
+    let mut out = if view.was_foreign() { of_launcher(job, view, config).await? } else { Vec::new() };
+    if has_files {
+        // Certificates of the `tls` section are checked, and if necessary issued, where they are deployed.
+        let is_pending = job.ensemble.tls.is_some()
+            && (node.engine.profile().reads_zkctl_settings
+                || files.read(&node.paths.certificate()).await?.is_err());
+        if !is_pending {
+            out.extend(named_files::of_stores(&mut files, node.engine, config, &node.address).await?);
+        }
+        // The deploy writes the JAAS file of `kerberos`.
+        if node.principal().is_none() {
+            out.extend(named_files::of_jaas(&mut files, node.engine, config, node.needs_archive()).await?);
+        }
+    }
+    for mark in INCOMPLETE.iter().filter(|_| !node.engine.profile().reads_zkctl_settings) {
+        let path = format!("{}/version-2/{mark}", node.paths.data);
+        if files.read(&path).await?.is_ok() {
+            let what = format!(
+                "{path} says that its database is incomplete, and Apache ZooKeeper would vote with it"
+            );
+            out.push(Finding::error(what, "let zkctl's server run until it serves, then try again"));
+        }
+    }
+    Ok(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn settings_that_apache_does_not_start_with_are_named() {
+        let tls = "secureClientPort: 2281, ssl.keyStore.location: /k.pem, ssl.trustStore.location: /t.pem";
+        for (config, expected) in [
+            ("autopurge.purgeInterval: 2", ""),
+            ("autopurge.purgeInterval: 30m", "takes no unit"),
+            (tls, "only with Netty"),
+            (&format!("{tls}, serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory"), ""),
+        ] {
+            let text = format!(
+                "cluster: c\nengine: apache\napache: {{ archive: a.tar.gz }}\nconfig: {{ {config} }}\n\
+                 nodes: [{{ name: a, id: 1, host: h }}]\n"
+            );
+            let (ensemble, _) = crate::inventory::parse("f", &text, Path::new("/")).unwrap();
+            let node = &ensemble.nodes[0];
+            let files = Renderer::new(None).unwrap().render(&ensemble, node, &ensemble.members()).unwrap();
+            let findings = of_settings(node, &configuration(Some(&files.zoo_cfg)).unwrap());
+            assert_eq!(findings.len(), usize::from(!expected.is_empty()), "{config}: {findings:?}");
+            assert!(findings.iter().all(|finding| finding.what.contains(expected)), "{findings:?}");
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! All checks of a deploy, for `check`, `--dry-run` and the run itself. The findings that would make its plan fail refuse it, and
+//! the others are warnings.
+//!
+//! So a fault on a host that the plan leaves alone, or a closed port that no starting server needs, keeps no operator from
+//! changing an ensemble.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::run::ask_all;
+use super::{Blocks, CheckedHost, Findings, of_hosts};
+use crate::base::failure::exit;
+use crate::base::finding::{Finding, Verdict};
+use crate::features::check::other_engine;
+use crate::features::deploy_goal::DeployGoal;
+use crate::hosts::facts::{NodeView, named_files};
+use crate::inventory::{Connection, Ensemble, Inventory, Node, second_ensemble};
+use crate::planner::converge::{JudgedPlan, obstacles};
+use crate::planner::{Plan, Step, service_user};
+use crate::runner::job::{Job, earlier_readings, older_inventory};
+use zkctl_proto::config::{MemberList, Role};
+
+/// A deploy that is to be checked.
+pub(crate) struct Preflight<'a> {
+    pub(crate) job: &'a Job<'a>,
+    pub(crate) inventory: &'a Inventory,
+    /// The member list before the command's own change.
+    pub(crate) origin: &'a MemberList,
+    pub(crate) goal: &'a DeployGoal,
+    /// For `zkctl check`: says why hosts cannot be asked, and times each disk by writing a file, which nothing else may do before
+    /// consent.
+    pub(crate) is_check: bool,
+}
+
+impl Preflight<'_> {
+    pub(crate) async fn verdict(&self, views: &[NodeView]) -> Verdict {
+        let Preflight { job, inventory, .. } = *self;
+        let goal = &*self.goal.state;
+        let gone = &goal.allowed.gone | &goal.allowed.forget;
+        let mut verdict = Verdict::default();
+        verdict.includes_planner = true;
+        if !job.context.approver.allows_older_inventory()
+            && let Some(older) = older_inventory::finding(job, views, self.origin, &gone)
+        {
+            // The other findings would advise flags that make the older inventory work.
+            verdict.refuse(exit::FAILED, [older]);
+            return verdict;
+        }
+        verdict.refuse(exit::FAILED, earlier_readings::findings(job, inventory, views).await);
+        let new_users = service_user::to_create(inventory, views);
+        let views = service_user::as_if_created(inventory, views);
+        let (mut hosts, mut conditions) = self.ask(&views).await;
+        conditions.new_users.clone_from(&new_users);
+        let views = &with_port_holders(&views, &hosts);
+        let JudgedPlan { plan, verdict: of_planner } = self.goal.plan(inventory, views, None);
+        verdict.append(of_planner);
+        if plan.initialize {
+            verdict.refuse(exit::FAILED, second_ensemble(&job.context.directory, &job.ensemble));
+        }
+        verdict.warn(obstacles(goal, views));
+
+        let touched = plan.touched();
+        let is_touched = |finding: &Finding| finding.nodes.iter().any(|node| touched.contains(node.as_str()));
+        let (fatal, others): (Vec<_>, Vec<_>) = self.of_files(views).await.into_iter().partition(is_touched);
+        verdict.refuse(exit::PREFLIGHT, fatal);
+        verdict.warn(others);
+
+        let needs = Needs::of(&job.ensemble, views, &plan);
+        let sort = |hosts: &[CheckedHost], conditions: &_| {
+            let mut out = Findings { goal, all: Vec::new(), blocked: Vec::new() };
+            of_hosts(&mut out, views, hosts, conditions);
+            needs.sort(out)
+        };
+        let (mut fatal, mut others) = sort(&hosts, &conditions);
+        if !fatal.is_empty() && !self.is_check {
+            // On a busy host a lookup or a connection can time out once.
+            let earlier = fatal;
+            (hosts, conditions) = self.ask(views).await;
+            conditions.new_users = new_users;
+            (fatal, others) = sort(&hosts, &conditions);
+            fatal.retain(|finding| earlier.iter().any(|known| known.nodes == finding.nodes));
+        }
+        verdict.refuse(exit::PREFLIGHT, fatal);
+        verdict.warn(others);
+        verdict
+    }
+
+    /// The problems with files that the settings name, and with a change of engine.
+    async fn of_files(&self, views: &[NodeView]) -> Vec<Finding> {
+        let Preflight { job, goal, .. } = *self;
+        let mut found =
+            named_files::look(&job.fleet, &job.ensemble, &reachable(&job.ensemble, views).nodes).await;
+        found.extend(other_engine::prove(job, &goal.state.renderer, views, &found).await);
+        found
+    }
+
+    /// Runs the scripts of the checks. A deploy concludes nothing about a host that does not answer; its plan names that host.
+    async fn ask(&self, views: &[NodeView]) -> (Vec<CheckedHost>, super::Conditions) {
+        let Job { fleet, ensemble, .. } = self.job;
+        if self.is_check {
+            return ask_all(fleet, ensemble, true).await;
+        }
+        // The scripts are for Linux.
+        if !cfg!(target_os = "linux") && ensemble.connection == Connection::Local {
+            return Default::default();
+        }
+        let (mut hosts, conditions) = ask_all(fleet, &Arc::new(reachable(ensemble, views)), false).await;
+        hosts.retain(|host| host.report.is_ok());
+        (hosts, conditions)
+    }
+}
+
+/// The ensemble without the nodes whose facts are unknown.
+fn reachable(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
+    let mut reachable = ensemble.clone();
+    reachable.nodes.retain(|node| views.iter().any(|view| view.node.name == node.name && view.facts.is_ok()));
+    reachable
+}
+
+/// A copy of the facts that names the process on each taken port, which those of a host without an agent do not.
+fn with_port_holders(views: &[NodeView], hosts: &[CheckedHost]) -> Vec<NodeView> {
+    let mut views = views.to_vec();
+    for view in &mut views {
+        let home = hosts.iter().find(|host| host.has(&view.node));
+        let Some(Ok(report)) = home.map(|host| &host.report) else { continue };
+        for taken in view.facts.iter_mut().flat_map(|facts| &mut facts.taken_ports) {
+            let listener = report.listeners.iter().find(|listener| listener.port == taken.port);
+            taken.by = taken.by.take().or_else(|| listener?.by.clone());
+        }
+    }
+    views
+}
+
+/// What a plan needs in order to succeed.
+pub(super) struct Needs<'a> {
+    written: BTreeSet<&'a str>,
+    started: Vec<&'a Node>,
+    /// The servers that a starting one may have to follow. Empty if that is unknown: after a loss of quorum, no attempt at
+    /// recovery is refused.
+    leaders: Vec<&'a Node>,
+}
+
+impl<'a> Needs<'a> {
+    pub(super) fn of(ensemble: &'a Ensemble, views: &[NodeView], plan: &'a Plan) -> Needs<'a> {
+        let nodes_of = |is_wanted: fn(&Step) -> bool| -> BTreeSet<&'a str> {
+            let steps = plan.steps.iter().filter(|step| is_wanted(step));
+            steps.flat_map(|step| step.nodes.iter().map(String::as_str)).collect()
+        };
+        let started = nodes_of(Step::starts);
+        let mut leaders: Vec<&Node> = ensemble.voters().collect();
+        if plan.initialize {
+            // Among equal databases, the highest id of the first majority wins.
+            leaders.sort_by_key(|node| node.sid);
+            leaders.drain(..leaders.len() / 2);
+        } else {
+            leaders
+                .retain(|node| views.iter().any(|view| view.node.name == node.name && view.says_it_leads()));
+        }
+        Needs {
+            written: nodes_of(|step| step.uploads() || step.update().is_some()),
+            started: started.into_iter().filter_map(|name| ensemble.node(name)).collect(),
+            leaders,
+        }
+    }
+
+    /// Splits the findings into those that make the plan fail, and the others.
+    pub(super) fn sort(&self, found: Findings<'_>) -> (Vec<Finding>, Vec<Finding>) {
+        let (mut fatal, mut others) = (Vec::new(), Vec::new());
+        for (at, finding) in found.all.into_iter().enumerate() {
+            let is_fatal = found.blocked.iter().any(|(of, blocks)| *of == at && self.includes(blocks));
+            if is_fatal { &mut fatal } else { &mut others }.push(finding);
+        }
+        (fatal, others)
+    }
+
+    fn includes(&self, blocks: &Blocks) -> bool {
+        let (from, to, port) = match blocks {
+            Blocks::Files(name) => return self.written.contains(name.as_str()),
+            Blocks::Start(name) => return self.started.iter().any(|node| node.name == *name),
+            Blocks::Link { from, to, port } => (from, to, port),
+        };
+        let is = |source: &Node, target: &Node, wanted: u16| {
+            source.name == *from && target.name == *to && port.is_none_or(|port| port == wanted)
+        };
+        let joins_by_it = |node: &Node, leader: &Node| {
+            // Of two election connections, only the one from the higher id is kept.
+            let (low, high) = if node.sid < leader.sid { (node, leader) } else { (leader, node) };
+            is(node, leader, leader.quorum_port) || is(high, low, low.election_port)
+        };
+        let needs_leader =
+            |node: &&&Node| node.role != Role::Observer || !node.config.contains_key("observerMasterPort");
+        self.started
+            .iter()
+            .filter(needs_leader)
+            .any(|node| self.leaders.iter().any(|leader| joins_by_it(node, leader)))
+    }
+}

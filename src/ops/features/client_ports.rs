@@ -1,0 +1,143 @@
+//! How `shell`, `ui` and `bench` reach the client ports of an inventory: directly or through ssh, with TLS or without.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::base::failure::Failure;
+use crate::features::certificates::{client_tls, own_tls};
+use crate::hosts::transport::Tunnel;
+use crate::inventory::kerberos::CLIENTS;
+use crate::inventory::{Connection, Ensemble, Node};
+use crate::runner::job::{Context, in_order};
+use zkctl_client::{Route, Tls, mismatch};
+
+/// How long a client port has to accept a direct connection before ssh is tried.
+const DIRECT: Duration = Duration::from_secs(1);
+
+/// The client ports of an ensemble. Clients in this process can connect to `servers` until this is dropped.
+pub struct ClientPorts {
+    /// The ensemble as it is seen from this machine.
+    seen: Ensemble,
+    /// Empty if the ports are reached directly.
+    tunnels: Vec<(Arc<Tunnel>, Route)>,
+}
+
+/// What a client must know to authenticate to an ensemble whose inventory has `kerberos`.
+#[derive(Clone, Debug)]
+pub struct ServerPrincipals {
+    /// The principal of each of `ClientPorts::servers`.
+    pub of_server: Vec<((String, u16), String)>,
+    /// Whether the servers reject clients that do not authenticate.
+    pub are_required: bool,
+}
+
+impl ClientPorts {
+    /// Uses ssh if no client port accepts a direct connection.
+    pub async fn reach(context: &Context, ensemble: &Ensemble) -> ClientPorts {
+        let mut ports = ClientPorts { seen: ensemble.clone(), tunnels: Vec::new() };
+        let client = context.transport.ssh_client().filter(|_| ensemble.connection == Connection::Ssh);
+        let Some(client) = client else { return ports };
+        // A host's loopback address would mean this machine here.
+        let is_loopback =
+            |bind: &String| bind == "localhost" || bind.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        ports.seen.nodes.iter_mut().for_each(|node| _ = node.bind.take_if(|bind| is_loopback(bind)));
+        if any_accepts(ports.servers()).await {
+            return ports;
+        }
+        let tunnel = |node: &Node| Tunnel::new(client.clone(), &node.host, &node.ssh, on_its_host(node));
+        let tunnels: Vec<Arc<Tunnel>> = ensemble.nodes.iter().map(tunnel).collect();
+        let mut tasks = JoinSet::new();
+        for (place, tunnel) in tunnels.iter().cloned().enumerate() {
+            tasks.spawn(async move { (place, tunnel.connect().await.err()) });
+        }
+        let errors = in_order(tasks).await;
+        for (node, error) in ensemble.nodes.iter().zip(&errors) {
+            let Some(why) = error else { continue };
+            context.warning(format!(
+                "{}: its client port is reached neither directly nor through ssh: {why}",
+                node.name
+            ));
+        }
+        if errors.iter().any(Option::is_none) {
+            context.note("no client port accepts a direct connection; going through ssh");
+            let route = |(tunnel, server): (Arc<Tunnel>, _)| {
+                (Arc::clone(&tunnel), Route::add(server, move || Arc::clone(&tunnel).connect()))
+            };
+            ports.tunnels = tunnels.into_iter().zip(ports.servers()).map(route).collect();
+        }
+        ports
+    }
+
+    /// Host and port of each node, in the inventory's order.
+    pub fn servers(&self) -> Vec<(String, u16)> {
+        self.seen.client_ports()
+    }
+
+    /// `None` unless the inventory lets clients use Kerberos.
+    pub fn kerberos(&self) -> Option<ServerPrincipals> {
+        let nodes = &self.seen.nodes;
+        let are_required = nodes.first()?.config.get(CLIENTS)? == "required";
+        let principals: Vec<String> = nodes.iter().map(Node::principal).collect::<Option<_>>()?;
+        Some(ServerPrincipals {
+            of_server: self.servers().into_iter().zip(principals).collect(),
+            are_required,
+        })
+    }
+
+    /// Loopback ports that lead to the servers, each with the server's host, for a client with sockets of its own. Empty if the servers
+    /// are reached directly.
+    pub async fn forwarded(&self) -> Vec<(SocketAddr, String)> {
+        let mut out = Vec::new();
+        for ((tunnel, _), (host, _)) in self.tunnels.iter().zip(self.servers()) {
+            out.extend(tunnel.listen().await.map(|address| (address, host)));
+        }
+        out
+    }
+
+    /// The TLS settings for a client, whenever the inventory has `tls` or the servers require it. Where they only accept TLS and
+    /// it cannot be used, there is a warning.
+    pub async fn tls(&self, context: &Context) -> Result<Option<Tls>, Failure> {
+        let required = client_tls(&self.seen)?;
+        if required.is_some() || self.seen.tls.is_none() {
+            return Ok(required);
+        }
+        let mut tasks = JoinSet::new();
+        for server in self.servers() {
+            tasks.spawn(async move { mismatch(&server, true).await.is_some() });
+        }
+        let why = if tasks.join_all().await.contains(&true) {
+            "not all servers offer it; `zkctl deploy` enables it".to_owned()
+        } else {
+            match own_tls(&self.seen) {
+                Ok(tls) => return Ok(tls),
+                Err(failure) => format!("{}; name a certificate with --ca and --cert", failure.what),
+            }
+        };
+        context.warning(format!("connecting without TLS, although the inventory has `tls`: {why}"));
+        Ok(None)
+    }
+}
+
+/// Where a node's client port is, seen from its host.
+fn on_its_host(node: &Node) -> (String, u16) {
+    let bind = node.bind.clone().filter(|bind| !bind.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()));
+    (bind.unwrap_or_else(|| "127.0.0.1".into()), node.client_port)
+}
+
+async fn any_accepts(servers: Vec<(String, u16)>) -> bool {
+    let mut tasks = JoinSet::new();
+    for server in servers {
+        tasks.spawn(async move { matches!(timeout(DIRECT, TcpStream::connect(server)).await, Ok(Ok(_))) });
+    }
+    while let Some(accepts) = tasks.join_next().await {
+        if matches!(accepts, Ok(true)) {
+            return true;
+        }
+    }
+    false
+}

@@ -1,0 +1,92 @@
+//! Records `import` and `copy` in the audit log of the inventory whose ensemble they change.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::access::Servers;
+use super::apply::apply;
+use super::plan::Plan;
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::Failure;
+use crate::base::finding::Finding;
+use crate::hosts::agent::protocol::Answer;
+use crate::hosts::transport::{Host, OwnSsh, Reply, Target, Transport};
+use crate::inventory::{self, Ensemble};
+use crate::runner::job::{Context, Job};
+
+/// How long a host has to accept the ssh connection, and to complete the login. Then the change is made without its record there.
+const ACCEPT: Duration = Duration::from_secs(2);
+const LOGIN: Duration = Duration::from_secs(8);
+
+/// ssh that asks nothing and gives up soon: these commands need only the client ports.
+struct OptionalSsh;
+
+impl Transport for OptionalSsh {
+    fn connect<'a>(
+        &'a self,
+        target: &'a Target,
+        _: Option<Duration>,
+    ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
+        Box::pin(async {
+            let connected = tokio::time::timeout(LOGIN, OwnSsh.connect(target, Some(ACCEPT))).await;
+            connected.unwrap_or_else(|_| Err(format!("no login within {} s", LOGIN.as_secs())))
+        })
+    }
+
+    fn ask_server<'a>(&'a self, host: &'a str, port: u16, within: Duration) -> Reply<'a, Answer> {
+        OwnSsh.ask_server(host, port, within)
+    }
+}
+
+/// The inventory's ensemble, unless the target names servers of which it has none.
+async fn ensemble(context: &Context, named: Option<&[(String, u16)]>) -> Option<Ensemble> {
+    let Context { directory, argument, environment, .. } = context;
+    let (file, _) = inventory::locate(directory, argument.as_deref(), environment.as_deref()).ok()?;
+    let ensemble = inventory::load(&directory.join(file)).ok()?.ensemble;
+    let own = ensemble.client_ports();
+    let Some(named) = named.filter(|named| !named.iter().any(|server| own.contains(server))) else {
+        return Some(ensemble);
+    };
+    let (named, own) = tokio::join!(addresses(named), addresses(&own));
+    named.iter().any(|address| own.contains(address)).then_some(ensemble)
+}
+
+/// The addresses of those servers whose names resolve in time.
+async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
+    let lookup =
+        |server: &(String, u16)| tokio::time::timeout(ACCEPT, tokio::net::lookup_host(server.clone()));
+    let found = servers.iter().map(lookup).collect::<JoinSet<_>>().join_all().await;
+    found.into_iter().flatten().flatten().flatten().collect()
+}
+
+/// Like `apply`, with an entry in the audit log. `named` are the target's servers, unless they were taken from the inventory.
+pub async fn apply_audited(
+    context: &Context,
+    (servers, named): (&mut Servers, Option<&[(String, u16)]>),
+    plan: Plan,
+    rate: u32,
+) -> Result<(), Failure> {
+    let Some(ensemble) = ensemble(context, named).await else {
+        return apply(context, servers, plan, rate).await;
+    };
+    let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
+    let job = Job::new(&unattended, ensemble);
+    let mut entry = job.entry(&crate::planner::Plan::default());
+    let Plan { top, creates, changes, deletes, advances, .. } = &plan;
+    entry.steps.push(format!("{top}: create {creates}, change {changes} and delete {deletes} znodes"));
+    entry.steps.extend((*advances > 0).then(|| format!("{top}: advance {advances} sequence counters")));
+    let unwritten = job.open_entry(job.ensemble.nodes.clone(), entry).await;
+    if !unwritten.is_empty() {
+        let hosts: Vec<&str> = unwritten.iter().map(|(host, _)| host.as_str()).collect();
+        let what = format!("the audit log on {} could not be written without a prompt", hosts.join(", "));
+        let fix = advice!(
+            "`{}` shows this change in this project; other operators see it only if ssh works",
+            zkctl!("audit")
+        );
+        context.warning(Finding::warning(what, fix).to_string());
+    }
+    job.end(apply(context, servers, plan, rate).await).await
+}

@@ -1,0 +1,623 @@
+//! Compares a source with a target, and makes the requests that bring the target in line. Nothing is written to servers here.
+//!
+//! Creates and changes come first, then deletes, and last the ACLs that might lock the importer out. Until then such a znode has a
+//! *working ACL*: the final one, the importer's identities, and a marker entry without permissions. So the run after an interrupted
+//! one can read and compare all that was written, and concludes nothing about what it cannot read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::access::{IdentityNeed, Servers, failure};
+use super::checks::{Checks, LISTED};
+use super::open::Reading;
+use super::progress::counted;
+use super::source::{Source, is_ephemeral, next_pair};
+use super::spool::{Phase, Spool, Stage};
+use super::values::value_diff;
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::{Finding, Severity};
+use zkctl_client::subtree::path::{absolute, is_below, relative};
+use zkctl_client::subtree::{DEFAULT_RATE, Hidden, Mode, Znode};
+use zkctl_client::{AclItem, ClientError, CreateMode, ErrorCode, Stat};
+use zkctl_proto::jute;
+use zkctl_proto::limits::JUTE_MAX_BUFFER;
+use zkctl_proto::wire::acl::{AclBuf, AclEntry, perms};
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::{CreateRequest, PathIntRequest, SetAclRequest, SetDataRequest};
+
+const MARKER: AclEntry<'static> = AclEntry { perms: 0, scheme: b"digest", id: b"zkctl-import:unfinished" };
+const IMPORTER: AclEntry<'static> = AclEntry { perms: perms::ALL, scheme: b"auth", id: b"" };
+const AFTER_EPHEMERAL: &str = "run the command again when its session has ended";
+/// The digits of a sequential znode's number.
+const SEQUENCE_DIGITS: usize = 10;
+
+#[derive(Clone, Copy)]
+pub struct PlanOptions {
+    pub prunes: bool,
+    pub advances_counters: bool,
+    /// The plan lists every change, and cannot be applied.
+    pub is_dry_run: bool,
+}
+
+/// The options that `PlanOptions` cannot gain, because programs build it.
+#[derive(Clone, Copy, Default)]
+pub struct ExtraOptions {
+    /// Znodes that exist keep their values and ACLs.
+    pub only_missing: bool,
+    /// Pruning leaves the subtrees alone that an export marks as unreadable, instead of failing.
+    pub keeps_unreadable: bool,
+    pub shows_values: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Create,
+    Change {
+        data: bool,
+        acl: bool,
+    },
+    Delete,
+    /// Raises the sequence counter to this number.
+    Advance(i64),
+}
+
+pub struct Plan {
+    /// Actions with their paths in the target.
+    pub listed: Vec<(Action, String)>,
+    pub creates: u64,
+    pub changes: u64,
+    pub deletes: u64,
+    pub advances: u64,
+    pub unchanged: u64,
+    pub notes: Vec<String>,
+    /// Each finding as one line.
+    pub warnings: Vec<String>,
+    /// The unreadable paths of both sides that are left out.
+    pub skipped: Vec<String>,
+    findings: Vec<Finding>,
+    /// By position in `listed`.
+    value_diffs: BTreeMap<usize, String>,
+    pub(super) top: String,
+    pub(super) spool: Spool,
+    pub(super) identity: IdentityNeed,
+}
+
+impl Plan {
+    pub fn actions(&self) -> u64 {
+        self.creates + self.changes + self.deletes + self.advances
+    }
+
+    pub(super) fn add(&mut self, finding: Finding) {
+        self.warnings.push(finding.to_string());
+        self.findings.push(finding);
+    }
+}
+
+/// What the plan warns of.
+pub fn findings_of(plan: &Plan) -> &[Finding] {
+    &plan.findings
+}
+
+/// Why the plan cannot be applied.
+pub fn refusal_of(plan: &Plan) -> Option<Failure> {
+    let finding = plan.findings.iter().find(|finding| finding.severity == Severity::Error)?;
+    Some(finding.clone().into_failure(exit::FAILED).state("nothing was changed"))
+}
+
+/// How the value changes in the listed action at this position, if the plan shows values.
+pub fn value_diff_of(plan: &Plan, at: usize) -> Option<&str> {
+    plan.value_diffs.get(&at).map(String::as_str)
+}
+
+/// A znode of the target whose descendants are being planned.
+#[derive(Default)]
+struct Frame {
+    path: String,
+    /// The final ACL, and the version of the one that it replaces.
+    closing: Option<(Arc<[AclItem]>, i32)>,
+    /// For a znode to prune, as it was seen. It has its value only if that is shown.
+    pruned: Option<(Stat, Option<Vec<u8>>)>,
+    is_new: bool,
+    /// The number that the target would give to the next sequential child.
+    counter: i64,
+    /// The same in the source; 0 if it is unknown.
+    source_counter: i64,
+    /// The highest number among the source's sequential children.
+    highest: Option<i64>,
+}
+
+/// Counts for the plan's notes.
+#[derive(Default)]
+struct Tally {
+    ephemerals: u64,
+    extra: u64,
+    /// Znodes that differ, and stay because only missing ones are written.
+    different: u64,
+    /// New znodes whose sequence counter stays below the source's.
+    lower_counters: u64,
+    counter_steps: u64,
+    /// The first znode whose new ACL may take READ or ADMIN from the importer.
+    locked: Option<String>,
+}
+
+struct Planner {
+    options: PlanOptions,
+    extra: ExtraOptions,
+    /// The importer's schemes and names.
+    identities: Vec<(String, String)>,
+    is_super: bool,
+    frames: Vec<Frame>,
+    tally: Tally,
+    checks: Checks,
+    plan: Plan,
+}
+
+/// Plans to make `top` on `servers` equal to `source`.
+pub async fn plan(
+    reading: &Reading<'_>,
+    source: &mut Source,
+    target: (&mut Servers, &str),
+    options: PlanOptions,
+) -> Result<Plan, Failure> {
+    plan_with(reading, source, target, (options, ExtraOptions::default())).await
+}
+
+/// Like `plan`, with further options.
+pub async fn plan_with(
+    reading: &Reading<'_>,
+    source: &mut Source,
+    (servers, top): (&mut Servers, &str),
+    (options, extra): (PlanOptions, ExtraOptions),
+) -> Result<Plan, Failure> {
+    if relative("/zookeeper", top).is_some() {
+        let what = "/zookeeper belongs to the servers, and is never written";
+        return Err(Finding::error(what, "choose another target").into_failure(exit::USAGE));
+    }
+    servers.identify(IdentityNeed::None).await?;
+    let mut planner = Planner::new(top, (options, extra), servers.identities().await)?;
+    let mut target = reading.live(servers, top)?;
+    source.skips_unreadable &= !options.prunes || extra.keeps_unreadable;
+    if target.peek().await?.is_none()
+        && let Some(first) =
+            source.peek().await?.filter(|first| first.hidden.is_none() && !is_ephemeral(first))
+    {
+        planner.create_ancestors(servers, &first.acl).await?;
+    }
+    loop {
+        let (wanted, found) = next_pair(source, &mut target).await?;
+        let Some(either) = wanted.as_ref().or(found.as_ref()) else { break };
+        planner.leave(Some(&either.path))?;
+        if !planner.visit([source, &mut target], wanted.as_ref(), found.as_ref()).await? {
+            if wanted.is_some()
+                && found
+                    .as_ref()
+                    .is_some_and(|top| top.path.is_empty() && (is_ephemeral(top) || top.hidden.is_some()))
+            {
+                let what =
+                    format!("nothing can be written, since {top} itself is an ephemeral or cannot be read");
+                planner
+                    .plan
+                    .add(Finding::error(what, "choose another target, or pass an identity that may read it"));
+            }
+            source.skip_below(either);
+            target.skip_below(either);
+        }
+    }
+    planner.leave(None)?;
+    source.end();
+    planner.explain(source, reading.rate);
+    let Planner { mut plan, checks, .. } = planner;
+    plan.skipped = [source.skipped.as_slice(), &target.skipped].concat();
+    checks.finish(&servers.client).await?.into_iter().for_each(|finding| plan.add(finding));
+    Ok(plan)
+}
+
+/// The stored cversion, from the one that clients see.
+fn counter(stat: &Stat) -> i64 {
+    (i64::from(stat.cversion as u32) + i64::from(stat.num_children)) / 2
+}
+
+/// The number at the end of a name, if a server may have given it. Names that end in a Unix time look alike, so a number of ten
+/// significant digits counts only if the parent's counter has passed it.
+fn sequence_number(path: &str, parent_counter: i64) -> Option<i64> {
+    let digits = path.get(path.len().checked_sub(SEQUENCE_DIGITS)?..)?;
+    let number = digits.parse().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
+    (digits.starts_with('0') || number < parent_counter).then_some(number)
+}
+
+fn is_open(acl: &[AclItem]) -> bool {
+    acl.iter().any(|item| item.scheme == "world" && item.perms & perms::ALL == perms::ALL)
+}
+
+impl Planner {
+    fn new(
+        top: &str,
+        (options, extra): (PlanOptions, ExtraOptions),
+        identities: Vec<(String, String)>,
+    ) -> Result<Planner, Failure> {
+        let plan = Plan {
+            listed: Vec::new(),
+            creates: 0,
+            changes: 0,
+            deletes: 0,
+            advances: 0,
+            unchanged: 0,
+            notes: Vec::new(),
+            warnings: Vec::new(),
+            skipped: Vec::new(),
+            findings: Vec::new(),
+            value_diffs: BTreeMap::new(),
+            top: top.into(),
+            spool: Spool::new(!options.is_dry_run)?,
+            identity: IdentityNeed::None,
+        };
+        let is_super = identities.iter().any(|(scheme, _)| scheme == "super");
+        let (tally, checks) = (Tally::default(), Checks::new(options.is_dry_run));
+        Ok(Planner { options, extra, identities, is_super, frames: Vec::new(), tally, checks, plan })
+    }
+
+    /// Whether an ACL might keep the importer from reading or writing. It cannot know which entries match it.
+    fn closes(&self, acl: &[AclItem]) -> bool {
+        !self.is_super && !is_open(acl)
+    }
+
+    /// The permissions that the importer can expect from an ACL.
+    fn granted(&self, acl: &[AclItem]) -> i32 {
+        let is_mine = |item: &&AclItem| {
+            let name = item
+                .id
+                .split_once(':')
+                .filter(|_| item.scheme == "digest")
+                .map_or(&*item.id, |(user, _)| user);
+            item.scheme == "world"
+                || self.identities.iter().any(|(scheme, own)| *scheme == item.scheme && own == name)
+        };
+        acl.iter().filter(is_mine).fold(0, |all, item| all | item.perms)
+    }
+
+    /// Notes an ACL that is written. An undo has to read and replace it.
+    fn check_acl(&mut self, path: &str, acl: &Arc<[AclItem]>) {
+        self.checks.acl(path, acl);
+        let needed = perms::READ | perms::ADMIN;
+        if self.tally.locked.is_none() && self.closes(acl) && self.granted(acl) & needed != needed {
+            self.tally.locked = Some(path.into());
+        }
+    }
+
+    /// Whether the importer can expect to read all of a znode with this ACL. If it is wrong, a second run fails.
+    fn can_read(&self, acl: &[AclItem]) -> bool {
+        let granted = self.granted(acl);
+        let has_digest = acl.iter().any(|item| item.scheme == "digest");
+        granted & perms::READ != 0 && (granted & perms::ADMIN != 0 || !has_digest)
+    }
+
+    /// With a need, the working ACL.
+    fn encoded(&mut self, acl: &[AclItem], need: IdentityNeed) -> AclBuf {
+        let mut list = AclBuf::new();
+        for item in acl {
+            list.push(AclEntry { perms: item.perms, scheme: item.scheme.as_bytes(), id: item.id.as_bytes() });
+        }
+        if need != IdentityNeed::None {
+            self.plan.identity = self.plan.identity.max(need);
+            list.push(IMPORTER);
+            list.push(MARKER);
+        }
+        list
+    }
+
+    /// `values` are the old and the new one.
+    fn record(&mut self, action: Action, path: &str, [old, new]: [Option<&[u8]>; 2]) {
+        let count = match action {
+            Action::Create => &mut self.plan.creates,
+            Action::Change { .. } => &mut self.plan.changes,
+            Action::Delete => &mut self.plan.deletes,
+            Action::Advance(_) => &mut self.plan.advances,
+        };
+        *count += 1;
+        if self.options.is_dry_run || *count <= LISTED {
+            if self.extra.shows_values {
+                self.plan.value_diffs.insert(self.plan.listed.len(), value_diff(old, new));
+            }
+            self.plan.listed.push((action, path.into()));
+        }
+    }
+
+    /// The missing ancestors of the target get no value, and the ACL of the subtree's top.
+    async fn create_ancestors(&mut self, servers: &Servers, acl: &Arc<[AclItem]>) -> Result<(), Failure> {
+        let top = self.plan.top.clone();
+        for (end, _) in top.match_indices('/').skip(1) {
+            let path = &top[..end];
+            match servers.client.exists(path).await {
+                Ok(Some(_)) | Err(ClientError::Server(ErrorCode::NOAUTH)) => {}
+                Ok(None) if self.closes(acl) => {
+                    let what = format!("the target's ancestor {path} does not exist");
+                    let fix = "create it with the ACL that it should have, or copy it too";
+                    return Err(Finding::error(what, fix).into_failure(exit::FAILED));
+                }
+                Ok(None) => self.push_create(
+                    path,
+                    &Znode { acl: Arc::clone(acl), ..Znode::default() },
+                    IdentityNeed::None,
+                )?,
+                Err(why) => return Err(failure(why)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Plans one path. Returns whether its descendants are to be planned too.
+    async fn visit(
+        &mut self,
+        [source, target]: [&mut Source; 2],
+        wanted: Option<&Znode>,
+        found: Option<&Znode>,
+    ) -> Result<bool, Failure> {
+        if wanted.or(found).is_some_and(|znode| source.is_system(znode) || target.is_system(znode)) {
+            return Ok(false);
+        }
+        let Some(wanted) = wanted.filter(|wanted| !is_ephemeral(wanted)) else {
+            self.tally.ephemerals += u64::from(wanted.is_some());
+            return found.map_or(Ok(false), |found| self.extra(target, found));
+        };
+        if !source.is_visible(wanted)? {
+            return Ok(false);
+        }
+        if let Some(parent) = self.frames.last_mut() {
+            parent.highest = parent.highest.max(sequence_number(&wanted.path, parent.source_counter));
+            parent.counter += i64::from(found.is_none());
+        }
+        if let Some(found) = found {
+            if is_ephemeral(found) {
+                let text = "is an ephemeral in the target; it stays, and nothing is written at or below it";
+                self.checks.add(
+                    "ephemerals",
+                    Finding::warning(format!("{} {text}", target.path(found)), AFTER_EPHEMERAL),
+                );
+                return Ok(false);
+            }
+            let needs_acl = !self.extra.only_missing || found.hidden != Some(Hidden::Masked);
+            if needs_acl && !target.is_visible(found)? {
+                return Ok(false);
+            }
+        }
+        let is_parent = source.peek().await?.is_some_and(|next| is_below(&wanted.path, &next.path));
+        // The servers delete an empty container once it has had a child.
+        let source_counter =
+            if is_parent || wanted.mode != Mode::Container { counter(&wanted.stat) } else { 0 };
+        let gets_children = is_parent || self.options.advances_counters && source_counter > 0;
+        let mut frame = match found {
+            None => self.create(wanted, gets_children)?,
+            Some(found) => self.change(wanted, found, gets_children)?,
+        };
+        (frame.path, frame.source_counter) = (wanted.path.clone(), source_counter);
+        self.frames.push(frame);
+        Ok(true)
+    }
+
+    /// Plans a znode that only the target has.
+    fn extra(&mut self, target: &mut Source, found: &Znode) -> Result<bool, Failure> {
+        if is_ephemeral(found) {
+            let outermost = self.frames.iter().find(|frame| frame.pruned.is_some());
+            if let Some(kept) = outermost.map(|frame| absolute(&self.plan.top, &frame.path)) {
+                let what = format!("{kept} is not deleted: it has the ephemeral {}", target.path(found));
+                self.checks.add("ephemerals", Finding::warning(what, AFTER_EPHEMERAL));
+            }
+            self.frames.iter_mut().for_each(|frame| frame.pruned = None);
+            return Ok(false);
+        }
+        if !self.options.prunes || found.path.is_empty() {
+            self.tally.extra += 1;
+            return Ok(false);
+        }
+        if found.hidden == Some(Hidden::Unreadable) {
+            target.is_visible(found)?;
+        }
+        if found.hidden.is_some() {
+            let what = format!(
+                "{} is deleted, and no undo brings it back: this client cannot read all of it",
+                target.path(found)
+            );
+            self.checks.add(
+                "unsaved subtrees",
+                Finding::warning(what, "an identity with READ and ADMIN there would save it"),
+            );
+        }
+        let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
+        self.frames.push(Frame { path: found.path.clone(), pruned, ..Frame::default() });
+        Ok(true)
+    }
+
+    /// Spools a request that carries a value. No server tells its `jute.maxbuffer`.
+    fn push_value(&mut self, op: OpCode, path: &str, body: impl FnOnce(&mut Vec<u8>)) -> Result<(), Failure> {
+        let bytes = self.plan.spool.push((Phase::Copy, Stage::Write, op), path, body)?;
+        if bytes > JUTE_MAX_BUFFER {
+            let what = format!(
+                "writing {path} takes {bytes} bytes, more than the default jute.maxbuffer of {JUTE_MAX_BUFFER}"
+            );
+            self.checks.add(
+                "large values",
+                Finding::warning(what, "the command fails there, unless the target allows that much"),
+            );
+        }
+        Ok(())
+    }
+
+    fn push_create(&mut self, path: &str, znode: &Znode, need: IdentityNeed) -> Result<(), Failure> {
+        let (op, mode, ttl_ms) = match znode.mode {
+            Mode::Container => (OpCode::CreateContainer, CreateMode::Container, None),
+            Mode::Ttl(ms) => (OpCode::CreateTtl, CreateMode::PersistentWithTtl, Some(ms)),
+            Mode::Persistent | Mode::Ephemeral => (OpCode::Create, CreateMode::Persistent, None),
+        };
+        let (data, acl) = (znode.data.as_deref(), self.encoded(&znode.acl, need));
+        self.record(Action::Create, path, [None, data]);
+        self.check_acl(path, &znode.acl);
+        let request = CreateRequest { path, data, acl: acl.list(), flags: mode as i32, ttl_ms };
+        self.push_value(op, path, |out| request.encode(out))
+    }
+
+    fn push_acl(
+        &mut self,
+        (phase, stage): (Phase, Stage),
+        path: &str,
+        acl: &AclBuf,
+        version: i32,
+    ) -> Result<(), Failure> {
+        let request = SetAclRequest { path, acl: acl.list(), version };
+        self.plan.spool.push((phase, stage, OpCode::SetAcl), path, |out| request.encode(out)).map(drop)
+    }
+
+    fn push_verify(&mut self, phase: Phase, path: &str, stat: &Stat) -> Result<(), Failure> {
+        let seen = [stat.czxid, stat.mzxid, stat.aversion.into()];
+        let body = |out: &mut Vec<u8>| seen.into_iter().for_each(|n| jute::put_i64(out, n));
+        self.plan.spool.push((phase, Stage::Verify, OpCode::Exists), path, body).map(drop)
+    }
+
+    fn create(&mut self, wanted: &Znode, gets_children: bool) -> Result<Frame, Failure> {
+        let need = match self.closes(&wanted.acl) {
+            true if gets_children => IdentityNeed::ForParents,
+            true if !self.can_read(&wanted.acl) => IdentityNeed::ForLeaves,
+            _ => IdentityNeed::None,
+        };
+        self.push_create(&absolute(&self.plan.top, &wanted.path), wanted, need)?;
+        let closing = (need != IdentityNeed::None).then(|| (Arc::clone(&wanted.acl), 0));
+        Ok(Frame { closing, is_new: true, ..Frame::default() })
+    }
+
+    fn change(&mut self, wanted: &Znode, found: &Znode, gets_children: bool) -> Result<Frame, Failure> {
+        let (path, stat) = (absolute(&self.plan.top, &wanted.path), &found.stat);
+        let (data, acl) = (wanted.data != found.data, wanted.acl != found.acl && found.hidden.is_none());
+        let mut frame = Frame { counter: counter(stat), ..Frame::default() };
+        // A working ACL is not what existed, but what an interrupted run has left.
+        let is_unfinished = found.acl.last().is_some_and(|item| item.id.as_bytes().starts_with(MARKER.id));
+        let is_kept = self.extra.only_missing && !is_unfinished;
+        if is_kept || !data && !acl {
+            self.plan.unchanged += 1;
+            self.tally.different += u64::from(data || acl);
+            return Ok(frame);
+        }
+        let data = data && !self.extra.only_missing;
+        let values = [found, wanted].map(|znode| znode.data.as_deref().filter(|_| data));
+        self.record(Action::Change { data, acl }, &path, values);
+        self.push_verify(Phase::Copy, &path, stat)?;
+        if acl {
+            self.check_acl(&path, &wanted.acl);
+            let (closes, mut version) = (self.closes(&wanted.acl), stat.aversion);
+            if !closes || data || gets_children || stat.num_children > 0 {
+                let list = self
+                    .encoded(&wanted.acl, if closes { IdentityNeed::ForParents } else { IdentityNeed::None });
+                self.push_acl((Phase::Copy, Stage::Protect), &path, &list, version)?;
+                version = version.wrapping_add(1);
+            }
+            frame.closing = closes.then(|| (Arc::clone(&wanted.acl), version));
+        }
+        if data {
+            let request = SetDataRequest { path: &path, data: wanted.data.as_deref(), version: stat.version };
+            self.push_value(OpCode::SetData, &path, |out| request.encode(out))?;
+        }
+        Ok(frame)
+    }
+
+    /// Completes the znodes that are no ancestors of `next`.
+    fn leave(&mut self, next: Option<&str>) -> Result<(), Failure> {
+        while let Some(frame) =
+            self.frames.pop_if(|frame| next.is_none_or(|next| !is_below(&frame.path, next)))
+        {
+            let path = absolute(&self.plan.top, &frame.path);
+            if let Some((stat, value)) = &frame.pruned {
+                self.record(Action::Delete, &path, [value.as_deref(), None]);
+                self.push_verify(Phase::Prune, &path, stat)?;
+                let request = PathIntRequest { path: &path, value: stat.version };
+                self.plan
+                    .spool
+                    .push((Phase::Prune, Stage::Write, OpCode::Delete), &path, |out| request.encode(out))?;
+            }
+            self.advance(&path, &frame)?;
+            if let Some((acl, version)) = frame.closing {
+                let list = self.encoded(&acl, IdentityNeed::None);
+                self.push_acl((Phase::Close, Stage::Close), &path, &list, version)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Plans a sequence counter, when the znode's children are known.
+    fn advance(&mut self, path: &str, frame: &Frame) -> Result<(), Failure> {
+        let (counter, wanted) =
+            (frame.counter, frame.highest.map_or(0, |highest| highest + 1).max(frame.source_counter));
+        if wanted <= counter {
+            return Ok(());
+        }
+        if self.options.advances_counters {
+            self.record(Action::Advance(wanted), path, [None, None]);
+            self.tally.counter_steps += (wanted - counter) as u64;
+            let steps = |out: &mut Vec<u8>| jute::put_i64(out, wanted - counter);
+            self.plan.spool.push((Phase::Copy, Stage::Advance, OpCode::Multi), path, steps)?;
+        } else if let Some(highest) = frame.highest.filter(|highest| *highest >= counter) {
+            let what = format!(
+                "the sequence counter of {path} would collide with its children: it gives {counter} next, and they reach {highest}"
+            );
+            self.checks.add("sequence counters", Finding::warning(what, "--advance-counters raises it"));
+        } else {
+            self.tally.lower_counters += u64::from(frame.is_new);
+        }
+        Ok(())
+    }
+
+    /// Adds the notes and warnings about the whole plan.
+    fn explain(&mut self, source: &Source, rate: u32) {
+        if self.options.advances_counters && source.is_export() {
+            let what = "an export has no sequence counters, so they are raised only above its children; a drained queue starts at 0";
+            self.checks
+                .add("exports", Finding::warning(what, "a backup, the past and running servers have them"));
+        }
+        if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
+            let what = format!(
+                "this client may be unable to undo this: the new ACL of {path} gives it no READ or no ADMIN"
+            );
+            self.checks.add(
+                "undo",
+                Finding::warning(what, "the undo then needs an identity that has both, or a super user"),
+            );
+        }
+        let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
+        let (writes, rate) =
+            (self.plan.creates + self.plan.changes > 0, if rate == 0 { DEFAULT_RATE } else { rate });
+        let mut note = |holds: bool, text: String| self.plan.notes.extend(holds.then_some(text));
+        note(writes, "zxids, times and versions cannot be restored; the servers give new ones".into());
+        note(
+            writes && source.is_live(),
+            "a running source is not read at a single moment, and its containers and TTL znodes become persistent"
+                .into(),
+        );
+        note(ephemerals > 0, format!("left out: {}", counted(ephemerals, "ephemeral")));
+        note(
+            extra > 0,
+            format!(
+                "kept: {} that only the target has; --prune deletes such subtrees",
+                counted(extra, "subtree")
+            ),
+        );
+        note(
+            different > 0,
+            format!("kept: {} with another value or ACL than in the source", counted(different, "znode")),
+        );
+        let lower = counted(lower_counters, "sequence counter");
+        note(
+            lower_counters > 0,
+            format!("{lower} will be lower than in the source; --advance-counters raises them"),
+        );
+        let (steps, time) = (counted(counter_steps, "step"), roughly(counter_steps.div_ceil(rate.into())));
+        note(
+            counter_steps > 0,
+            format!("advancing the counters takes {steps}: about {time} at {rate} a second"),
+        );
+    }
+}
+
+fn roughly(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds.div_ceil(60)),
+        _ => format!("{} h", seconds.div_ceil(3600)),
+    }
+}

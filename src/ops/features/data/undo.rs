@@ -1,0 +1,111 @@
+//! Saves the target of an import or copy as an export, with which it can be undone.
+//!
+//! It is read after the plan is made. Each znode that is changed or deleted is first verified to be as the plan saw it, so the
+//! export has it like that too.
+
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::access::{Servers, random_hex, state_dir};
+use super::export::export;
+use super::open::Reading;
+use super::plan::Plan;
+use super::progress::counted;
+use crate::base::clock::utc_now;
+use crate::base::durable::{Access, PendingFile};
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::Finding;
+use crate::runner::event::{Event, Reporter};
+use crate::runner::job::Context;
+
+const ADVICE: &str = "XDG_STATE_HOME names another directory for it, and --no-undo does without";
+
+/// An export that has no name until the operator has agreed.
+pub struct Undo {
+    pending: PendingFile,
+    pub file: PathBuf,
+    /// Whether it marks subtrees as unreadable.
+    pub is_partial: bool,
+}
+
+/// Leaves out the notes and warnings of an export, which would seem to be about the plan.
+struct OnlyProgress(Arc<dyn Reporter>);
+
+impl Reporter for OnlyProgress {
+    fn report(&self, event: &Event<'_>) {
+        if matches!(event, Event::Working { .. } | Event::Done { .. }) {
+            self.0.report(event);
+        }
+    }
+}
+
+fn create_file() -> io::Result<(PendingFile, PathBuf)> {
+    let dir = state_dir()?.join("undo");
+    let named = |error: io::Error| io::Error::other(format!("{}: {error}", dir.display()));
+    DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(named)?;
+    let unique = random_hex::<4>().map_err(|failure| io::Error::other(failure.what.clone()))?;
+    let file = dir.join(format!("{}-{unique}.zk", utc_now().replace([':', '-'], "")));
+    Ok((PendingFile::new(&file, Access::PRIVATE).map_err(named)?, file))
+}
+
+impl Undo {
+    /// Reads the target, if the plan changes or deletes znodes. What cannot be saved becomes a warning of the plan. A dry run
+    /// only tries to create the file.
+    pub async fn prepare(
+        reading: &Reading<'_>,
+        servers: &Servers,
+        plan: &mut Plan,
+        is_dry_run: bool,
+    ) -> Result<Option<Undo>, Failure> {
+        if plan.changes + plan.deletes == 0 {
+            return Ok(None);
+        }
+        let unsaved = |why: &str| {
+            Finding::warning(
+                format!("this cannot be undone, since the target cannot be saved: {why}"),
+                ADVICE,
+            )
+        };
+        let (pending, file) = match create_file() {
+            Ok(_) if is_dry_run => return Ok(None),
+            Ok(created) => created,
+            Err(why) => {
+                plan.add(unsaved(&why.to_string()));
+                return Ok(None);
+            }
+        };
+        let reporter = Arc::new(OnlyProgress(Arc::clone(&reading.context.reporter)));
+        let context = &Context { reporter, ..reading.context.clone() };
+        let mut target = Reading { context, skips_unreadable: true, ..*reading }.live(servers, &plan.top)?;
+        let name = file.display().to_string();
+        match export(context, &mut target, pending.file(), &name).await {
+            Ok(_) => {}
+            // Nobody has agreed to go on without a file only because a connection was lost.
+            Err(failure) if failure.exit != exit::FAILED => return Err(failure),
+            Err(failure) => {
+                plan.add(unsaved(&failure.what));
+                return Ok(None);
+            }
+        }
+        if let Some(first) = target.skipped.first() {
+            let count = counted(target.skipped.len() as u64, "subtree");
+            let what = format!(
+                "the undo file lacks {count} that this client cannot read completely, such as {first}"
+            );
+            plan.add(Finding::warning(what, "an identity with READ and ADMIN there would save all"));
+        }
+        Ok(Some(Undo { pending, file, is_partial: !target.skipped.is_empty() }))
+    }
+
+    /// Makes the file durable under its name.
+    pub fn keep(self) -> Result<(), Failure> {
+        self.pending.create().map_err(|error| {
+            Failure::new(exit::FAILED, format!("saving the target as {}: {error}", self.file.display()))
+                .state("nothing was changed")
+                .next(ADVICE)
+        })
+    }
+}

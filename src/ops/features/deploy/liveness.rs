@@ -1,0 +1,82 @@
+//! Checks that a server is really gone before `replace` or `--gone` takes its id or vote. If it still ran, two servers would
+//! have one id.
+
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::features::check::{Dial, HostReport, Reach, dial, read};
+use crate::hosts::facts::NodeView;
+use crate::hosts::transport::{Output, by_host};
+use crate::inventory::Node;
+use crate::runner::job::Job;
+
+/// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
+/// can, that fails too.
+pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &Node) -> Result<(), Failure> {
+    let here =
+        views.iter().find(|view| view.node.sid == gone.sid && (view.is_running() || view.is_deployed()));
+    if let Some(view) = here {
+        let state = if view.is_running() { "its server runs" } else { "its server can be started" };
+        let what = format!("{} is not gone: {} answers, and {state}", gone.name, gone.host);
+        let next = "run the command without --gone, which is only for a host that cannot be reached";
+        return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next(next));
+    }
+    let others = views.iter().filter(|view| view.facts.is_ok() && view.node.sid != gone.sid);
+    let others: Vec<Node> = others.map(|view| view.node.clone()).collect();
+    let (dials, troubles) = dials(job, &others, gone).await;
+    if let Some((witness, port)) =
+        dials.iter().find(|(_, dial)| dial.reach == Reach::Open).map(|(w, d)| (w, d.port))
+    {
+        let (name, host, address) = (&gone.name, &gone.host, &gone.address);
+        let what = format!(
+            "{name} is not gone: {witness} reaches port {port} of {address}, though ssh does not reach {host}"
+        );
+        let next =
+            format!("switch {host} off, or stop the server there and disable its unit; then run this again");
+        return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
+    }
+    let has_tried = |dial: &Dial| match &dial.reach {
+        Reach::Failed(why) => why.contains("No route to host"),
+        _ => true,
+    };
+    if dials.iter().any(|(_, dial)| has_tried(dial)) {
+        return Ok(());
+    }
+    let what = format!(
+        "{} may still run: ssh does not reach {}, and no other host could try its ports",
+        gone.name, gone.host
+    );
+    let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
+    failure.answer = (!troubles.is_empty()).then(|| troubles.join("\n"));
+    Err(failure.advise(advice!("`{}` says what the other hosts lack", zkctl!("check"))))
+}
+
+/// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not
+/// probe.
+async fn dials(job: &Job<'_>, from: &[Node], to: &Node) -> (Vec<(String, Dial)>, Vec<String>) {
+    let mut tasks = JoinSet::new();
+    for (_, here) in by_host(&job.ensemble, from) {
+        let (fleet, ensemble, node) = (Arc::clone(&job.fleet), Arc::clone(&job.ensemble), here[0].clone());
+        let command = dial(to);
+        tasks.spawn(async move { (fleet.run(&ensemble, &node, command).await, node.name) });
+    }
+    let (mut dials, mut troubles) = (Vec::new(), Vec::new());
+    for (output, name) in tasks.join_all().await {
+        let mut report = HostReport::default();
+        match output.and_then(Output::into_text) {
+            Ok(text) => read(&mut report, &text),
+            Err(why) => troubles.push(format!("{name}: {why}")),
+        }
+        let failed = report.dials.iter().filter_map(|dial| match &dial.reach {
+            Reach::Failed(why) => Some(format!("{name}: {why}")),
+            _ => None,
+        });
+        troubles.extend(failed.take(1));
+        troubles.extend(report.missing.iter().map(|program| format!("{name}: there is no `{program}`")));
+        dials.extend(report.dials.into_iter().map(|dial| (name.clone(), dial)));
+    }
+    (dials, troubles)
+}

@@ -1,0 +1,350 @@
+//! `deploy`, and the part that all commands share which edit the inventory and then apply it.
+
+pub(crate) mod liveness;
+pub(crate) mod old_server;
+pub(crate) mod secret_file;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use self::liveness::refuse_if_alive;
+use self::old_server::OldServer;
+use self::secret_file::SecretFile;
+use crate::base::failure::{Failure, exit};
+use crate::base::finding::Verdict;
+use crate::features::certificates;
+use crate::features::check::Preflight;
+use crate::features::deploy_goal::{DeployGoal, GoalInputs};
+use crate::hosts::agent::Mode;
+use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::transport::unoptimized;
+use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
+use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
+use crate::planner::goal::AllowedChanges;
+use crate::planner::step::PasswordSwitch;
+use crate::planner::{Action, Plan, Step};
+use crate::runner::event::Question;
+use crate::runner::executor::{AGAIN, Executor, keeps_locks};
+use crate::runner::job::{Context, Job, Outcome, older_inventory, read};
+use crate::runner::{self, Operation, reachable_nodes};
+use zkctl_proto::config::{MemberList, Role};
+
+/// Options of `deploy` and the commands built on it.
+#[derive(Clone, Debug, Default)]
+pub struct ConvergeOptions {
+    /// Only show the plan.
+    pub dry_run: bool,
+    /// The binary, release archive or directory of them for nodes that have none. If absent, the inventory's, or the running one.
+    pub binary: Option<PathBuf>,
+    /// Templates to use instead of the embedded ones.
+    pub template_dir: Option<PathBuf>,
+    pub allowed: AllowedChanges,
+}
+
+/// An inventory to apply, and what the calling command adds to a plain `deploy`.
+pub(super) struct Deployment {
+    pub(super) verb: &'static str,
+    pub(super) path: PathBuf,
+    pub(super) inventory: Inventory,
+    /// The inventory's original text, as long as the file is still to be rewritten.
+    pub(super) before: Option<String>,
+    /// The member list before the command's own change.
+    pub(super) origin: MemberList,
+    pub(super) question: Option<String>,
+    /// A node that is new on its host. Nothing begins unless that host is reachable.
+    pub(super) new_node: Option<String>,
+    /// The nodes that the command is about. If absent, all are.
+    pub(super) subject: Option<Vec<String>>,
+    pub(super) old_server: Option<OldServer>,
+    /// Secret settings of the leaving nodes.
+    pub(super) secrets: BTreeSet<String>,
+    /// Files that the new inventory names, and that are written with it.
+    pub(super) secret_files: Vec<SecretFile>,
+    /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
+    pub(super) then_passwords: Option<Passwords>,
+    pub(super) after_put_back: Option<EngineCorrection>,
+}
+
+/// Given the inventory and the facts after a failed step, returns the text of the inventory that names the engines which run.
+/// Returns `None` unless the step has put a node's previous engine back.
+pub(super) type EngineCorrection =
+    Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
+
+pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
+    let (path, inventory) = context.inventory()?;
+    context.warn(&inventory.warnings);
+    converge(context, options, Deployment::new("deploy", path, inventory)).await
+}
+
+pub(super) async fn converge(
+    context: &Context,
+    options: &ConvergeOptions,
+    deployment: Deployment,
+) -> Result<Outcome, Failure> {
+    let mut ensemble = deployment.inventory.ensemble.clone();
+    if let Some(name) = options.allowed.moves.iter().find(|name| ensemble.node(name).is_none()) {
+        return Err(Failure::new(exit::USAGE, format!("--allow-move {name}: there is no such node")));
+    }
+    deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
+    ensemble.binary = options.binary.clone().or(ensemble.binary);
+    let inputs =
+        GoalInputs::load(context, ensemble, options.template_dir.as_deref(), deployment.secrets.clone())
+            .await?;
+    let job = &inputs.job;
+    let path = deployment.path.clone();
+    let outcome = runner::run(job, deployment.verb, options.dry_run, |views: &Vec<NodeView>| {
+        let mut goal = inputs.goal(options.allowed.clone(), views);
+        if let Some(failure) = goal.certificate_failure {
+            return Err(failure);
+        }
+        if let Some(to) = deployment.then_passwords {
+            let text = deployment.inventory.text.clone();
+            goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
+        }
+        Ok(Converge { job, options, deployment, ensemble: Arc::clone(&job.ensemble), goal, has_begun: false })
+    });
+    let outcome = outcome.await?;
+    if !options.dry_run && outcome.refused.is_none() {
+        make_default(job, &path);
+    }
+    Ok(outcome)
+}
+
+/// Makes this inventory the default for later commands, and keeps its CA file out of git.
+fn make_default(job: &Job<'_>, path: &Path) {
+    let Job { context, ensemble, .. } = job;
+    certificates::ignore_authority(context, ensemble);
+    let remembered =
+        remember(&context.directory, path).and_then(|()| remember_nodes(&context.directory, ensemble));
+    if let Err(error) = remembered {
+        context.warning(format!(
+            ".zkctl/current could not be written ({error}); name the inventory with -i next time"
+        ));
+    }
+}
+
+impl Deployment {
+    pub(super) fn new(verb: &'static str, path: PathBuf, inventory: Inventory) -> Self {
+        Deployment {
+            verb,
+            path,
+            origin: inventory.ensemble.members(),
+            inventory,
+            before: None,
+            question: None,
+            new_node: None,
+            subject: None,
+            old_server: None,
+            secrets: BTreeSet::new(),
+            secret_files: Vec::new(),
+            then_passwords: None,
+            after_put_back: None,
+        }
+    }
+}
+
+/// Whether a node is about to get its first zkctl binary.
+fn lacks_server(view: &NodeView) -> bool {
+    view.node.engine == Engine::Zkctl && view.facts.as_ref().is_ok_and(|facts| facts.release.is_none())
+}
+
+/// A deployment under way.
+struct Converge<'a> {
+    job: &'a Job<'a>,
+    options: &'a ConvergeOptions,
+    deployment: Deployment,
+    /// The job's ensemble, with the settings that steps have written into the inventory since.
+    ensemble: Arc<Ensemble>,
+    goal: DeployGoal,
+    has_begun: bool,
+}
+
+impl Converge<'_> {
+    /// Writes the inventory's new text, unless that is done. From here on, any later `deploy` completes the change.
+    fn save_inventory(&mut self, views: &[NodeView]) -> Result<(), Failure> {
+        let Deployment { path, inventory, before: Some(before), secret_files, .. } = &self.deployment else {
+            return Ok(());
+        };
+        let context = self.job.context;
+        secret_files.iter().try_for_each(|file| file.save(context))?;
+        if let Err(error) = older_inventory::note_edit(self.job, views) {
+            context.warning(format!(
+                ".zkctl could not be written ({error}); resuming this change may need --allow-older"
+            ));
+        }
+        replace_file(path, before, &inventory.text)?;
+        self.deployment.before = None;
+        Ok(())
+    }
+
+    /// Adds the settings to the goal that the switch of passwords has written into the inventory.
+    fn adopt_password_settings(&mut self) -> Result<(), Failure> {
+        self.deployment.inventory = read(&self.deployment.path)?;
+        let saved = &self.deployment.inventory.ensemble;
+        copy_password_settings(saved, Arc::make_mut(&mut self.ensemble));
+        copy_password_settings(saved, &mut Arc::make_mut(&mut self.goal.state).ensemble);
+        Ok(())
+    }
+
+    /// Lets the inventory name the engines that run after a failed step, so that no later command repeats the failed start.
+    async fn correct_engines(&self, correction: &EngineCorrection) -> Result<(), Failure> {
+        let path = &self.deployment.path;
+        let inventory = read(path)?;
+        let views = self.job.facts().await;
+        let Some(text) = correction(&inventory, &views)? else { return Ok(()) };
+        keeps_locks(&self.job.fleet, &self.ensemble, &reachable_nodes(&views)).await?;
+        replace_file(path, &inventory.text, &text)?;
+        self.job.note_undo("after the failure, write the engines that run into the inventory".into()).await;
+        self.job.context.note(format!("{} names the engines that run now", path.display()));
+        Ok(())
+    }
+}
+
+fn copy_password_settings(from: &Ensemble, to: &mut Ensemble) {
+    for node in &mut to.nodes {
+        for key in [KEY_FROM, KEY_OPTIONAL] {
+            if let Some(value) = from.node(&node.name).and_then(|source| source.config.get(key)) {
+                node.config.insert(key.to_owned(), value.clone());
+            }
+        }
+    }
+}
+
+impl Operation for Converge<'_> {
+    type Facts = Vec<NodeView>;
+
+    fn plan(&self, views: &Vec<NodeView>) -> Plan {
+        let mut on_old_host = self.deployment.old_server.as_ref().map(OldServer::plan).unwrap_or_default();
+        let mut plan = self.goal.plan(&self.deployment.inventory, views, on_old_host.steps.pop()).into_plan();
+        plan.refusals.extend(on_old_host.refusals);
+        plan
+    }
+
+    async fn observe(&mut self, executor: &Executor) -> Vec<NodeView> {
+        if let Some(old_server) = &mut self.deployment.old_server {
+            old_server.observe(self.job).await;
+            if old_server.has_left() {
+                self.deployment.old_server = None;
+            }
+        }
+        executor.facts().await
+    }
+
+    fn nodes_to_lock(&self, views: &Vec<NodeView>) -> Vec<Node> {
+        let mut nodes = reachable_nodes(views);
+        nodes.extend(self.deployment.old_server.as_ref().map(|old_server| old_server.node().clone()));
+        nodes
+    }
+
+    async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
+        let job = self.job;
+        let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
+        for view in views.iter().filter(|view| self.options.allowed.gone.contains(&view.node.sid)) {
+            refuse_if_alive(job, views, &view.node).await?;
+        }
+        let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
+        if let Some(why) = new.and_then(NodeView::why_unknown) {
+            return Err(Failure::new(exit::PARTIAL, why).state("nothing was changed"));
+        }
+        if views.iter().any(|view| view.in_inventory && lacks_server(view))
+            && let Some(text) = unoptimized(&self.goal.state.program)
+        {
+            job.context.warning(text);
+        }
+        let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
+        let mut verdict = preflight.verdict(views).await;
+        if let Some(old_server) = old_server {
+            verdict.append(old_server.check(job).await);
+        }
+        Ok(verdict)
+    }
+
+    /// A possible loss requires typing the cluster's name.
+    fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
+        let cluster = &self.ensemble.name;
+        let Deployment { question, before, path, .. } = &self.deployment;
+        let question = question.clone().unwrap_or_else(|| format!("Change cluster {cluster} like this?"));
+        Some(if plan.is_empty() {
+            before.as_ref()?;
+            Question::plain(format!("No host changes now, only {}.\n{question}", path.display()))
+        } else if plan.may_lose_writes {
+            Question::typed(format!("Cluster {cluster} may lose acknowledged writes."), cluster)
+        } else if plan.stranded_clients > 0 {
+            let text = format!("{question}\nClient connections that this ends: {}.", plan.stranded_clients);
+            Question::typed(text, cluster)
+        } else {
+            Question::plain(question)
+        })
+    }
+
+    fn equip(&self, executor: Executor) -> Executor {
+        Executor {
+            ensemble: Arc::clone(&self.ensemble),
+            goal: Some(Arc::clone(&self.goal.state)),
+            program: Arc::clone(&self.goal.state.program),
+            archive: self.goal.state.archive.clone(),
+            ..executor
+        }
+    }
+
+    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        self.has_begun = true;
+        if self.deployment.old_server.is_none() {
+            self.save_inventory(views)?;
+        }
+        Ok(())
+    }
+
+    /// `replace` leaves the old host in the inventory for as long as it can: until the old server is about to stop, or has left.
+    fn before_step(&mut self, step: &Step, views: &Vec<NodeView>) -> Result<(), Failure> {
+        if matches!(step.action, Action::RetireReplaced(_)) || self.deployment.old_server.is_none() {
+            self.save_inventory(views)?;
+        }
+        Ok(())
+    }
+
+    fn after_step(&mut self, step: &Step) -> Result<(), Failure> {
+        match step.action {
+            Action::CreateAuthority(_) => self.goal.new_authority = None,
+            Action::SwitchPasswords(_) => {
+                self.goal.password_switch = None;
+                self.adopt_password_settings()?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn recover(&mut self, _: Executor, failure: Failure) -> Failure {
+        if failure.step.is_some()
+            && let Some(correction) = &self.deployment.after_put_back
+            && let Err(why) = self.correct_engines(correction).await
+        {
+            self.job.context.warning(format!("the inventory still names the new engine: {}", why.what));
+        }
+        failure
+    }
+
+    /// The nodes serve in their roles. If there was nothing to do for a whole ensemble, its status is the result.
+    fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        let subject = self.deployment.subject.as_ref();
+        let is_subject =
+            |view: &&NodeView| subject.map_or(self.has_begun, |names| names.contains(&view.node.name));
+        for view in views.iter().filter(|view| view.in_inventory).filter(is_subject) {
+            runner::serves(view, views)?;
+            if let Service::As(mode) = view.service()
+                && (mode == Mode::Observer) != (view.node.role == Role::Observer)
+            {
+                let what = format!(
+                    "{} serves as {}, and the inventory makes it a {}",
+                    view.node.name,
+                    mode.text(),
+                    view.node.role
+                );
+                return Err(Failure::new(exit::FAILED, what).next(AGAIN));
+            }
+        }
+        Ok(())
+    }
+}

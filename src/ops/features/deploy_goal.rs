@@ -1,0 +1,110 @@
+//! Builds the goal and the plan of a deploy. `check` uses the same code, so it judges exactly what `deploy` would do.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::base::failure::Failure;
+use crate::features::certificates::{self, Addresses};
+use crate::hosts::facts::NodeView;
+use crate::hosts::transport::Program;
+use crate::inventory::{Ensemble, Inventory};
+use crate::planner::converge::{JudgedPlan, judged};
+use crate::planner::goal::{AllowedChanges, Goal};
+use crate::planner::render::Renderer;
+use crate::planner::step::{AuthorityFile, PasswordSwitch};
+use crate::planner::{Action, Step, service_user};
+use crate::runner::event::Event;
+use crate::runner::job::{self, Context, Job};
+
+/// What a goal is made from, apart from the facts.
+pub(crate) struct GoalInputs<'a> {
+    /// The job for the ensemble, whose secrets are looked up.
+    pub(crate) job: Job<'a>,
+    renderer: Arc<Renderer>,
+    program: Arc<Program>,
+    archive: Option<Arc<Program>>,
+    addresses: Addresses,
+}
+
+impl<'a> GoalInputs<'a> {
+    /// Reads templates, secrets and binaries. Plans will also hide the values of the settings in `more_secrets`.
+    pub(crate) async fn load(
+        context: &'a Context,
+        mut ensemble: Ensemble,
+        templates: Option<&Path>,
+        more_secrets: BTreeSet<String>,
+    ) -> Result<GoalInputs<'a>, Failure> {
+        let renderer = Arc::new(job::renderer(&mut ensemble, templates)?.hide(more_secrets));
+        context.report_all(renderer.warnings(&ensemble), Event::Warning);
+        let program = job::program(ensemble.binary.as_deref())?;
+        let archive = job::archive(context, &ensemble)?;
+        let job = Job::new(context, ensemble);
+        let addresses = Addresses::find(&job, archive.as_deref()).await;
+        Ok(GoalInputs { job, renderer, program, archive, addresses })
+    }
+
+    /// The goal for these facts. Nothing is written.
+    pub(crate) fn goal(&self, mut allowed: AllowedChanges, views: &[NodeView]) -> DeployGoal {
+        // A forgotten member that can be reached leaves like any other, and is stopped.
+        let is_known =
+            |sid| views.iter().any(|view| view.node.sid == sid && (view.in_inventory || view.facts.is_ok()));
+        allowed.gone.extend(allowed.forget.iter().filter(|sid| !is_known(**sid)));
+
+        let issued = certificates::issue(&self.job.ensemble, views, &self.addresses);
+        let certificate_failure = issued.as_ref().err().cloned();
+        let issued = issued.unwrap_or_default();
+
+        let mut state =
+            job::goal(&self.job, Arc::clone(&self.renderer), Arc::clone(&self.program), allowed, views);
+        state.archive.clone_from(&self.archive);
+        state.certificates = issued.certificates;
+        DeployGoal {
+            state: Arc::new(state),
+            new_authority: issued.new_authority,
+            password_switch: None,
+            certificate_failure,
+        }
+    }
+}
+
+/// All that a deploy is to achieve.
+pub(crate) struct DeployGoal {
+    /// The desired state of the hosts.
+    pub(crate) state: Arc<Goal>,
+    /// A new CA, until it is saved.
+    pub(crate) new_authority: Option<AuthorityFile>,
+    /// The switch of session passwords that follows once all hosts have the desired state.
+    pub(crate) password_switch: Option<PasswordSwitch>,
+    /// Why the nodes cannot get their certificates. `deploy` fails with it; `check` reports it, and goes on.
+    pub(crate) certificate_failure: Option<Failure>,
+}
+
+impl DeployGoal {
+    /// The steps that are left. `last_preparation` is a further step that must precede every change of a server.
+    pub(crate) fn plan(
+        &self,
+        inventory: &Inventory,
+        views: &[NodeView],
+        last_preparation: Option<Step>,
+    ) -> JudgedPlan {
+        let mut new_users = service_user::to_create(inventory, views);
+        let views = service_user::as_if_created(inventory, views);
+        let JudgedPlan { mut plan, verdict } = judged(&self.state, self.password_switch.as_ref(), &views);
+
+        new_users.retain(|node| plan.touched().contains(node.name.as_str()));
+        let mut preparations = Vec::from_iter(service_user::step(&new_users));
+        if !plan.is_empty()
+            && let Some(file) = &self.new_authority
+        {
+            preparations.push(Step::new(Action::CreateAuthority(file.clone()), Vec::new()));
+        }
+        preparations.extend(certificates::early_renewal(&self.state, &views, &plan));
+        preparations.extend(last_preparation);
+
+        // Uploads stay first: whether the members may be changed at all is known only once the hosts have an agent.
+        let uploads = plan.steps.iter().take_while(|step| step.uploads()).count();
+        plan.steps.splice(uploads..uploads, preparations);
+        JudgedPlan { plan, verdict }
+    }
+}

@@ -1,0 +1,91 @@
+//! What `import` learns in a second look at a server: what supervises it, who issued its certificate, and whether zkctl's server
+//! could use the files that its settings name.
+
+use std::collections::BTreeMap;
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::{Found, Imported, Server};
+use crate::base::finding::{Finding, Severity};
+use crate::engine::Engine;
+use crate::features::check::other_engine::host_files::HostFiles;
+use crate::features::check::other_engine::named_files::{of_jaas, of_stores};
+use crate::hosts::facts::launcher::{self, Launcher, Query};
+use crate::hosts::transport::{Fleet, Target};
+use crate::inventory::Commands;
+
+#[derive(Debug, Default)]
+pub(super) struct Checked {
+    /// Whether all known servers have certificates of `tls: auto`.
+    pub(super) has_own_authority: bool,
+    pub(super) findings: Vec<Finding>,
+    /// The nodes whose servers run under a supervisor, with its commands as far as they are known.
+    pub(super) supervised: BTreeMap<String, Commands>,
+}
+
+pub(super) async fn check(fleet: &Fleet, imported: &Imported, target: impl Fn(&str) -> Target) -> Checked {
+    let mut out = Checked { has_own_authority: true, ..Checked::default() };
+    for (found, server) in imported.servers() {
+        let mut files = HostFiles::new(fleet, target(&found.host));
+        files.directory = Some(server.process.cwd.clone());
+        if server.process.is_apache() && server.process.unit.is_none() {
+            let query = Query { pid: Some(server.process.pid), ..Query::default() };
+            let launcher = launcher::ask(fleet, &target(&found.host), query).await.unwrap_or_default();
+            out.findings.extend(of_launcher(server, &launcher).map(|finding| finding.on(&found.name)));
+            out.supervised.extend(launcher.supervisor.map(|_| (found.name.clone(), launcher.commands)));
+        }
+        out.has_own_authority &= has_own_authority(&mut files, server).await;
+        let unread = |why| {
+            vec![Finding::error(
+                format!("its certificates and JAAS file could not be read: {why}"),
+                "import again",
+            )]
+        };
+        for finding in obstacles(&mut files, found, server).await.unwrap_or_else(unread) {
+            let finding = finding.prefixed("before `zkctl migrate --to zkctl`: ").on(&found.name);
+            out.findings.push(Finding { severity: Severity::Warning, ..finding });
+        }
+    }
+    out
+}
+
+/// The finding if zkctl would not know how to start a server that has no unit of its own.
+fn of_launcher(server: &Server, launcher: &Launcher) -> Option<Finding> {
+    let what = match &launcher.supervisor {
+        Some(name) if launcher.commands.start.is_none() => {
+            format!("zkctl cannot stop or start the server, which runs under {name}")
+        }
+        None if server.files.script.is_none() => "zkctl does not know how the server is started".into(),
+        _ => return None,
+    };
+    Some(Finding::warning(what, "write its commands below `service` in the inventory, as `start` and `stop`"))
+}
+
+/// Whether the server trusts a CA that zkctl has created for its cluster.
+async fn has_own_authority(files: &mut HostFiles<'_>, server: &Server) -> bool {
+    let (Some(dir), Some(cluster)) = (server.own_dir(), server.deployed()) else { return false };
+    let path = format!("{dir}/conf/tls/ca.pem");
+    if server.config.tls.servers.trust_store.location != path {
+        return false;
+    }
+    let Ok(Ok(pem)) = files.read(&path).await else { return false };
+    let subject = CertificateDer::from_pem_slice(&pem).ok().and_then(|ca| zkctl_security::subject(&ca));
+    subject.is_some_and(|subject| {
+        subject.split(',').any(|part| part == format!("CN={} authority", cluster.name))
+    })
+}
+
+/// What would keep zkctl's server from replacing an Apache server.
+async fn obstacles(
+    files: &mut HostFiles<'_>,
+    found: &Found,
+    server: &Server,
+) -> Result<Vec<Finding>, String> {
+    if !server.process.is_apache() {
+        return Ok(Vec::new());
+    }
+    let mut out = of_stores(files, Engine::Zkctl, &server.config, &found.member.address().host).await?;
+    out.extend(of_jaas(files, Engine::Zkctl, &server.config, false).await?);
+    Ok(out)
+}

@@ -1,0 +1,222 @@
+//! Commands that change nothing: `status`, `render`, and `lint` of inventories.
+
+pub(crate) mod audit;
+pub(crate) mod fan_out;
+mod monitoring;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use crate::base::durable::{self, Access};
+use crate::base::failure::{Failure, exit};
+use crate::hosts::agent::Srvr;
+use crate::hosts::agent::earlier_wording::Silence;
+use crate::hosts::agent::protocol::{Answer, NodeFacts};
+use crate::hosts::facts::{self, NodeView};
+use crate::hosts::transport::{FactsTimeout, Fleet};
+use crate::inventory::{self, Connection, Ensemble, InventoryError};
+use crate::planner::render::Renderer;
+use crate::planner::status::{Health, Status, status};
+use crate::runner::event::Event;
+use crate::runner::job::{Context, chosen, older_inventory, renderer};
+
+/// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
+const BUSY: Duration = Duration::from_secs(10);
+
+/// `status`: everything is asked in parallel.
+///
+/// With names, only these nodes are listed; the summary is about all.
+pub async fn show(context: &Context, names: &[String]) -> Result<Status, Failure> {
+    Ok(show_builds(context, names).await?.0)
+}
+
+/// The release that each running server was installed as, such as `0.2.0-27bcd093b120`, by node.
+pub type Builds = BTreeMap<String, String>;
+
+/// As `show`, with the build of each server: the version alone does not tell them apart.
+pub async fn show_builds(context: &Context, names: &[String]) -> Result<(Status, Builds), Failure> {
+    let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
+    let status = survey(context, &fleet, names).await;
+    fleet.close().await;
+    status
+}
+
+/// As `show`, over connections that stay open.
+pub async fn show_through(
+    context: &Context,
+    fleet: &Arc<Fleet>,
+    names: &[String],
+) -> Result<Status, Failure> {
+    Ok(survey(context, fleet, names).await?.0)
+}
+
+async fn survey(
+    context: &Context,
+    fleet: &Arc<Fleet>,
+    names: &[String],
+) -> Result<(Status, Builds), Failure> {
+    let (_, inventory) = context.inventory()?;
+    let named = chosen(&inventory.ensemble, names)?;
+    let ensemble = &inventory.ensemble;
+    let (mut views, mut seen) = tokio::join!(
+        facts::gather(fleet, ensemble, true, FactsTimeout::InAll(facts::GLANCE)),
+        ask_from_here(context, ensemble),
+    );
+    let is_slow = |view: &NodeView| view.facts.as_ref().is_err_and(|why| why.is_connected);
+    let is_unknown = status(ensemble, &views).health == Health::Unknown;
+    let crowded: Vec<&NodeView> = views.iter().filter(|view| is_unknown && needs_newer_agent(view)).collect();
+    for view in &crowded {
+        if let Err(why) = fleet.bring_agent(ensemble, &view.node).await {
+            context.warning(format!("{}: {why}", view.node.name));
+        }
+    }
+    if !crowded.is_empty() || (is_unknown && views.iter().any(is_slow)) {
+        views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(BUSY)).await;
+    }
+    for view in &mut views {
+        if let Err(gone) = &mut view.facts {
+            gone.srvr = seen.remove(&view.node.name);
+        }
+    }
+    let mut status = status(ensemble, &views);
+    if let Some(line) = older_inventory::remark(&context.directory, ensemble, &views) {
+        status.summary = format!("{}\n{line}", status.summary);
+    }
+    status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
+    let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
+    Ok((status, views.iter().filter_map(build).collect()))
+}
+
+/// Whether a server has closed the connection of an earlier release's agent, which cannot get past `maxClientCnxns`, or takes
+/// only TLS on a host without an agent.
+fn needs_newer_agent(view: &NodeView) -> bool {
+    let is_closed = |facts: &NodeFacts| facts.answer.silence() == Some(Silence::Closed);
+    let is_crowded =
+        view.runs(|engine| engine.takes_admin_commands) && view.facts.as_ref().is_ok_and(is_closed);
+    let has_only_tls =
+        view.zoo_cfg().and_then(crate::hosts::agent::client).is_some_and(|(_, only_tls)| only_tls);
+    view.host.agent.is_none() && (is_crowded || (view.is_running() && has_only_tls && view.srvr().is_none()))
+}
+
+/// Queries the client ports directly: a server may serve on a host that ssh does not reach.
+async fn ask_from_here(context: &Context, ensemble: &Ensemble) -> BTreeMap<String, Srvr> {
+    if ensemble.connection == Connection::Local {
+        return BTreeMap::new();
+    }
+    let mut tasks = JoinSet::new();
+    for node in ensemble.nodes.clone() {
+        let transport = Arc::clone(&context.transport);
+        tasks.spawn(async move {
+            let answer = transport.ask_server(&node.address, node.client_port, facts::ANSWER).await;
+            (node.name, answer)
+        });
+    }
+    let answers = tasks.join_all().await.into_iter();
+    let serving = |(name, answer)| match answer {
+        Answer::Serving(srvr) => Some((name, srvr)),
+        _ => None,
+    };
+    answers.filter_map(serving).collect()
+}
+
+/// The errors and warnings of an inventory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Linted {
+    pub errors: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// `lint` of an inventory. No host is asked, and no secret is looked up.
+pub fn lint(file: &Path) -> Result<Linted, Failure> {
+    let inventory = match inventory::load(file) {
+        Ok(inventory) => inventory,
+        Err(InventoryError::Invalid(problems)) => {
+            let errors = problems.iter().map(ToString::to_string).collect();
+            return Ok(Linted { errors, ..Linted::default() });
+        }
+        Err(unreadable) => return Err(Failure::new(exit::USAGE, unreadable.to_string())),
+    };
+    let ensemble = &inventory.ensemble;
+    let renderer = Renderer::new(None).map_err(|e| Failure::new(exit::FAILED, e.to_string()))?;
+    let members = ensemble.members();
+    let wrong = |node| renderer.render(ensemble, node, &members).err().map(|e| e.to_string());
+    let warnings = inventory.warnings.iter().map(ToString::to_string).chain(renderer.warnings(ensemble));
+    Ok(Linted { errors: ensemble.nodes.iter().filter_map(wrong).collect(), warnings: warnings.collect() })
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rendering {
+    /// Node and file name, as a relative path.
+    pub name: PathBuf,
+    /// Its content; secrets are hidden unless it was written to a file.
+    pub content: String,
+}
+
+/// `render`: every file of every node, written below a directory if one is named.
+pub fn render(
+    context: &Context,
+    templates: Option<&Path>,
+    to: Option<&Path>,
+) -> Result<Vec<Rendering>, Failure> {
+    let (_, inventory) = context.inventory()?;
+    context.warn(&inventory.warnings);
+    let mut ensemble = inventory.ensemble;
+    let renderer = renderer(&mut ensemble, templates)?;
+    context.report_all(renderer.warnings(&ensemble), Event::Warning);
+    let invalid = |e: crate::planner::render::RenderError| Failure::new(exit::INVALID, e.to_string());
+    let mut out = Vec::new();
+    for node in &ensemble.nodes {
+        let files = renderer.render(&ensemble, node, &ensemble.members()).map_err(invalid)?;
+        let unit = node.unit(&ensemble.name);
+        // zkctl does not write the unit of a foreign server.
+        let unit = (!node.is_foreign()).then_some((unit.as_str(), files.unit));
+        let files =
+            [("zoo.cfg", files.zoo_cfg), ("myid", files.my_id)].into_iter().chain(unit).chain(files.apache);
+        for (name, content) in files {
+            let name = Path::new(&node.name).join(name);
+            if let Some(to) = to {
+                let path = to.join(&name);
+                let secret = renderer.is_secret(&content);
+                write(&path, &content, secret)
+                    .map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", path.display())))?;
+            }
+            out.push(Rendering { name, content: renderer.mask(&content) });
+        }
+    }
+    Ok(out)
+}
+
+/// `render --monitoring`: the files for Prometheus and Grafana, written into a directory if one is named.
+pub fn render_monitoring(context: &Context, to: Option<&Path>) -> Result<Vec<Rendering>, Failure> {
+    let (_, inventory) = context.inventory()?;
+    let Some(files) = monitoring::files(&inventory.ensemble) else {
+        let text = "no server has a port for its metrics; add `defaults: { metrics_port: 7000 }` to the inventory, and deploy. \
+                    Nodes that share a host each need their own `metrics_port`";
+        return Err(Failure::new(exit::INVALID, text));
+    };
+    for node in inventory.ensemble.nodes.iter().filter(|node| node.metrics_port().is_none()) {
+        context.warning(format!(
+            "{} is not monitored, because it has no `metrics_port`; add one to the inventory, deploy, and render again",
+            node.name
+        ));
+    }
+    let mut out = Vec::new();
+    for (name, content) in files {
+        if let Some(path) = to.map(|to| to.join(name)) {
+            write(&path, &content, false)
+                .map_err(|e| Failure::new(exit::FAILED, format!("{}: {e}", path.display())))?;
+        }
+        out.push(Rendering { name: name.into(), content });
+    }
+    Ok(out)
+}
+
+/// Writes a file. One that holds secrets is for its owner only.
+fn write(path: &Path, content: &str, secret: bool) -> std::io::Result<()> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    durable::replace(&durable::followed(path), content, Access::Mode(if secret { 0o600 } else { 0o644 }))
+}

@@ -1,0 +1,113 @@
+//! Prometheus scrape configuration, alert rules and a Grafana dashboard for an ensemble.
+
+use crate::hosts::agent::sha256;
+use crate::inventory::Ensemble;
+
+/// The longest uid that Grafana accepts.
+const UID_MAX: usize = 40;
+
+const FILES: [(&str, &str); 3] = [
+    ("prometheus-scrape.yaml", include_str!("../../../../templates/prometheus-scrape.yaml")),
+    ("prometheus-alerts.yaml", include_str!("../../../../templates/prometheus-alerts.yaml")),
+    ("grafana-dashboard.json", include_str!("../../../../templates/grafana-dashboard.json")),
+];
+
+/// The name and content of each file. `None` if no server has a metrics port.
+pub(super) fn files(ensemble: &Ensemble) -> Option<Vec<(&'static str, String)>> {
+    let target = |address: &str, port| match address.contains(':') {
+        true => format!("\"[{address}]:{port}\""),
+        false => format!("\"{address}:{port}\""),
+    };
+    let nodes = ensemble.nodes.iter();
+    let targets: Vec<String> =
+        nodes.filter_map(|node| Some(target(&node.address, node.metrics_port()?))).collect();
+    let days = ensemble.renewal_due_days().to_string();
+    let fill = |text: &str| {
+        let text = text.replace("@CLUSTER@", &ensemble.name).replace("@TARGETS@", &targets.join(", "));
+        text.replace("@CERTIFICATE_DAYS@", &days).replace("@UID@", &uid(&ensemble.name))
+    };
+    (!targets.is_empty()).then(|| FILES.map(|(name, text)| (name, fill(text))).into())
+}
+
+/// The dashboard's uid, of letters, digits, `-` and `_`. Where the cluster's name does not fit, a hash of it keeps the
+/// dashboards of similar names apart.
+fn uid(cluster: &str) -> String {
+    let plain = format!("zookeeper-{cluster}");
+    if plain.len() <= UID_MAX && !plain.contains('.') {
+        return plain;
+    }
+    let hash = &sha256(cluster.as_bytes())[..8];
+    let head: String = plain.replace('.', "-").chars().take(UID_MAX - hash.len() - 1).collect();
+    format!("{head}-{hash}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inventory::parse;
+    use std::path::Path;
+
+    fn ensemble(line: &str) -> Ensemble {
+        let nodes = "nodes:\n- {name: a, id: 1, host: h}\n- {name: b, id: 2, host: 'fd00::1'}\n";
+        parse("f", &format!("cluster: prod\n{line}\n{nodes}"), Path::new("/")).unwrap().0
+    }
+
+    #[test]
+    fn files_name_the_cluster_and_its_servers() {
+        assert_eq!(files(&ensemble("")), None);
+        let files = files(&ensemble("defaults: {metrics_port: 7000}")).unwrap();
+        for (name, text) in &files {
+            assert!(text.contains("zookeeper-prod") && !text.contains('@'), "{name}");
+            let _: serde_yaml::Value = serde_yaml::from_str(text).unwrap();
+        }
+        assert!(files[0].1.contains(r#"targets: ["h:7000", "[fd00::1]:7000"]"#), "{}", files[0].1);
+    }
+
+    #[test]
+    fn every_name_gives_a_legal_uid_of_its_own() {
+        let long = "a".repeat(62);
+        let names =
+            ["prod", "prod.eu", "prod-eu", "prod_eu", "1.10", &format!("{long}1"), &format!("{long}2")];
+        let uids = names.map(|name| {
+            let named = Ensemble { name: name.into(), ..ensemble("defaults: {metrics_port: 7000}") };
+            let files = files(&named).unwrap();
+            let scrape: serde_yaml::Value = serde_yaml::from_str(&files[0].1).unwrap();
+            assert_eq!(scrape[0]["job_name"], format!("zookeeper-{name}"));
+            let dashboard: serde_json::Value = serde_json::from_str(&files[2].1).unwrap();
+            dashboard["uid"].as_str().unwrap().to_owned()
+        });
+        for uid in &uids {
+            let is_legal = uid.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+            assert!(
+                is_legal && uid.len() <= 40 && uids.iter().filter(|other| *other == uid).count() == 1,
+                "{uid}"
+            );
+        }
+        assert_eq!([&uids[0], &uids[2]], ["zookeeper-prod", "zookeeper-prod-eu"]);
+    }
+
+    #[test]
+    fn alerts_and_dashboard_use_metrics_that_exist() {
+        let tables = include_str!("../../../../docs/reference/metrics.md");
+        let (_, rows) = tables.split_once("\n## Comparison with Apache ZooKeeper\n").unwrap();
+        let rows = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
+        let has = |name: &str| {
+            let plain = ["_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);
+            let named = |names: &str| names.split(", ").any(|other| other == name || other == plain);
+            rows.clone().any(|(names, answer)| {
+                named(names) && (answer.starts_with("same") || answer.starts_with("only zkctl"))
+            })
+        };
+        let mut count = 0;
+        for (name, text) in &FILES[1..] {
+            for (at, _) in text.match_indices("{job=") {
+                let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
+                let begin = text[..at].rfind(|c| !is_part(c)).unwrap() + 1;
+                let metric = &text[begin..at];
+                assert!(metric == "up" || has(metric), "{name}: {metric}");
+                count += 1;
+            }
+        }
+        assert!(count > 30, "{count}");
+    }
+}

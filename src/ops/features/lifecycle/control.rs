@@ -1,0 +1,125 @@
+//! `start`, `stop`, `restart` and `lead`: of all nodes, or of some.
+
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::Failure;
+use crate::hosts::facts::{NodeView, acknowledges_writes};
+use crate::planner::Plan;
+use crate::planner::control::{Control, Verb, control as plan_for};
+use crate::planner::model::Effect;
+use crate::runner::event::{Event, Question};
+use crate::runner::executor::Executor;
+use crate::runner::job::{Context, Job, Outcome};
+use crate::runner::{self, Operation};
+
+#[derive(Clone, Debug, Default)]
+pub struct ControlOptions {
+    /// The nodes; all when empty.
+    pub nodes: Vec<String>,
+    /// Stop nodes even if the others lose their majority.
+    pub force: bool,
+    /// Only show the plan.
+    pub dry_run: bool,
+}
+
+/// Starts, stops or restarts nodes, or transfers leadership.
+pub async fn control(context: &Context, verb: Verb, options: &ControlOptions) -> Result<Outcome, Failure> {
+    let (job, nodes) = Job::open(context, &options.nodes)?;
+    let wanted = Control { force: options.force, ..Control::new(&job.ensemble, verb, &nodes) };
+    runner::run(&job, verb.word(), options.dry_run, |_| Ok(Controlling { wanted, skipped: Vec::new() })).await
+}
+
+struct Controlling {
+    wanted: Control,
+    /// The nodes that were unreachable when a restart began, each with the reason. If they return, they are still not restarted.
+    skipped: Vec<String>,
+}
+
+impl Operation for Controlling {
+    type Facts = Vec<NodeView>;
+
+    fn plan(&self, views: &Vec<NodeView>) -> Plan {
+        let mut plan = plan_for(&self.wanted, views);
+        plan.later.extend(self.skipped.iter().cloned());
+        plan.later.sort();
+        plan.later.dedup();
+        plan
+    }
+
+    /// A start needs none, nor does a restart that does not interrupt writes.
+    fn question(&self, plan: &Plan, views: &Vec<NodeView>) -> Option<Question> {
+        let (wanted, cluster) = (&self.wanted, &self.wanted.ensemble.name);
+        let running = || views.iter().filter(|view| view.in_inventory && view.is_running());
+        let names = running().map(|view| view.node.name.as_str()).filter(|name| wanted.nodes.contains(*name));
+        let names = names.collect::<Vec<_>>().join(", ");
+        match wanted.verb {
+            _ if plan.is_empty() => None,
+            Verb::Start | Verb::Lead => None,
+            Verb::Stop if running().all(|view| wanted.nodes.contains(&view.node.name)) => {
+                Some(Question::typed(format!("This stops the whole cluster {cluster}."), cluster))
+            }
+            Verb::Stop => Some(Question::plain(format!("Stop {names} of cluster {cluster}?"))),
+            Verb::Restart | Verb::Upgrade => {
+                let together =
+                    plan.steps.iter().any(|step| step.starts() && step.nodes.len() > 1) && !names.is_empty();
+                let asks = plan.worst() >= Effect::Gap || together;
+                asks.then(|| Question::plain(format!("Restart {names} of cluster {cluster}?")))
+            }
+        }
+    }
+
+    /// Each step is reported when it begins.
+    fn announce(&self, context: &Context, plan: &Plan) {
+        let why = match self.wanted.verb {
+            Verb::Stop => "none of these nodes runs",
+            Verb::Lead => "this node leads already",
+            _ => "all these nodes run",
+        };
+        if plan.refusals.is_empty() && plan.is_empty() && plan.later.is_empty() {
+            context.note(format!("nothing to do: {why}"));
+        } else if plan.refusals.is_empty() {
+            context.report_all(plan.notes.iter().cloned(), Event::Warning);
+        }
+    }
+
+    fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        if self.wanted.verb == Verb::Restart {
+            self.skipped = plan_for(&self.wanted, views).later;
+            self.wanted.before = Some(Control::pids(views));
+        }
+        Ok(())
+    }
+
+    fn verify(&self, views: &Vec<NodeView>) -> Result<(), Failure> {
+        match self.wanted.verb {
+            // For these, a plan without steps is the goal.
+            Verb::Stop | Verb::Lead => Ok(()),
+            _ => are_up(views, |name| self.wanted.nodes.contains(name)),
+        }
+    }
+
+    /// Names the nodes that are left, since repeating a restart would restart all again.
+    async fn recover(&mut self, executor: Executor, failure: Failure) -> Failure {
+        if self.wanted.verb != Verb::Restart {
+            return failure;
+        }
+        let views = executor.facts().await;
+        let plan = plan_for(&self.wanted, &views);
+        let silent =
+            views.iter().filter(|view| view.facts.is_err() && self.wanted.nodes.contains(&view.node.name));
+        let mut left = plan.touched();
+        left.extend(silent.map(|view| view.node.name.as_str()));
+        failure.advise(if left.is_empty() {
+            advice!("`{}` shows each server's state", zkctl!("status"))
+        } else {
+            advice!("`{}` restarts those that are left", zkctl!("restart").args(left))
+        })
+    }
+}
+
+/// Fails unless the servers of these nodes run, and serve if the ensemble has a quorum. Scripts start nodes one by one, so the
+/// lack of a quorum is left to the outcome's status.
+pub(super) fn are_up(views: &[NodeView], is_wanted: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    let is_up =
+        |view| if acknowledges_writes(views) { runner::serves(view, views) } else { runner::runs(view) };
+    views.iter().filter(|view| is_wanted(&view.node.name)).try_for_each(is_up)
+}

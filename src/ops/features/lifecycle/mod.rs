@@ -1,0 +1,5 @@
+//! The commands that change no configuration: `start`, `stop`, `restart`, `lead`, `upgrade`, `rollback` and `destroy`.
+
+pub(crate) mod control;
+pub(crate) mod destroy;
+pub(crate) mod upgrade;

@@ -1,0 +1,281 @@
+//! `migrate`: switches nodes between Apache ZooKeeper and zkctl's server on the same data, in a rolling restart. After
+//! `--finish`, Apache ZooKeeper can be removed from the hosts.
+
+pub(crate) mod carry;
+pub(crate) mod observed;
+pub(super) mod session_key;
+
+use std::path::{Path, PathBuf};
+
+use self::carry::Carried;
+use self::session_key::KeyRollout;
+use super::deploy::secret_file::{SecretFile, reference};
+use super::deploy::{ConvergeOptions, Deployment, converge};
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::{Failure, exit};
+use crate::engine::JVM_OPTIONS;
+use crate::features::check::other_engine;
+use crate::hosts::agent::protocol::ProcessFacts;
+use crate::hosts::facts::NodeView;
+use crate::inventory::edited::edited;
+use crate::inventory::jvm_settings;
+use crate::inventory::{Engine, Inventory, Node, StartMethod, forget_apache, secrets, set_engine};
+use crate::planner::refusals;
+use crate::runner::job::{Context, Job, Outcome, chosen, renderer};
+
+/// The data directory of Debian's package.
+const DEBIAN: &str = "/var/lib/zookeeper";
+
+/// Switches these nodes, or all, to `engine`.
+pub async fn migrate(
+    context: &Context,
+    options: &ConvergeOptions,
+    engine: Engine,
+    names: &[String],
+) -> Result<Outcome, Failure> {
+    let (path, inventory) = context.inventory()?;
+    context.warn(&inventory.warnings);
+    let nodes = chosen(&inventory.ensemble, names)?;
+    refuse(&nodes, engine)?;
+    let others_stay = !names.is_empty();
+    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
+    let needs_key_off = engine == Engine::Apache && nodes.iter().any(session_key::has_key);
+    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
+    if needs_key_off && !session_key::is_disabled(&inventory) {
+        prove_early(context, options, &with_engine(&path, &inventory, &names, engine)?).await?;
+        return key_rollout.disable().await;
+    }
+    let job = Job::new(context, inventory.ensemble.clone());
+    let views = job.facts().await;
+    if needs_key_off && views.iter().any(session_key::may_issue_keyed_passwords) {
+        // An earlier run has disabled the key in the inventory, but not yet on all servers.
+        job.fleet.close().await;
+        return key_rollout.disable().await;
+    }
+
+    let before = inventory.text.clone();
+    let mut inventory = with_running_engines(&path, inventory, &views, &names)?;
+    let mut secret_files = Vec::new();
+    if engine == Engine::Zkctl {
+        let of_jvm = carry::settings(&inventory.ensemble, &views, &names);
+        inventory =
+            with_settings(context, &path, inventory, of_jvm, "from the command line of", &mut secret_files)?;
+        let seen = observed::settings(&job, &inventory.ensemble, &views, &names).await;
+        inventory = with_settings(context, &path, inventory, seen, "to stay like", &mut secret_files)?;
+    }
+    job.fleet.close().await;
+    if nodes.iter().all(|node| node.engine == engine) {
+        let verb = if names.len() == 1 { "is" } else { "are" };
+        let text = format!("{} {verb} to run {} already", names.join(", "), engine.profile().title);
+        context.note(text);
+    } else {
+        inventory = with_engine(&path, &inventory, &names, engine)?;
+    }
+    let is_new = inventory.text != before;
+    report_limits(context, &nodes, engine, &views);
+    let (cluster, title) = (&inventory.ensemble.name, engine.profile().title);
+    let question = format!("Let {} of cluster {cluster} run {title}?", names.join(", "));
+    let start = MigrationStart { path: path.clone(), text: before.clone(), views };
+    let deployment = Deployment {
+        before: is_new.then_some(before),
+        question: Some(question),
+        subject: others_stay.then(|| nodes.iter().map(|node| node.name.clone()).collect()),
+        secret_files,
+        after_put_back: Some(Box::new(move |inventory, views| start.after_put_back(inventory, views))),
+        ..Deployment::new("migrate", path, inventory)
+    };
+    converge(context, options, deployment).await
+}
+
+/// The inventory with these settings. `source` begins the note about each. Files for secrets are added to `secret_files`.
+fn with_settings(
+    context: &Context,
+    path: &Path,
+    mut inventory: Inventory,
+    settings: Vec<Carried>,
+    source: &str,
+    secret_files: &mut Vec<SecretFile>,
+) -> Result<Inventory, Failure> {
+    for carried in settings {
+        let secret = &carried.setting.1;
+        let file = if secret.is_empty() { None } else { carried.secret_file(path) };
+        let file = file
+            .map(|file| SecretFile::new(file, secret.clone(), "a secret of Apache ZooKeeper"))
+            .transpose()?;
+        let value = file.as_ref().map_or_else(|| secrets::literal(secret), |file| reference(&file.path));
+        secret_files.extend(file);
+        let write = |file: &str, text: &str, base: &Path| {
+            carried.write((file, text, base), &inventory.ensemble, &value)
+        };
+        inventory = edited(path, &inventory.text, write)?;
+        let whose = carried.node.map(|name| format!(" of {name}")).unwrap_or_default();
+        let setting = jvm_settings::listed(&[carried.setting]);
+        context.note(format!("{source} Apache ZooKeeper, `config`{whose} gets {setting}"));
+    }
+    Ok(inventory)
+}
+
+/// The inventory and the facts when a migration began.
+struct MigrationStart {
+    path: PathBuf,
+    text: String,
+    views: Vec<NodeView>,
+}
+
+impl MigrationStart {
+    /// The text of the inventory that names the engines which run now. `None` unless a node has got its previous engine back.
+    fn after_put_back(&self, inventory: &Inventory, views: &[NodeView]) -> Result<Option<String>, Failure> {
+        if !views.iter().any(|view| self.is_put_back(view)) {
+            return Ok(None);
+        }
+        let has_first_engine =
+            |view: &NodeView| view.last_engine() == self.first_process(view).map(|process| process.engine);
+        let inventory = if views.iter().all(has_first_engine) {
+            // No node has migrated, so the carried settings are taken back too.
+            edited(&self.path, &self.text, |_, text, _| Ok(text.to_owned()))?
+        } else {
+            inventory.clone()
+        };
+        Ok(Some(with_running_engines(&self.path, inventory, views, &[])?.text))
+    }
+
+    /// Whether a node runs a new process of the engine that it was to leave.
+    fn is_put_back(&self, view: &NodeView) -> bool {
+        let (Some(now), Some(first)) = (view.process(), self.first_process(view)) else { return false };
+        now.engine != view.node.engine && now.pid != first.pid
+    }
+
+    /// The server that ran on a node when the migration began.
+    fn first_process(&self, view: &NodeView) -> Option<&ProcessFacts> {
+        self.views.iter().find(|first| first.node.name == view.node.name)?.process()
+    }
+}
+
+/// Tells what the migration of these nodes cannot take along.
+fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[NodeView]) {
+    let moving = || nodes.iter().filter(|node| node.engine != engine);
+    if engine == Engine::Apache {
+        let has_script = |node: &&Node| {
+            matches!(node.service.start_method(), Some(StartMethod::Script(_) | StartMethod::Commands(_)))
+        };
+        let flags = |node: &Node| node.config.keys().any(|key| jvm_settings::is_jvm_only(key));
+        if moving().filter(has_script).any(flags) {
+            context.note(format!(
+                "zkctl gives Apache ZooKeeper the JVM flags in {JVM_OPTIONS}; where anything else runs zkServer.sh, such as a boot \
+                 script or a supervisor, add them to its java.env"
+            ));
+        }
+        return;
+    }
+    if moving().next().is_some() {
+        let text = "JMX and Java agents end with Apache's servers";
+        context.note(text);
+    }
+    let is_stopped = |node: &&Node| {
+        views.iter().any(|view| view.node.name == node.name && view.is_deployed() && !view.is_running())
+    };
+    for node in moving().filter(is_stopped) {
+        context.warning(format!(
+            "{} does not run, so the flags of its JVM are not known; if it has settings of its own there, start it first",
+            node.name
+        ));
+    }
+}
+
+fn with_engine(
+    path: &Path,
+    inventory: &Inventory,
+    names: &[&str],
+    engine: Engine,
+) -> Result<Inventory, Failure> {
+    edited(path, &inventory.text, |file, text, base| set_engine(file, text, base, names, engine))
+}
+
+/// Refuses now what would be refused only after the restarts that disable the session key.
+async fn prove_early(
+    context: &Context,
+    options: &ConvergeOptions,
+    wanted: &Inventory,
+) -> Result<(), Failure> {
+    let mut ensemble = wanted.ensemble.clone();
+    let renderer = renderer(&mut ensemble, options.template_dir.as_deref())?;
+    let job = Job::new(context, ensemble);
+    let found = other_engine::prove(&job, &renderer, &job.facts().await, &[]).await;
+    job.end(Failure::refused(&refusals(found, exit::PREFLIGHT)).map_or(Ok(()), Err)).await
+}
+
+/// The inventory with every other node set to the engine that it runs. An interrupted migration of all nodes has already
+/// written the new engine for each.
+fn with_running_engines(
+    path: &Path,
+    mut inventory: Inventory,
+    views: &[NodeView],
+    names: &[&str],
+) -> Result<Inventory, Failure> {
+    for view in views.iter().filter(|view| view.in_inventory && !names.contains(&view.node.name.as_str())) {
+        if let Some(process) = view.process()
+            && inventory.ensemble.node(&view.node.name).is_some_and(|node| node.engine != process.engine)
+        {
+            inventory = with_engine(path, &inventory, &[&view.node.name], process.engine)?;
+        }
+    }
+    Ok(inventory)
+}
+
+/// Refuses a migration to Apache ZooKeeper for nodes that have none.
+fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
+    if engine == Engine::Zkctl {
+        // Settings that zkctl does not have are found when the files are rendered.
+        return Ok(());
+    }
+    let Some(node) = nodes.iter().find(|node| !node.has_apache()) else { return Ok(()) };
+    let what = format!("{}: the inventory names no Apache ZooKeeper there", node.name);
+    let fix = "name its archive in the inventory, `apache: { archive: apache-zookeeper-VERSION-bin.tar.gz }`, and zkctl \
+               installs it; or, if it is installed there, `service: { unit: ... }` or `service: { script: ... }`, and \
+               `paths: { zoo_cfg: ... }`";
+    Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
+}
+
+/// Finishes a migration to zkctl: the servers stop using Apache ZooKeeper's files, and session passwords are derived from the
+/// cluster's key.
+pub async fn finish_migration(
+    context: &Context,
+    options: &ConvergeOptions,
+    names: &[String],
+) -> Result<Outcome, Failure> {
+    if let Some(name) = names.first() {
+        let what = format!("--finish is for the whole cluster, not for {name} alone");
+        return Err(Failure::new(exit::USAGE, what));
+    }
+    let (path, inventory) = context.inventory()?;
+    context.warn(&inventory.warnings);
+    let nodes = &inventory.ensemble.nodes;
+    if let Some(node) = nodes.iter().find(|node| node.engine == Engine::Apache) {
+        let failure = Failure::new(exit::USAGE, format!("{} is still to run Apache ZooKeeper", node.name));
+        return Err(failure
+            .advise(advice!("`{}` comes first", zkctl!("migrate", "--to", "zkctl")))
+            .state("nothing was changed"));
+    }
+    let is_debian = |node: &Node| node.paths.data.starts_with(DEBIAN) || node.paths.txlog.starts_with(DEBIAN);
+    let purge = if nodes.iter().any(is_debian) {
+        format!(". Do not purge Debian's package: that deletes {DEBIAN}, where the data are")
+    } else {
+        String::new()
+    };
+    let forgotten = edited(&path, &inventory.text, forget_apache)?;
+    let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
+    context.note(
+        "the inventory forgets how Apache's servers are started, and new sessions get passwords that need a key. Every server \
+         restarts twice for that",
+    );
+    let outcome = key_rollout.enable(forgotten).await?;
+    if key_rollout.is_complete(&outcome) {
+        context.note(format!("Apache ZooKeeper can be removed from the hosts{purge}"));
+        if let Some(unit) = nodes.iter().find_map(Node::apache_unit) {
+            context.note(format!(
+                "before you remove {unit}, let any unit that requires it depend on zkctl's instead"
+            ));
+        }
+    }
+    Ok(outcome)
+}

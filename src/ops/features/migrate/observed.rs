@@ -1,0 +1,109 @@
+//! Settings that make zkctl's server do what a running Apache server does without any: its defaults, and its working directory.
+
+use std::collections::BTreeMap;
+
+use super::carry::Carried;
+use crate::features::check::other_engine::host_files::HostFiles;
+use crate::features::check::other_engine::named_files::has_relative_paths;
+use crate::hosts::agent::configuration;
+use crate::hosts::facts::NodeView;
+use crate::hosts::facts::named_files::names_file;
+use crate::hosts::facts::surface::{self, Surface, in_effect};
+use crate::hosts::transport::Target;
+use crate::inventory::jvm_settings::Setting;
+use crate::inventory::jvm_settings::WHITELIST;
+use crate::inventory::kerberos::JAAS;
+use crate::inventory::{Ensemble, Node, normal};
+use crate::runner::job::Job;
+use zkctl_proto::config::{escaped, names_members};
+
+/// The settings for the `moving` nodes of `ensemble`. One that all nodes need is carried once.
+pub(crate) async fn settings(
+    job: &Job<'_>,
+    ensemble: &Ensemble,
+    views: &[NodeView],
+    moving: &[&str],
+) -> Vec<Carried> {
+    let mut holders: BTreeMap<Setting, Vec<&str>> = BTreeMap::new();
+    for view in views.iter().filter(|view| view.runs(|engine| engine.runs_on_jvm)) {
+        let node = ensemble.node(&view.node.name).filter(|node| moving.contains(&node.name.as_str()));
+        let Some(node) = node else { continue };
+        // Without an answer nothing is carried, and the plan says what that changes.
+        let Ok(seen) = surface::ask(&job.fleet, &job.ensemble, view).await else { continue };
+        let mut found = of_monitoring(node, view, &seen);
+        if let Some(directory) = &seen.directory {
+            found.extend(of_paths(node, directory));
+            found.extend(of_jaas(job, node, directory).await);
+        }
+        found.into_iter().for_each(|setting| holders.entry(setting).or_default().push(&node.name));
+    }
+    let carried = |(setting, nodes): (Setting, Vec<&str>)| match nodes.len() == ensemble.nodes.len() {
+        true => vec![Carried { setting, node: None }],
+        false => nodes
+            .iter()
+            .map(|name| Carried { setting: setting.clone(), node: Some((*name).into()) })
+            .collect(),
+    };
+    holders.into_iter().flat_map(carried).collect()
+}
+
+fn of_monitoring(node: &Node, view: &NodeView, seen: &Surface) -> Vec<Setting> {
+    let mut out = Vec::new();
+    let is_disabled =
+        node.config.get("admin.enableServer").is_some_and(|on| !on.eq_ignore_ascii_case("true"));
+    if let Some(addresses) = seen.admin_port.and_then(|port| seen.ports.get(&port)).filter(|_| !is_disabled) {
+        let address = addresses.first().copied().flatten();
+        out.push(("admin.serverAddress", address.map_or("0.0.0.0".into(), |ip| ip.to_string())));
+        // Apache's admin server shows no znodes.
+        out.extend(address.is_none_or(|ip| !ip.is_loopback()).then(|| ("zkctl.admin.webUi", "false".into())));
+    }
+    out.retain(|(key, _)| !node.config.contains_key(*key));
+    // Before 3.5.3, words answer without being listed. `import` writes the later default.
+    let is_default = in_effect(view, WHITELIST).is_none()
+        && node.config.get(WHITELIST).is_some_and(|words| words == "srvr");
+    if is_default && seen.words.len() > 1 {
+        out.push((WHITELIST, seen.words.iter().map(String::as_str).collect::<Vec<_>>().join(", ")));
+    }
+    out.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+fn absolute(directory: &str, path: &str) -> String {
+    let is_relative = !path.is_empty() && !path.starts_with(['/', '$']) && !path.contains(":/");
+    let path = if is_relative { path.strip_prefix("file:").unwrap_or(path) } else { return path.to_owned() };
+    // `..` after a link is not the directory above it.
+    if path.contains("..") { format!("{directory}/{path}") } else { normal(&format!("{directory}/{path}")) }
+}
+
+/// The settings that name a file by a relative path, with the absolute one.
+fn of_paths(node: &Node, directory: &str) -> Vec<Setting> {
+    let files = node.config.iter().filter(|(key, _)| names_file(key));
+    let resolved = files.map(|(key, path)| (key.clone(), absolute(directory, path.trim()), path.trim()));
+    resolved.filter(|(_, new, old)| new != old).map(|(key, new, _)| (key, new)).collect()
+}
+
+/// `user.dir`, if the JAAS file has relative paths. That file stays as it is.
+async fn of_jaas(job: &Job<'_>, node: &Node, directory: &str) -> Option<Setting> {
+    let file = absolute(directory, node.config.get(JAAS).filter(|_| node.principal().is_none())?.trim());
+    let bytes = HostFiles::new(&job.fleet, Target::of(&job.ensemble, node)).read(&file).await.ok()?.ok()?;
+    let lines = node.config.iter().filter(|(key, _)| !names_members(key));
+    let lines: String = lines.map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value))).collect();
+    let config = configuration(Some(&format!("{lines}dataDir=/\nclientPort=1\nstandaloneEnabled=true\n")))?;
+    has_relative_paths(&file, &bytes, &config).then(|| ("user.dir".into(), directory.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn relative_paths_begin_in_the_working_directory() {
+        let text = "cluster: c\nengine: apache\napache: { archive: a.tar.gz }\nnodes: [{ name: a, id: 1, host: h }]\nconfig:\n  \
+            ssl.keyStore.location: ./conf/k.jks\n  ssl.trustStore.location: /t.jks\n  java.security.krb5.conf: ../krb5.conf\n  \
+            java.security.auth.login.config: file:jaas.conf\n  superUser: a/b\n";
+        let node = &crate::inventory::parse("f", text, Path::new("/")).unwrap().0.nodes[0];
+        let paths: Vec<String> = of_paths(node, "/opt/zk").into_iter().map(|(_, path)| path).collect();
+        assert_eq!(paths, ["/opt/zk/jaas.conf", "/opt/zk/../krb5.conf", "/opt/zk/conf/k.jks"]);
+    }
+}

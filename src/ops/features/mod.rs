@@ -1,0 +1,40 @@
+//! The commands that operate an ensemble: those that change it give `pipeline` an operation.
+
+pub mod backup;
+pub mod certificates;
+pub mod check;
+mod client_ports;
+pub mod data;
+mod deploy;
+pub(crate) mod deploy_goal;
+pub mod direct;
+pub mod files;
+pub mod import;
+mod inspect;
+pub mod kubernetes;
+mod lifecycle;
+mod members;
+mod migrate;
+#[cfg(test)]
+pub(crate) mod tests;
+pub mod top;
+
+pub use client_ports::{ClientPorts, ServerPrincipals};
+pub use deploy::{ConvergeOptions, deploy};
+pub use inspect::audit::audit;
+pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
+pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
+pub use inspect::{
+    Builds, Linted, Rendering, lint, render, render_monitoring, show, show_builds, show_through,
+};
+pub use lifecycle::control::{ControlOptions, control};
+pub use lifecycle::destroy::destroy;
+pub use lifecycle::upgrade::{rollback, upgrade};
+pub use members::relocate::move_ensemble;
+pub use members::{MemberChange, NewMember, Ports, change_members};
+pub use migrate::session_key::random_digits;
+pub use migrate::{finish_migration, migrate};
+
+pub use crate::planner::control::Verb;
+pub use crate::runner::job::{Context, NOT_BEGUN, NodeReply, Outcome, confirm};
+pub use crate::runner::left_over;

@@ -1,0 +1,477 @@
+//! Creates, updates and removes a node's directories, files and links. Every operation is idempotent.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
+use std::path::Path;
+
+use super::earlier_wording::missing_user;
+use super::probe::{is_whole, linked};
+use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
+use super::{apache, launcher, owner, read_config, selinux, units};
+use crate::base::durable::{self, Access};
+use crate::base::finding::Finding;
+use crate::base::support::names_in;
+use crate::engine::ARCHIVE;
+use crate::inventory::kerberos::JAAS_FILE;
+use zkctl_proto::config::{Properties, bytes_like};
+use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
+use zkctl_proto::optional_calls::if_supported;
+use zkctl_proto::text::Encoding;
+
+pub(super) type Done<T> = Result<T, String>;
+
+pub(super) fn at<T>(path: &str, what: &str, result: io::Result<T>) -> Done<T> {
+    result.map_err(|error| format!("{what} {path}: {error}"))
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Account {
+    pub(super) uid: u32,
+    pub(super) gid: u32,
+}
+
+/// The account of `service.user`, if one is named. Only root can run the server as another user.
+pub(super) fn account_of(node: &NodeSpec) -> Result<Option<Account>, Box<Finding>> {
+    let Some(name) = node.user.as_deref() else { return Ok(None) };
+    let user = uzers::get_user_by_name(name).ok_or_else(|| missing_user(name))?;
+    let me = rustix::process::geteuid();
+    if !me.is_root() && me.as_raw() != user.uid() {
+        let me = me.as_raw();
+        let what = format!("service.user is `{name}`, but commands run here as user {me} without root");
+        return Err(Finding::error(what, "set ssh.become: sudo, or leave service.user out").into());
+    }
+    Ok(Some(Account { uid: user.uid(), gid: user.primary_group_id() }))
+}
+
+/// Brings the node's files to the requested state. Returns a description of each change.
+pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
+    let node = &wanted.node;
+    let owner = account_of(node).map_err(|finding| finding.to_string())?;
+    // The host would start this engine at its next boot.
+    node.engine.profile().driver.check_database(&node.layout())?;
+    let mut changed = Vec::new();
+    // Parent directories must be world-readable, whatever the caller's umask.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    // What root executes or trusts stays owned by root; the server's user owns only what the server writes.
+    for (sub, owner) in [("", None), ("/conf", None), ("/run", owner)] {
+        directory(&format!("{}{sub}", node.dir), 0o755, 0o755, owner, &mut changed)?;
+    }
+    for (dir, mode) in [(&node.data, 0o750), (&node.txlog, 0o750), (&node.logs, 0o755)] {
+        directory(dir, mode, 0o700, owner, &mut changed)?;
+    }
+    if has_stale_data(wanted) {
+        let path = format!("{}/version-2/{UNTRUSTED}", node.data);
+        let why = "this server had its id before, and another one has had it since\n";
+        write(&path, why, 0o640, owner)?;
+        changed.push(format!("wrote {path}, since the data there is from before its id was elsewhere"));
+    }
+    for spec in &wanted.files {
+        if node.zoo_cfg.is_some() && Path::new(&spec.path).exists() && !spec.path.starts_with(&node.dir) {
+            if !node.is_foreign() && spec.mode & 0o007 == 0 {
+                hide(&spec.path, owner)?;
+            }
+            changed.extend(replace(spec, node)?.then(|| format!("wrote {}", spec.path)));
+            continue;
+        }
+        // The server reads secret files through its group.
+        let reader = owner.filter(|_| spec.mode & 0o007 == 0).map(|account| Account { uid: 0, ..account });
+        let owner = owner.filter(|_| Path::new(&spec.path).starts_with(&node.data)).or(reader);
+        if write(&spec.path, &spec.content, spec.mode, owner)? {
+            changed.push(format!("wrote {}", spec.path));
+        }
+        if let Some(account) = reader {
+            at(&spec.path, "giving", chown(&spec.path, None, Some(account.gid)))?;
+        }
+    }
+    // `service.user` may have changed since the key was written.
+    let key = node.certificate();
+    if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
+        at(&key, "giving", chown(&key, None, Some(account.gid)))?;
+    }
+    changed.extend(remove_unused_files(wanted)?);
+    if wanted.forget_members {
+        changed.extend(forget_members(node)?);
+    }
+    if let Some(release) = &wanted.release {
+        changed.extend(switch(node, &wanted.programs, release)?);
+    }
+    let path = format!("{}/initialize", node.data);
+    if wanted.initialize && !Path::new(&path).exists() {
+        write(&path, "", 0o640, owner)?;
+        changed.push(format!("wrote {path}"));
+    }
+    units::settle(node, wanted.unit.as_deref(), &mut changed)?;
+    launcher::settle(node, &mut changed)?;
+    if write(&node.node_file(), wanted.node_file(), 0o644, None)? {
+        changed.push(format!("wrote {}", node.node_file()));
+    }
+    let given = owner::settle(node)?;
+    if given > 0 {
+        let user = node.user.as_deref().unwrap_or_default();
+        changed.push(format!("gave {given} files and directories to {user}"));
+    }
+    Ok(changed)
+}
+
+/// Removes the node's key, certificates and JAAS file if its new zoo.cfg does not name them any more.
+fn remove_unused_files(wanted: &ApplyRequest) -> Done<Vec<String>> {
+    let node = &wanted.node;
+    let Some(zoo_cfg) = wanted.files.iter().find(|file| file.path == node.zoo_cfg()) else {
+        return Ok(Vec::new());
+    };
+    let lines = Properties::parse("zoo.cfg", &zoo_cfg.content).map_err(|why| why.to_string())?;
+    let mut changed = Vec::new();
+    for path in [node.certificate(), node.authority(), format!("{}/conf/{JAAS_FILE}", node.dir)] {
+        let is_sent = wanted.files.iter().any(|file| file.path == path);
+        if !is_sent && !lines.entries.iter().any(|entry| entry.value == path) && remove(Path::new(&path))? {
+            changed.push(format!("removed {path}"));
+            // This fails if the directory holds other files, which are not zkctl's.
+            let _ = Path::new(&path).parent().map(fs::remove_dir);
+        }
+    }
+    Ok(changed)
+}
+
+/// Writes `zkctl-cluster.json`.
+pub(super) fn note(node: &NodeSpec, cluster_file: String) -> Done<Vec<String>> {
+    let path = node.cluster_file();
+    let is_new = write(&path, cluster_file, 0o644, None)?;
+    Ok(is_new.then(|| format!("wrote {path}")).into_iter().collect())
+}
+
+/// Sets aside the member list that the server has stored, so that the one in zoo.cfg applies.
+fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
+    let path = format!("{}/version-2/{MEMBERS}", node.data);
+    if !Path::new(&path).exists() {
+        return Ok(None);
+    }
+    at(&path, "renaming", durable::rename(&path, format!("{path}.before")))?;
+    Ok(Some(format!("renamed {path}, so that zoo.cfg says who the members are")))
+}
+
+/// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its
+/// vote could lose them.
+fn has_stale_data(wanted: &ApplyRequest) -> bool {
+    let node = &wanted.node;
+    let joined = |zoo_cfg: &str, id: &str| {
+        let key = format!("zkctl.joined.{id}=");
+        zoo_cfg.lines().find_map(|line| line.strip_prefix(&key)).map(str::to_owned)
+    };
+    let new = |path: &str| wanted.files.iter().find(|file| file.path == path).map(|file| file.content.trim());
+    let (Some(zoo_cfg), Some(id)) = (new(&node.zoo_cfg()), new(&format!("{}/myid", node.data))) else {
+        return false;
+    };
+    let since = joined(zoo_cfg, id);
+    let present = read_config(node.zoo_cfg()).ok();
+    let deployed = fs::read_to_string(node.node_file()).ok().and_then(|text| NodeSpec::from_node_file(&text));
+    let lacks_line =
+        present.is_some() && deployed.is_some_and(|old| !old.engine.profile().reads_zkctl_settings);
+    let before = present.or_else(|| read_config(retired(&node.zoo_cfg())).ok());
+    let is_other = match since {
+        // Apache ZooKeeper's zoo.cfg has no `zkctl.joined` line.
+        Some(since) if lacks_line => is_older(&node.node_file(), &since),
+        since => before.is_some_and(|before| joined(&before, id) != since),
+    };
+    is_other && Path::new(&node.data).join("version-2").is_dir()
+}
+
+/// Whether a file was last modified more than an hour, the margin for clock skew, before `time` (UTC, `YYYYMMDDhhmmss`).
+fn is_older(path: &str, time: &str) -> bool {
+    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%S", time);
+    let time = time.and_then(|time| jiff::tz::TimeZone::UTC.to_timestamp(time));
+    let written = fs::metadata(path).map(|file| file.mtime());
+    matches!((written, time), (Ok(written), Ok(time)) if written + 3600 < time.as_second())
+}
+
+/// Creates a directory with `mode`. An existing one gets only the `needed` bits, so that an operator can keep it stricter.
+fn directory(
+    path: &str,
+    mode: u32,
+    needed: u32,
+    owner: Option<Account>,
+    changed: &mut Vec<String>,
+) -> Done<()> {
+    if Path::new(path).is_dir() {
+        if owner::open_up(path, needed)? {
+            changed.push(format!("opened {path} to the server"));
+        }
+        return Ok(());
+    }
+    at(path, "creating", fs::create_dir_all(path))?;
+    let mode = fs::Permissions::from_mode(mode);
+    at(path, "setting the mode of", if_supported(fs::set_permissions(path, mode)))?;
+    if let Some(Account { uid, gid }) = owner.filter(|_| rustix::process::geteuid().is_root()) {
+        at(path, "changing the owner of", chown(path, Some(uid), Some(gid)))?;
+    }
+    changed.push(format!("created {path}"));
+    Ok(())
+}
+
+/// Writes a file unless it has that content. Returns whether it changed.
+pub(super) fn write(name: &str, bytes: impl AsRef<[u8]>, mode: u32, owner: Option<Account>) -> Done<bool> {
+    let path = Path::new(name);
+    // A symlink is always replaced: its target may be removed with another installation.
+    if !path.is_symlink() && fs::read(path).is_ok_and(|old| old == bytes.as_ref()) {
+        return Ok(false);
+    }
+    let parent = durable::directory(path);
+    at(&parent.display().to_string(), "creating", fs::create_dir_all(parent))?;
+    let access = match owner.filter(|_| rustix::process::geteuid().is_root()) {
+        Some(Account { uid, gid }) => Access::Owned { mode, uid, gid },
+        None => Access::Mode(mode),
+    };
+    at(name, "writing", durable::replace(path, bytes, access))?;
+    Ok(true)
+}
+
+/// Rewrites a file that zkctl did not create. Follows symlinks, and keeps the owner, the mode and the encoding.
+fn replace(spec: &FileSpec, node: &NodeSpec) -> Done<bool> {
+    let path = at(&spec.path, "reading", fs::canonicalize(&spec.path))?;
+    let meta = at(&spec.path, "reading", fs::metadata(&path))?;
+    let old = at(&spec.path, "reading", fs::read(&path))?;
+    // Apache ZooKeeper cannot read UTF-16.
+    let can_stay = node.engine.profile().reads_zkctl_settings || Encoding::detect(&old).0 == Encoding::Utf8;
+    let bytes = bytes_like(if can_stay { &old } else { &[] }, &spec.content);
+    write(
+        &path.display().to_string(),
+        bytes,
+        meta.mode() & 0o7777,
+        Some(Account { uid: meta.uid(), gid: meta.gid() }),
+    )
+}
+
+/// Makes a file that zkctl did not create unreadable for others, before it gets a secret. The server's group can read it.
+fn hide(path: &str, owner: Option<Account>) -> Done<()> {
+    let mode = at(path, "reading", fs::metadata(path))?.mode() & 0o770;
+    if let Some(account) = owner {
+        at(path, "giving", chown(path, None, Some(account.gid)))?;
+    }
+    at(path, "hiding", fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o040)))
+}
+
+/// Points `bin` at a release, and `previous` at the old one. A rollback removes `previous`, so that it cannot be rolled back to
+/// the release just abandoned.
+pub(super) fn switch(node: &NodeSpec, programs: &str, release: &str) -> Done<Vec<String>> {
+    let mut changed = Vec::new();
+    install(node, programs, release, &mut changed)?;
+    let (before, previous) = (linked(node, "bin"), linked(node, "previous"));
+    if link(node, "bin", release, &mut changed)? {
+        match before {
+            Some(before) if previous.as_deref() != Some(release) => {
+                link(node, "previous", &before, &mut Vec::new())?;
+            }
+            _ => drop(remove(Path::new(&format!("{}/previous", node.dir)))?),
+        }
+    }
+    prune(node, release);
+    if !changed.is_empty() {
+        selinux::register(node);
+    }
+    Ok(changed)
+}
+
+/// Number of releases that a node keeps.
+const RELEASES_KEPT: usize = 3;
+
+/// Creates the node's release directory from the copy that was uploaded to this host.
+fn install(node: &NodeSpec, programs: &str, release: &str, changed: &mut Vec<String>) -> Done<()> {
+    let releases = format!("{}/releases", node.dir);
+    at(&releases, "creating", fs::create_dir_all(&releases))?;
+    let (from, to) = (format!("{programs}/{release}"), format!("{releases}/{release}"));
+    if is_whole(Path::new(&to)) {
+        return Ok(());
+    }
+    let part = format!("{releases}/.{release}.part");
+    let _ = fs::remove_dir_all(&part);
+    at(&part, "creating", fs::create_dir(&part))?;
+    let archive = format!("{from}/{ARCHIVE}");
+    if Path::new(&archive).is_file() {
+        at(&archive, "unpacking", apache::unpack(Path::new(&archive), Path::new(&part)))?;
+    } else {
+        for entry in at(&from, "reading", fs::read_dir(&from))?.flatten() {
+            let (from, to) = (entry.path(), Path::new(&part).join(entry.file_name()));
+            // The nodes of a host share one file if they are on one file system.
+            let copied = fs::hard_link(&from, &to)
+                .or_else(|_| fs::copy(&from, &to).and_then(|_| durable::sync(&fs::File::open(&to)?)));
+            at(&to.display().to_string(), "copying to", copied)?;
+        }
+    }
+    at(&part, "syncing", durable::sync_dir(Path::new(&part)))?;
+    remove(Path::new(&to))?;
+    at(&to, "renaming into", durable::rename(&part, &to))?;
+    changed.push(format!("installed release {release}"));
+    Ok(())
+}
+
+/// Removes the oldest releases, except the current and the previous one. Errors are ignored.
+fn prune(node: &NodeSpec, in_use: &str) {
+    let before = fs::read_link(format!("{}/previous", node.dir)).unwrap_or_default();
+    let mut old: Vec<_> = fs::read_dir(format!("{}/releases", node.dir))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|entry| {
+            entry.file_name() != in_use && Some(entry.file_name().as_os_str()) != before.file_name()
+        })
+        .filter_map(|entry| Some((entry.metadata().ok()?.modified().ok()?, entry.path())))
+        .collect();
+    old.sort();
+    let surplus = (old.len() + 1 + usize::from(before.file_name().is_some())).saturating_sub(RELEASES_KEPT);
+    for (_, path) in old.into_iter().take(surplus) {
+        let _ = fs::remove_dir_all(path);
+    }
+}
+
+/// The name that a file gets when its server leaves the ensemble.
+pub(super) fn retired(file: &str) -> String {
+    format!("{file}.retired")
+}
+
+/// Decommissions a stopped server: systemd no longer starts it, and later deploys do not count it. Its data stays, and its
+/// configuration is renamed.
+pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
+    let mut changed = Vec::new();
+    units::settle(node, None, &mut changed)?;
+    launcher::release(node, &mut changed)?;
+    for file in [node.zoo_cfg(), node.node_file(), node.cluster_file()] {
+        if Path::new(&file).exists() {
+            let to = retired(&file);
+            let renamed = durable::rename(&file, &to);
+            if renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem) {
+                return Err(format!(
+                    "{file} is on a disk that has become read-only; switch the host off, and it counts as gone"
+                ));
+            }
+            at(&file, "renaming", renamed)?;
+            changed.push(format!("renamed {file} to {to}"));
+        }
+    }
+    // If the node is added again, its old member list must not apply.
+    changed.extend(forget_members(node)?);
+    remove(Path::new(&node.state_file()))?;
+    Ok(changed)
+}
+
+/// Removes what `apply` created and, with `data`, the database. Other files in the node's directory stay.
+pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
+    let mut changed = Vec::new();
+    units::settle(node, None, &mut changed)?;
+    launcher::release(node, &mut changed)?;
+    selinux::unregister(node);
+    for name in ["bin", "previous", "releases", "run", ".zkctl.lock"] {
+        let path = format!("{}/{name}", node.dir);
+        if remove(Path::new(&path))? {
+            changed.push(format!("removed {path}"));
+        }
+    }
+    changed.extend(forget_members(node)?);
+    let conf = format!("{}/conf", node.dir);
+    if remove(Path::new(&format!("{conf}/tls")))? {
+        changed.push(format!("removed {conf}/tls"));
+    }
+    let mut dirs = vec![conf, node.logs.clone()];
+    if data {
+        dirs.extend([node.data.clone(), node.txlog.clone()]);
+    }
+    // The logs of a foreign Apache ZooKeeper are not zkctl's to remove.
+    let with_apache_logs = node.zoo_cfg.is_none();
+    for dir in dirs {
+        let left = owner::remove_files(Path::new(&dir), with_apache_logs)?;
+        match left {
+            0 => changed.push(format!("removed {dir}")),
+            _ => changed.push(format!("removed what is zkctl's in {dir}; {left} other files stay")),
+        }
+    }
+    // This fails for a directory that holds other files.
+    let _ = fs::remove_dir(&node.dir);
+    let base = Path::new(&node.dir).parent().unwrap_or(Path::new("/"));
+    if names_in(base).unwrap_or_default().iter().all(|name| name == ".zkctl") {
+        let _ = fs::remove_dir_all(base.join(".zkctl"));
+    }
+    Ok(changed)
+}
+
+/// Removes a file or a directory tree. Returns whether it existed.
+pub(super) fn remove(path: &Path) -> Done<bool> {
+    let removed = match fs::symlink_metadata(path) {
+        Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
+        Ok(_) => fs::remove_file(path),
+        Err(_) => return Ok(false),
+    };
+    at(&path.display().to_string(), "removing", removed)?;
+    Ok(true)
+}
+
+/// Atomically points a link in the node's directory at a release. Returns whether it changed.
+fn link(node: &NodeSpec, name: &str, release: &str, changed: &mut Vec<String>) -> Done<bool> {
+    let link = format!("{}/{name}", node.dir);
+    let mut target = format!("releases/{release}");
+    // Link to the release's own `bin`, so that Apache's script is the node's `bin/zkServer.sh`.
+    if name == "bin" && Path::new(&node.dir).join(&target).join("bin").is_dir() {
+        target.push_str("/bin");
+    }
+    if fs::read_link(&link).is_ok_and(|old| old == Path::new(&target)) {
+        return Ok(false);
+    }
+    if Path::new(&link).is_dir() && fs::read_link(&link).is_err() {
+        return Err(format!("{link} is a directory that zkctl did not make; move it away"));
+    }
+    let part = format!("{link}.part");
+    let _ = fs::remove_file(&part);
+    at(&part, "linking", symlink(&target, &part))?;
+    at(&link, "renaming into", durable::rename(&part, &link))?;
+    changed.push(format!("{link} -> {target}"));
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::Engine;
+
+    #[test]
+    fn a_node_keeps_three_releases_with_and_without_a_previous_one() {
+        let place = crate::base::scratch::dir("prune");
+        let node = NodeSpec { dir: place.display().to_string(), ..NodeSpec::default() };
+        let install = |name: &str| fs::create_dir_all(place.join("releases").join(name)).unwrap();
+        let kept = || ["a", "b", "c", "d"].map(|name| place.join("releases").join(name).exists());
+        ["a", "b", "c"].into_iter().for_each(install);
+        prune(&node, "b");
+        assert_eq!(kept(), [true, true, true, false], "after a rollback");
+        install("d");
+        symlink("releases/b", place.join("previous")).unwrap();
+        prune(&node, "d");
+        assert_eq!(kept(), [false, true, true, true]);
+    }
+
+    /// Voters that joined Apache ZooKeeper by `zkctl add` must keep their vote after `migrate --to zkctl`.
+    #[test]
+    fn data_is_from_an_earlier_life_only_if_another_server_had_the_id_since() {
+        let place = crate::base::scratch::dir("life");
+        let dir = place.display().to_string();
+        let data = format!("{dir}/data");
+        let spec = |engine| NodeSpec { dir: dir.clone(), data: data.clone(), engine, ..NodeSpec::default() };
+        let [none, past, future] =
+            ["", "zkctl.joined.3=20200101000000\n", "zkctl.joined.3=20990101000000\n"].map(str::to_owned);
+        for (engine, found, before, now, expected) in [
+            (Engine::Apache, "zoo.cfg", &none, &past, false),
+            (Engine::Apache, "zoo.cfg", &none, &future, true),
+            (Engine::Apache, "zoo.cfg.retired", &none, &past, true),
+            (Engine::Zkctl, "zoo.cfg", &none, &past, true),
+            (Engine::Zkctl, "zoo.cfg", &past, &past, false),
+            (Engine::Zkctl, "zoo.cfg.retired", &past, &future, true),
+        ] {
+            let _ = fs::remove_dir_all(&*place);
+            fs::create_dir_all(place.join("data/version-2")).unwrap();
+            fs::create_dir_all(place.join("conf")).unwrap();
+            fs::write(place.join("conf").join(found), before).unwrap();
+            let node = spec(Engine::Zkctl);
+            fs::write(node.node_file(), spec(engine).to_node_file(false)).unwrap();
+            let file = |path: String, text: &str| FileSpec { path, content: text.into(), mode: 0o644 };
+            let files = vec![file(node.zoo_cfg(), now), file(format!("{data}/myid"), "3\n")];
+            let wanted = ApplyRequest { files, node, ..ApplyRequest::default() };
+            assert_eq!(has_stale_data(&wanted), expected, "{engine:?} {found} {before} {now}");
+        }
+    }
+}

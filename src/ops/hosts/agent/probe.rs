@@ -1,0 +1,316 @@
+//! Gathers the facts of all nodes on this host concurrently.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::task::{JoinError, spawn_blocking};
+
+use super::apply::{account_of, retired};
+use super::client_port::ClientPort;
+use super::extra_facts::{ExtraFacts, FullTree, truncated_copies};
+use super::protocol::{
+    Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
+};
+use super::state::{self, State, sha256};
+use super::{Mode, apache, java, process, read_config, units};
+use crate::base::clock::unix_seconds;
+use crate::base::pem::{certificates_in, seconds_left};
+use crate::base::support::names_in;
+use crate::engine::{ARCHIVE, JVM_OPTIONS};
+use crate::inventory::Apache;
+use crate::inventory::kerberos::JAAS_FILE;
+use zkctl_proto::config::Tls;
+use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::wire::words::{ReportError, ServerReport};
+use zkctl_security::{certificates, check_identity};
+
+/// Gathers the facts that a request asks for.
+pub async fn probe(request: &ProbeRequest) -> HostFacts {
+    let within = Duration::from_millis(request.timeout_ms);
+    let tasks: Vec<_> = request
+        .nodes
+        .iter()
+        .map(|node| tokio::spawn(node_facts(node.clone(), request.session, request.certificates, within)))
+        .collect();
+    let mut nodes = Vec::new();
+    for task in tasks {
+        nodes.extend(task.await.into_iter().flatten());
+    }
+    let base = request.nodes.first().and_then(|node| Path::new(&node.dir).parent());
+    let base = base.map(|base| base.display().to_string()).unwrap_or_default();
+    HostFacts {
+        schema: SCHEMA,
+        agent: None,
+        programs: programs(),
+        arch: std::env::consts::ARCH.into(),
+        glibc: None,
+        systemd: has_systemd(),
+        uid: rustix::process::getuid().as_raw(),
+        unknown_names: Vec::new(),
+        java: request.java.as_ref().and_then(|given| java::find(given, &base)),
+        nodes,
+    }
+}
+
+/// Whether systemd is PID 1 here.
+pub(super) fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").is_dir()
+}
+
+async fn node_facts(
+    node: NodeSpec,
+    session: bool,
+    certificates: bool,
+    within: Duration,
+) -> Result<NodeFacts, JoinError> {
+    // This is slow on a busy host. On the runtime's thread it would use up the timeouts of the queries below.
+    let looked = spawn_blocking(move || {
+        let (mut facts, server) = local_facts(&node);
+        if certificates {
+            facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
+        }
+        (facts, server, truncated_copies(&node))
+    });
+    let (mut facts, server, truncated) = looked.await?;
+    let mut extra = ExtraFacts { truncated, ..ExtraFacts::default() };
+    facts.answer = server.ask(within).await;
+    if session
+        && matches!(facts.answer, Answer::Serving(_))
+        && takes_clients(&facts.answer, facts.zoo_cfg.as_deref())
+    {
+        facts.session = Some(server.open_session(within).await);
+        let mntr = server.word("mntr", within).await.unwrap_or_default();
+        let count = |name: &str| {
+            let value = mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
+            value.and_then(|count| count.trim().parse::<u64>().ok())
+        };
+        facts.digest_mismatches = count("zk_digest_mismatches_count").unwrap_or(0);
+        extra.full_tree = FullTree::find(&facts, count);
+        facts.learners = count("zk_learners").unwrap_or(0);
+        // The connection on which `mntr` was asked may be one of them.
+        let own = u64::from(!server.only_tls());
+        facts.plain_clients = count("zk_connections_without_tls").map(|count| count.saturating_sub(own));
+    }
+    extra.encode_into(&mut facts);
+    Ok(facts)
+}
+
+/// The facts that files, /proc and systemd give without querying the server, and the node's client port.
+fn local_facts(node: &NodeSpec) -> (NodeFacts, ClientPort) {
+    let (state, unknown) = match state::look(node) {
+        Ok(state) => (state, None),
+        Err(why) => (None, Some(why)),
+    };
+    let of_server = state.as_ref().and_then(|state| {
+        state.engine.profile().driver.problem(&node.layout(), &mut process::open_files(state.pid))
+    });
+    let zoo_cfg = read_config(node.zoo_cfg()).ok();
+    let is_foreign = node.is_foreign();
+    // zkctl did not write the unit of a foreign server, so there is nothing to compare it with.
+    let unit = if is_foreign { None } else { fs::read_to_string(unit_file(node)).ok() };
+    let pem = fs::read_to_string(node.certificate()).ok();
+    let authority = fs::read_to_string(node.authority()).ok();
+    let certificate = pem.as_deref().map(certificates_in);
+    let releases = Path::new(&node.dir).join("releases");
+    let mut facts = NodeFacts {
+        name: node.name.clone(),
+        release: linked(node, "bin").filter(|release| !is_foreign && is_whole(&releases.join(release))),
+        previous: linked(node, "previous"),
+        releases: releases_in(&releases),
+        apache_files: Apache::FILES
+            .iter()
+            .chain(&[JVM_OPTIONS, JAAS_FILE])
+            .filter_map(|name| {
+                Some(((*name).to_owned(), fs::read_to_string(format!("{}/conf/{name}", node.dir)).ok()?))
+            })
+            .collect(),
+        my_id: read_config(format!("{}/myid", node.data)).ok(),
+        certificate_left_s: certificate.as_deref().and_then(|pem| seconds_left(pem, unix_seconds())),
+        certificate,
+        certificate_problem: pem.as_ref().and_then(|pem| check_identity(pem, authority.as_deref()?).err()),
+        certificate_sha256: pem.map(|pem| sha256(pem.as_bytes())),
+        authority,
+        enabled: if is_foreign || unit.is_some() { units::is_enabled(node) } else { None },
+        unit_alone: unit.is_some() && state.is_none() && units::is_active(&units::of_node(node)),
+        unit,
+        node_file: fs::read_to_string(node.node_file()).ok(),
+        cluster_file: fs::read_to_string(node.cluster_file()).ok(),
+        unknown,
+        has_data: has_data(&node.data) || has_data(&node.txlog),
+        free_bytes: free_bytes(node),
+        process: state.as_ref().map(|state| facts_of(state, process::up_ms(state))),
+        last_members: if state.is_none() { last_members(node, zoo_cfg.as_deref()) } else { None },
+        taken_ports: process::taken_ports(node, state.as_ref().map(|s| s.pid)),
+        ..NodeFacts::default()
+    };
+    if let Some(finding) = of_server.or_else(|| Some(*account_of(node).err()?)) {
+        facts.set_finding(finding);
+    }
+    let server = ClientPort::of(node, state.as_ref(), zoo_cfg.as_deref());
+    facts.retired = zoo_cfg.is_none() && Path::new(&retired(&node.zoo_cfg())).exists();
+    facts.zoo_cfg = zoo_cfg;
+    (facts, server)
+}
+
+/// The certificate chain and the trusted certificates that a server with this zoo.cfg uses for its peers. `None` if they cannot
+/// be read.
+fn peer_identity(zoo_cfg: &str) -> Option<(String, String)> {
+    let tls = Some(apache::configuration(Some(zoo_cfg))?.tls).filter(Tls::accepts_servers)?;
+    certificates(&tls.servers, &|path| fs::read(path).map_err(|e| e.to_string())).ok()
+}
+
+/// The last member list of a stopped server.
+fn last_members(node: &NodeSpec, zoo_cfg: Option<&str>) -> Option<String> {
+    state::last_members(&node.state_file()).or_else(|| apache::last_members(zoo_cfg?))
+}
+
+/// Whether the server accepts sessions. With `leaderServes=no`, the leader does not.
+pub(super) fn takes_clients(answer: &Answer, zoo_cfg: Option<&str>) -> bool {
+    let leads = matches!(answer, Answer::Serving(srvr) if srvr.mode == Mode::Leader);
+    !leads || apache::configuration(zoo_cfg).is_none_or(|config| config.leader_serves)
+}
+
+/// Sends a four-letter word to the node's server, and returns the response.
+pub(super) async fn word(node: &NodeSpec, word: &str) -> Result<String, String> {
+    ClientPort::now(node).word(word, Duration::from_secs(5)).await.map_err(|error| error.to_string())
+}
+
+/// Parses the response to `srvr`.
+pub fn srvr_answer(text: &str) -> Answer {
+    match ServerReport::parse(text) {
+        Ok(report) => Answer::Serving(report.into()),
+        Err(ReportError::NotServing) => Answer::NotServing,
+        Err(ReportError::Empty) => Answer::Silent(NO_ANSWER.into()),
+        Err(_) => Answer::Strange(text.chars().take(200).collect()),
+    }
+}
+
+/// Facts about the server that wrote `state`, given the text of /proc/PID/stat. `None` if it has exited or its pid was reused.
+pub fn process_facts(state: &State, stat: &str) -> Option<ProcessFacts> {
+    process::is_of(state, process::parse_stat(stat)?).then(|| facts_of(state, 0))
+}
+
+fn facts_of(state: &State, up_ms: u64) -> ProcessFacts {
+    let on_jvm = state.engine.profile().runs_on_jvm;
+    ProcessFacts {
+        pid: state.pid,
+        up_ms,
+        release: process::release_of(&state.program),
+        config_sha256: state.config_sha256.clone(),
+        settings_sha256: state.settings_sha256.clone(),
+        client: state.client_port.map(|port| (state.bind.clone(), port)),
+        members: state.members.clone(),
+        unit: state.unit.clone(),
+        engine: state.engine,
+        jvm_settings: if on_jvm { apache::jvm_settings(state.pid) } else { Vec::new() },
+    }
+}
+
+/// The release that a link in the node's directory points at.
+pub(super) fn linked(node: &NodeSpec, name: &str) -> Option<String> {
+    process::release_of(fs::read_link(format!("{}/{name}", node.dir)).ok()?.to_str()?)
+}
+
+/// The releases uploaded to this host: the directories beside the agent's own.
+fn programs() -> Vec<String> {
+    let own = std::env::current_exe().unwrap_or_default();
+    own.parent().and_then(Path::parent).map(releases_in).unwrap_or_default()
+}
+
+/// Whether a directory holds a complete release: zkctl's binary, or Apache ZooKeeper's archive, packed or unpacked.
+pub(super) fn is_whole(release: &Path) -> bool {
+    let is_executable =
+        |file| fs::metadata(release.join(file)).is_ok_and(|it| it.is_file() && it.mode() & 0o100 != 0);
+    is_executable("zkctl") || [ARCHIVE, "bin/zkServer.sh"].iter().any(|file| release.join(file).is_file())
+}
+
+fn releases_in(dir: &Path) -> Vec<String> {
+    let mut out = names_in(dir).unwrap_or_default();
+    out.retain(|name| !name.starts_with('.') && is_whole(&dir.join(name)));
+    out.sort();
+    out
+}
+
+fn has_data(dir: &str) -> bool {
+    names_in(format!("{dir}/version-2")).unwrap_or_default().iter().any(|name| {
+        name.starts_with("log.")
+            || (name.starts_with("snapshot.")
+                && SnapshotName::parse(name).is_none_or(|found| found.zxid.0 > 0))
+    })
+}
+
+pub(super) fn unit_file(node: &NodeSpec) -> String {
+    file_of_unit(&node.unit, node.user_unit)
+}
+
+pub(super) fn file_of_unit(unit: &str, of_user: bool) -> String {
+    if of_user {
+        let home = std::env::var("HOME").unwrap_or_default();
+        format!("{home}/.config/systemd/user/{unit}")
+    } else {
+        format!("/etc/systemd/system/{unit}")
+    }
+}
+
+/// The least free space among a node's directories, each measured at its nearest existing ancestor.
+fn free_bytes(node: &NodeSpec) -> Option<u64> {
+    let free = |dir: &String| free_at(Path::new(dir).ancestors().find(|path| path.exists())?);
+    [&node.dir, &node.data, &node.txlog].into_iter().filter_map(free).min()
+}
+
+/// The free space on the disk of a path, in bytes.
+pub fn free_at(path: &Path) -> Option<u64> {
+    let stat = rustix::fs::statvfs(path).ok()?;
+    Some(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
+    use super::*;
+
+    /// Reading one node's files must not block the thread on which another node's answer arrives.
+    #[test]
+    fn slow_reads_for_one_node_take_no_time_from_the_questions_to_another() {
+        let place = crate::base::scratch::dir("probe");
+        let node = |name: &str, port: u16| NodeSpec {
+            name: name.into(),
+            dir: place.join(name).display().to_string(),
+            bind: Some("127.0.0.1".into()),
+            ports: [port; 3],
+            ..NodeSpec::default()
+        };
+        fs::create_dir_all(place.join("slow/conf")).unwrap();
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let quick = node("quick", server.local_addr().unwrap().port());
+        let slow = node("slow", 1);
+        // Reading a named pipe blocks until it is written to.
+        let pipe = slow.zoo_cfg();
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        let (answered, is_answered) = mpsc::channel();
+        let serves = std::thread::spawn(move || {
+            let (mut client, _) = server.accept().unwrap();
+            client.read_exact(&mut [0; 4]).unwrap();
+            client.write_all(b"This ZooKeeper instance is not currently serving requests\n").unwrap();
+            drop(client);
+            let _ = answered.send(());
+        });
+        let writes = std::thread::spawn(move || {
+            let _ = is_answered.recv_timeout(Duration::from_secs(2));
+            fs::write(pipe, "").unwrap();
+        });
+        let nodes = vec![quick, slow];
+        let request = ProbeRequest { schema: SCHEMA, nodes, timeout_ms: 1000, ..ProbeRequest::default() };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let facts = runtime.block_on(probe(&request));
+        assert_eq!(facts.nodes[0].answer, Answer::NotServing);
+        assert_eq!(facts.nodes[1].zoo_cfg.as_deref(), Some(""));
+        serves.join().unwrap();
+        writes.join().unwrap();
+    }
+}

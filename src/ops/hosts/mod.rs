@@ -1,0 +1,6 @@
+//! The hosts of an ensemble: how they are reached, the agent that runs there, and the facts that they report.
+
+pub mod agent;
+pub mod database;
+pub mod facts;
+pub mod transport;

@@ -1,0 +1,330 @@
+//! The connections to all hosts of an ensemble. Hosts are connected and queried in parallel, and each failure stays with its
+//! host.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use super::agents::Agents;
+use super::lock::{HostLock, LockError};
+use super::ssh::Target;
+use super::upload::Program;
+use super::{Command, Host, Output, Transport};
+use crate::base::stragglers::{LAG, Requests};
+use crate::base::support::locked;
+use crate::hosts::agent::protocol::{HostFacts, NodeSpec, ProbeRequest, SCHEMA};
+use crate::inventory::{Ensemble, Node};
+
+/// Concurrent ssh logins per local core. A login costs CPU here too: of fifty at once, many would time out.
+const LOGINS_PER_CORE: usize = 4;
+/// A server has at least this long to answer.
+const ANSWER_MIN: Duration = Duration::from_secs(1);
+/// Allowance for a command's round trip.
+const COMMAND: Duration = Duration::from_millis(300);
+/// Timeout for taking a host's locks.
+const LOCK: Duration = Duration::from_secs(20);
+/// A lag that no request reaches before its own timeout.
+const UNLIMITED: Duration = Duration::from_secs(24 * 3600);
+
+type Connected = Result<Arc<dyn Host>, NoFacts>;
+
+/// The time limit for gathering facts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FactsTimeout {
+    /// For a host to accept the connection, and again for its answers once the login is complete.
+    InAll(Duration),
+    /// For each answer. Connecting has the inventory's own timeout.
+    ForAnswers(Duration),
+}
+
+impl FactsTimeout {
+    /// The time that a server has for an answer.
+    fn for_answer(self) -> Duration {
+        match self {
+            FactsTimeout::ForAnswers(within) => within,
+            FactsTimeout::InAll(within) => within.saturating_sub(COMMAND).max(ANSWER_MIN),
+        }
+    }
+}
+
+fn logins_at_once() -> usize {
+    LOGINS_PER_CORE * std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Each host's facts, or why there are none.
+pub type Found = BTreeMap<Target, Result<HostFacts, NoFacts>>;
+
+/// Why a host gave no facts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoFacts {
+    /// There is no connection.
+    Unreachable(String),
+    /// The host has accepted the connection, but the login timed out, or the query did or failed.
+    Unanswered(String),
+}
+
+impl NoFacts {
+    pub(super) fn into_reason(self) -> String {
+        let (NoFacts::Unreachable(reason) | NoFacts::Unanswered(reason)) = self;
+        reason
+    }
+}
+
+/// The hosts of an ensemble. Each is connected when it is first needed.
+pub struct Fleet {
+    pub(super) transport: Arc<dyn Transport>,
+    connecting: Semaphore,
+    hosts: Mutex<BTreeMap<Target, Connected>>,
+    pub(super) agents: Agents,
+    /// The locks that were taken, as long as the caller keeps them.
+    locks: Mutex<BTreeMap<Target, Weak<HostLock>>>,
+}
+
+impl Fleet {
+    pub fn new(transport: Arc<dyn Transport>) -> Fleet {
+        let connecting = Semaphore::new(logins_at_once());
+        let (hosts, agents, locks) = Default::default();
+        Fleet { transport, connecting, hosts, agents, locks }
+    }
+
+    /// Returns the connection to a host, connecting if needed. An unreachable host is not tried again.
+    pub(super) async fn host(&self, target: &Target) -> Result<Arc<dyn Host>, String> {
+        self.connect(target, None).await.map_err(NoFacts::into_reason)
+    }
+
+    async fn connect(&self, target: &Target, within: Option<Duration>) -> Connected {
+        let known = locked(&self.hosts).get(target).cloned();
+        match known {
+            Some(Ok(host)) if !host.is_connected().await => self.forget(target, &host),
+            Some(known) => return known,
+            None => {}
+        }
+        let _place = self.connecting.acquire().await;
+        let host = self.transport.connect_with_cause(target, within).await;
+        let mut hosts = locked(&self.hosts);
+        hosts.entry(target.clone()).or_insert(host).clone()
+    }
+
+    /// Connects a host, which has `within` to accept the connection.
+    pub(crate) async fn reach_within(&self, target: &Target, within: Duration) -> Result<(), String> {
+        self.connect(target, Some(within)).await.map(drop).map_err(NoFacts::into_reason)
+    }
+
+    /// Forgets a connection that has ended, unless there is a newer one.
+    fn forget(&self, target: &Target, ended: &Arc<dyn Host>) {
+        let mut hosts = locked(&self.hosts);
+        if matches!(hosts.get(target), Some(Ok(known)) if Arc::ptr_eq(known, ended)) {
+            hosts.remove(target);
+        }
+    }
+
+    /// Asks every host about its nodes, all at once.
+    pub async fn survey(
+        self: &Arc<Self>,
+        ensemble: &Ensemble,
+        nodes: &[Node],
+        session: bool,
+        timeout: FactsTimeout,
+    ) -> Found {
+        let (mut requests, hosts) = (Requests::default(), by_host(ensemble, nodes));
+        for (at, (target, here)) in hosts.iter().cloned().enumerate() {
+            let base = here[0].paths.base();
+            let with_java = here.iter().find(|node| node.needs_java());
+            let request = ProbeRequest {
+                schema: SCHEMA,
+                nodes: here.iter().map(|node| NodeSpec::for_request(ensemble, node)).collect(),
+                session,
+                timeout_ms: timeout.for_answer().as_millis() as u64,
+                names: Vec::new(),
+                java: with_java.map(|node| node.apache.java.clone().unwrap_or_default()),
+                certificates: ensemble.tls.is_some(),
+            };
+            let fleet = Arc::clone(self);
+            let within = match timeout {
+                FactsTimeout::InAll(within) => Some(within),
+                FactsTimeout::ForAnswers(_) => None,
+            };
+            // An open connection does not notice that its host has gone. A login has its own timeouts, and may prompt.
+            let is_open = locked(&self.hosts).get(&target).is_some_and(Result::is_ok);
+            let lag = within.filter(|_| is_open).map_or(UNLIMITED, |within| within + LAG);
+            requests.send(at, lag, async move {
+                Ok(match fleet.connect(&target, within).await {
+                    Ok(host) => host.survey(&base, &request).await.map_err(NoFacts::Unanswered),
+                    Err(why) => Err(why),
+                })
+            });
+        }
+        let results = requests.answers().await.into_values();
+        let results = results.map(|result| result.unwrap_or_else(|why| Err(NoFacts::Unanswered(why))));
+        let mut found: Found = hosts.into_iter().map(|(target, _)| target).zip(results).collect();
+        for (target, facts) in &mut found {
+            self.agents.note(target, facts);
+            // Plans then begin with an upload.
+            if let Some(host) = facts.as_mut().ok().filter(|host| host.schema < SCHEMA) {
+                host.agent = None;
+            }
+        }
+        found
+    }
+
+    /// Connects a node's host, if it is not yet.
+    pub async fn reach(&self, ensemble: &Ensemble, node: &Node) -> Result<(), String> {
+        self.host(&Target::of(ensemble, node)).await.map(|_| ())
+    }
+
+    /// The hosts that have neither answered nor failed yet.
+    pub fn awaited(&self, ensemble: &Ensemble) -> Vec<String> {
+        let known = locked(&self.hosts);
+        let hosts = by_host(ensemble, &ensemble.nodes).into_iter().map(|(target, _)| target);
+        hosts.filter(|target| !known.contains_key(target)).map(|target| target.name().to_owned()).collect()
+    }
+
+    /// Uploads a binary or archive to a node's host. The operator's own binary becomes the host's agent.
+    pub async fn upload(&self, ensemble: &Ensemble, node: &Node, program: &Program) -> Result<(), String> {
+        let target = Target::of(ensemble, node);
+        let base = node.paths.base();
+        self.host(&target).await?.upload(&base, program).await?;
+        if program.is_own {
+            self.agents.set(target, program.path_below(&base));
+        }
+        Ok(())
+    }
+
+    /// Runs a command on a node's host.
+    pub async fn run(&self, ensemble: &Ensemble, node: &Node, command: Command) -> Result<Output, String> {
+        self.run_on(&Target::of(ensemble, node), command).await
+    }
+
+    /// Runs a command on a host that no inventory names yet.
+    pub async fn run_on(&self, target: &Target, command: Command) -> Result<Output, String> {
+        self.host(target).await?.run(command).await
+    }
+
+    /// Adds a line to the audit log of a host, below `base`.
+    pub async fn note(&self, target: &Target, base: &str, line: &str) -> Result<(), String> {
+        self.host(target).await?.note(base, line).await
+    }
+
+    /// The audit log of a host.
+    pub async fn notes(&self, target: &Target, base: &str) -> Result<String, String> {
+        self.host(target).await?.notes(base).await
+    }
+
+    /// Ends all connections.
+    pub async fn close(&self) {
+        let hosts = std::mem::take(&mut *locked(&self.hosts));
+        let mut tasks = JoinSet::new();
+        for host in hosts.into_values().flatten() {
+            tasks.spawn(host.close());
+        }
+        tasks.join_all().await;
+    }
+
+    /// Locks these nodes host by host, all or none. An error comes with its node's name.
+    pub async fn lock(
+        &self,
+        ensemble: &Ensemble,
+        nodes: &[Node],
+        who: &str,
+    ) -> Result<Vec<Arc<HostLock>>, (String, LockError)> {
+        let mut locks = Vec::new();
+        for (target, here) in by_host(ensemble, nodes) {
+            let name = |at: usize| here.get(at).map(|n| n.name.clone()).unwrap_or_default();
+            let host = self.host(&target).await.map_err(|e| (name(0), LockError::Failed(e)))?;
+            let dirs: Vec<&str> = here.iter().map(|n| n.paths.dir.as_str()).collect();
+            let taken = tokio::time::timeout(LOCK, host.lock(&dirs, who)).await;
+            let taken = taken.unwrap_or_else(|_| {
+                Err((0, LockError::Failed(format!("nothing came back within {} s", LOCK.as_secs()))))
+            });
+            let lock = Arc::new(taken.map_err(|(at, error)| (name(at), error))?);
+            let mut known = locked(&self.locks);
+            known.insert(target, Arc::downgrade(&lock));
+            locks.push(lock);
+        }
+        Ok(locks)
+    }
+
+    /// The hosts that have released a lock which the caller still holds. Another operator may be working there.
+    pub async fn lost_locks(&self, ensemble: &Ensemble, nodes: &[Node]) -> Vec<String> {
+        let mut tasks = JoinSet::new();
+        for (target, _) in by_host(ensemble, nodes) {
+            let known = locked(&self.locks).get(&target).cloned();
+            if let Some(lock) = known.and_then(|lock| lock.upgrade()) {
+                tasks.spawn(async move { (!lock.is_held().await).then(|| target.name().to_owned()) });
+            }
+        }
+        let mut lost: Vec<String> = tasks.join_all().await.into_iter().flatten().collect();
+        lost.sort();
+        lost
+    }
+}
+
+/// The nodes on each host, in the order of the first of them.
+pub fn by_host<'a>(ensemble: &Ensemble, nodes: &'a [Node]) -> Vec<(Target, Vec<&'a Node>)> {
+    let mut out: Vec<(Target, Vec<&Node>)> = Vec::new();
+    for node in nodes {
+        let target = Target::of(ensemble, node);
+        match out.iter_mut().find(|(known, _)| *known == target) {
+            Some((_, here)) => here.push(node),
+            None => out.push((target, vec![node])),
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use crate::hosts::agent::protocol::Answer;
+    use crate::hosts::transport::Reply;
+    use crate::inventory::Ssh;
+
+    /// Counts how many hosts are being connected, and how many have been at most.
+    #[derive(Default)]
+    struct Counting {
+        now: AtomicUsize,
+        most: AtomicUsize,
+    }
+
+    impl Transport for Counting {
+        fn connect<'a>(
+            &'a self,
+            target: &'a Target,
+            _: Option<Duration>,
+        ) -> Reply<'a, Result<Arc<dyn Host>, String>> {
+            Box::pin(async move {
+                self.most.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                self.now.fetch_sub(1, Ordering::SeqCst);
+                Err(target.name().to_owned())
+            })
+        }
+
+        fn ask_server<'a>(&'a self, _: &'a str, _: u16, _: Duration) -> Reply<'a, Answer> {
+            Box::pin(async { Answer::None })
+        }
+    }
+
+    /// Logging in to fifty hosts at once would exceed their timeouts.
+    #[tokio::test(start_paused = true)]
+    async fn many_hosts_are_connected_some_at_a_time() {
+        let transport = Arc::new(Counting::default());
+        let fleet = Arc::new(Fleet::new(transport.clone()));
+        let mut tasks = JoinSet::new();
+        for n in 0..50 {
+            let fleet = Arc::clone(&fleet);
+            let target = Target::Ssh(format!("host{n}"), Ssh::default());
+            tasks.spawn(async move { fleet.host(&target).await });
+        }
+        let all = tasks.join_all().await;
+        let tried: std::collections::BTreeSet<_> =
+            all.iter().filter_map(|host| host.as_ref().err()).collect();
+        assert_eq!(tried.len(), 50);
+        assert_eq!(transport.most.load(Ordering::SeqCst), logins_at_once().min(50));
+    }
+}

@@ -1,0 +1,340 @@
+//! Enables or disables TLS and SASL authentication between servers without downtime. Rolling restarts take the servers
+//! through stages, so that any two of them can always connect.
+
+use std::collections::BTreeMap;
+
+use super::Plan;
+use super::goal::{Certificate, Goal};
+use crate::base::finding::Finding;
+use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::agent::{settings_sha256, sha256};
+use crate::hosts::facts::NodeView;
+use crate::inventory::Node;
+use crate::inventory::kerberos::{JAAS, KEYTAB, KRB5_CONF, PRINCIPAL};
+use zkctl_proto::config::{Entry, Properties};
+use zkctl_proto::ids::Sid;
+use zkctl_security::check_chain;
+
+/// A server's stage in the rollout of TLS or authentication. Two servers can connect if at most one stage apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Adoption {
+    Off,
+    /// Accepts protected and unprotected connections, and opens unprotected ones.
+    Accepted,
+    /// Accepts both, and opens protected ones.
+    Used,
+    Required,
+}
+
+const STEPS: [Adoption; 4] = [Adoption::Off, Adoption::Accepted, Adoption::Used, Adoption::Required];
+
+impl Adoption {
+    fn lower(self) -> Adoption {
+        STEPS[(self as usize).saturating_sub(1)]
+    }
+
+    fn higher(self) -> Adoption {
+        STEPS[(self as usize + 1).min(STEPS.len() - 1)]
+    }
+}
+
+/// A way to protect connections between servers: TLS or SASL authentication.
+#[derive(Debug)]
+pub struct Protection {
+    name: &'static str,
+    /// The zoo.cfg keys that select the stage, each with its value at the four stages.
+    switches: &'static [(&'static str, [bool; 4])],
+    /// Prefixes of the other keys that it needs.
+    needs: &'static [&'static str],
+}
+
+pub const TLS: Protection = Protection {
+    name: "TLS",
+    switches: &[("sslQuorum", [false, false, true, true]), ("portUnification", [false, true, true, false])],
+    needs: &["ssl.quorum."],
+};
+
+const SASL: Protection = Protection {
+    name: "logins",
+    switches: &[
+        ("quorum.auth.enableSasl", [false, true, true, true]),
+        ("quorum.auth.learnerRequireSasl", [false, false, true, true]),
+        ("quorum.auth.serverRequireSasl", [false, false, false, true]),
+    ],
+    needs: &["quorum.auth.", JAAS, KRB5_CONF, KEYTAB, PRINCIPAL, "kerberos.canonicalizeHostNames"],
+};
+
+pub const PROTECTIONS: [Protection; 2] = [TLS, SASL];
+
+/// A server's stage for each of `PROTECTIONS`.
+pub type Adopted = [Adoption; PROTECTIONS.len()];
+
+impl Protection {
+    fn of<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> Adoption {
+        let is_on = |key| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let is_at = |step: &Adoption| self.switches.iter().all(|(key, on)| is_on(key) == on[*step as usize]);
+        STEPS.into_iter().find(is_at).unwrap_or(Adoption::Off)
+    }
+
+    fn of_node(&self, node: &Node) -> Adoption {
+        self.of(|key| node.config.get(key).map(String::as_str))
+    }
+
+    pub(crate) fn of_file(&self, zoo_cfg: &str) -> Adoption {
+        let lines = lines(zoo_cfg);
+        self.of(|key| value(&lines, key))
+    }
+
+    /// Sets a node's config for a stage. Needed keys that the inventory no longer has come from the deployed zoo.cfg,
+    /// `found`.
+    fn set(&self, node: &mut Node, step: Adoption, found: Option<&str>) {
+        for (key, is_on) in self.switches {
+            node.config.remove(*key);
+            if is_on[step as usize] {
+                node.config.insert((*key).into(), "true".into());
+            }
+        }
+        if step == Adoption::Off {
+            return;
+        }
+        let is_switch = |key: &str| self.switches.iter().any(|(switch, _)| *switch == key);
+        let found = lines(found.unwrap_or_default());
+        for start in self.needs {
+            let is_needed = |key: &str| key.starts_with(start) && !is_switch(key);
+            if !node.config.keys().any(|key| is_needed(key)) {
+                let kept = found.iter().filter(|entry| is_needed(&entry.key));
+                node.config.extend(kept.map(|entry| (entry.key.clone(), entry.value.clone())));
+            }
+        }
+    }
+
+    /// Describes how servers connect once all have reached a stage.
+    fn outcome(&self, step: Adoption) -> String {
+        let name = self.name;
+        match step {
+            Adoption::Off => format!("without {name}"),
+            Adoption::Accepted => format!("without {name}, and accept both"),
+            Adoption::Used => format!("with {name}, and accept both"),
+            Adoption::Required => format!("only with {name}"),
+        }
+    }
+}
+
+fn lines(zoo_cfg: &str) -> Vec<Entry> {
+    Properties::parse("", zoo_cfg).map(|lines| lines.entries).unwrap_or_default()
+}
+
+fn value<'a>(lines: &'a [Entry], key: &str) -> Option<&'a str> {
+    lines.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.as_str())
+}
+
+/// Whether a node has a zoo.cfg, and no server runs there that was started with other settings.
+pub(crate) fn uses_its_zoo_cfg(facts: &NodeFacts) -> bool {
+    let Some(zoo_cfg) = &facts.zoo_cfg else { return false };
+    facts.process.as_ref().is_none_or(|process| match &process.settings_sha256 {
+        Some(settings) => *settings == settings_sha256(zoo_cfg),
+        None => process.config_sha256 == sha256(zoo_cfg.as_bytes()),
+    })
+}
+
+/// The current stages of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ServerStages {
+    /// The stages in its zoo.cfg.
+    adopted: Adopted,
+    /// False if it was started with a different zoo.cfg, and so may be one stage away.
+    is_certain: bool,
+}
+
+impl ServerStages {
+    fn of(facts: &NodeFacts) -> Option<ServerStages> {
+        let zoo_cfg = facts.zoo_cfg.as_deref()?;
+        let is_certain = uses_its_zoo_cfg(facts);
+        Some(ServerStages { adopted: PROTECTIONS.each_ref().map(|one| one.of_file(zoo_cfg)), is_certain })
+    }
+
+    /// The lowest and highest stage at which a peer can certainly connect with this server.
+    fn compatible_stages(self, protection: usize) -> (Adoption, Adoption) {
+        let step = self.adopted[protection];
+        if self.is_certain { (step.lower(), step.higher()) } else { (step, step) }
+    }
+}
+
+/// The state of a rollout across all servers.
+pub(super) struct Progress {
+    /// The current stages of the servers that have a zoo.cfg.
+    places: BTreeMap<Sid, ServerStages>,
+    /// The final stages of the inventory's nodes.
+    targets: BTreeMap<Sid, Adopted>,
+    /// Whether no server runs, so that all can go directly to their final stages.
+    at_once: bool,
+    /// Whether some server's stages could not be read. The others then keep theirs.
+    is_unknown: bool,
+}
+
+impl Progress {
+    pub(super) fn new(goal: &Goal, views: &[NodeView]) -> Progress {
+        let known = views.iter().filter(|view| !goal.allowed.gone.contains(&view.node.sid));
+        let place = |view: &NodeView| Some((view.node.sid, ServerStages::of(view.facts.as_ref().ok()?)?));
+        let target = |view: &NodeView| PROTECTIONS.each_ref().map(|one| one.of_node(&view.node));
+        let nodes = views.iter().filter(|view| view.in_inventory);
+        Progress {
+            places: known.clone().filter_map(place).collect(),
+            targets: nodes.map(|view| (view.node.sid, target(view))).collect(),
+            at_once: !views.iter().any(NodeView::is_running),
+            is_unknown: known.clone().any(|view| view.facts.is_err()),
+        }
+    }
+
+    /// The stages that a server gets at its next restart.
+    fn next_of(&self, sid: Sid, targets: Adopted) -> Adopted {
+        std::array::from_fn(|protection| self.next_step(sid, protection, targets[protection]))
+    }
+
+    fn next_step(&self, sid: Sid, protection: usize, target: Adoption) -> Adoption {
+        let present = self.places.get(&sid).map(|place| place.adopted[protection]);
+        if self.at_once {
+            return target;
+        }
+        let others = self.places.iter().filter(|(other, _)| **other != sid);
+        let others = others.map(|(_, place)| place.compatible_stages(protection));
+        let low = others.clone().map(|(low, _)| low).max().unwrap_or(Adoption::Off);
+        let high = others.map(|(_, high)| high).min().unwrap_or(Adoption::Required);
+        match present {
+            Some(present) if self.is_unknown || low > high => present,
+            _ if low > high => target,
+            _ => target.clamp(low, high),
+        }
+    }
+
+    pub(super) fn next(&self) -> BTreeMap<Sid, Adopted> {
+        self.targets.iter().map(|(sid, targets)| (*sid, self.next_of(*sid, *targets))).collect()
+    }
+
+    /// Records that a server was restarted.
+    pub(super) fn restarted(&mut self, sid: Sid) {
+        if let Some(targets) = self.targets.get(&sid) {
+            let adopted = self.next_of(sid, *targets);
+            self.places.insert(sid, ServerStages { adopted, is_certain: true });
+        }
+    }
+
+    /// The servers whose next restart changes a stage. A server without a zoo.cfg starts at the right stages.
+    pub(super) fn behind(&self) -> Vec<Sid> {
+        let next = self.next().into_iter();
+        let is_there = |sid: &Sid, adopted| self.places.get(sid).is_none_or(|place| place.adopted == adopted);
+        next.filter(|(sid, adopted)| !is_there(sid, *adopted)).map(|(sid, _)| sid).collect()
+    }
+
+    /// Indexes into `PROTECTIONS` of the rollouts that some server's next restart does not complete.
+    fn unfinished(&self) -> Vec<usize> {
+        let next = self.next();
+        let is_short = |at: &usize| self.targets.iter().any(|(sid, targets)| next[sid][*at] != targets[*at]);
+        (0..PROTECTIONS.len()).filter(is_short).collect()
+    }
+
+    /// Describes the rollouts that are postponed until all servers can be reached.
+    pub(super) fn later(&self) -> Vec<String> {
+        let waits = if self.is_unknown { self.unfinished() } else { Vec::new() };
+        let text =
+            |at: usize| format!("{} between servers, when all of them can be reached", PROTECTIONS[at].name);
+        waits.into_iter().map(text).collect()
+    }
+
+    /// Notes for the operator if the plan restarts servers more than once.
+    pub(super) fn notes(&self, plan: &Plan) -> Vec<String> {
+        let restarts = |name: &str| {
+            let steps = plan.steps.iter().filter(|step| step.starts());
+            steps.filter(|step| step.nodes.iter().any(|node| node == name)).count()
+        };
+        let more = plan.touched().into_iter().map(restarts).max().unwrap_or(0).saturating_sub(1);
+        let again = match more {
+            0 => return Vec::new(),
+            1 => "One more restart".to_owned(),
+            more => format!("Up to {more} more restarts"),
+        };
+        let text = |at: usize| {
+            let end = self.targets.values().map(|targets| targets[at]).max().unwrap_or(Adoption::Off);
+            format!(
+                "{} between servers: the changes of zoo.cfg are those of the first restart. {again} of each server will follow, so \
+                 that any two servers can always connect. In the end servers connect {}",
+                PROTECTIONS[at].name,
+                PROTECTIONS[at].outcome(end)
+            )
+        };
+        self.unfinished().into_iter().map(text).collect()
+    }
+}
+
+/// Sets a node's config for the given stage of each protection.
+pub(super) fn set(node: &mut Node, adopted: Adopted, found: Option<&str>) {
+    for (protection, step) in PROTECTIONS.iter().zip(adopted) {
+        if protection.of_node(node) != step {
+            protection.set(node, step, found);
+        }
+    }
+}
+
+const KEY_STORE: &str = "ssl.quorum.keyStore.location";
+const TRUST_STORE: &str = "ssl.quorum.trustStore.location";
+
+/// Refuses to replace both a server's certificate and its trusted CA in one restart: the first server to be restarted
+/// could not connect with the others.
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let exchanges: Vec<(&NodeView, bool)> =
+        views.iter().filter_map(|view| Some((view, replaces_both_stores(view)?))).collect();
+    if views.iter().filter(|view| view.is_running()).count() < 2
+        || exchanges.iter().all(|(view, _)| trusts_new(goal, views, view))
+    {
+        return Vec::new();
+    }
+    let obstacle = |(view, by_hand): (&NodeView, bool)| {
+        let what = "its server would get other certificates for connections with the other servers, and trust another CA, in \
+                    one restart. Until all are restarted, they would refuse each other";
+        let fix = if by_hand {
+            "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
+             `ssl.quorum.keyStore.location`"
+        } else {
+            "keep the CA for this change, or let both sides trust both CAs first; then replace the CA while TLS stays on \
+             (docs/operating/tls.md, \"CA rotation\")"
+        };
+        Finding::error(what, fix).on(&view.node.name)
+    };
+    exchanges.into_iter().map(obstacle).collect()
+}
+
+/// `Some` if a server that uses TLS with its peers would get both a new key store and a new trust store. The value is
+/// true if all these files are the operator's own (`config`), not managed by `tls`.
+fn replaces_both_stores(view: &NodeView) -> Option<bool> {
+    let zoo_cfg = view.facts.as_ref().ok()?.zoo_cfg.as_deref()?;
+    let is_used = TLS.of_file(zoo_cfg) >= Adoption::Used && TLS.of_node(&view.node) > Adoption::Off;
+    if !is_used || !view.is_running() || !view.in_inventory {
+        return None;
+    }
+    let found = lines(zoo_cfg);
+    let of_tls = |path: &str| {
+        [view.node.paths.certificate(), view.node.paths.authority()].iter().any(|own| own == path)
+    };
+    let change = |key: &str| {
+        let (old, new) = (value(&found, key)?, view.node.config.get(key)?.as_str());
+        // Replacing one file managed by `tls` with another is checked where certificates are issued.
+        (old != new && !(of_tls(old) && of_tls(new))).then(|| !of_tls(old) && !of_tls(new))
+    };
+    Some(change(KEY_STORE)? && change(TRUST_STORE)?)
+}
+
+/// Whether this server and peers with the new certificates would trust each other. False if that is unknown.
+fn trusts_new(goal: &Goal, views: &[NodeView], view: &NodeView) -> bool {
+    let Some((own, trusted)) = view.facts.as_ref().ok().and_then(|facts| facts.peer_identity.as_ref()) else {
+        return false;
+    };
+    let accepts = |other: &NodeView| {
+        let present = other.facts.as_ref().ok().and_then(|facts| facts.certificate.as_ref());
+        let Some(Certificate { authority, new }) = goal.certificates.get(&other.node.sid) else {
+            return false;
+        };
+        let pem = new.as_ref().map(|(pem, _)| pem).or(present);
+        pem.is_some_and(|pem| check_chain(pem, trusted).is_ok()) && check_chain(own, authority).is_ok()
+    };
+    views.iter().filter(|view| view.in_inventory && view.facts.is_ok()).all(accepts)
+}

@@ -1,0 +1,399 @@
+//! The plan of `deploy`: brings every node to the state that the inventory describes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::connections::{self, Progress};
+use super::differences::{self, Need};
+use super::fitness::{self, needs_program};
+use super::goal::{AllowedChanges, Goal};
+use super::membership::Change;
+use super::model::{Set, each, set_of};
+use super::step::{PasswordSwitch, Update};
+use super::{
+    Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, reconfig_obstacles,
+    several_leaders,
+};
+use crate::base::advice::{advice, zkctl};
+use crate::base::failure::exit;
+use crate::base::finding::{Finding, Verdict};
+use crate::hosts::facts::NodeView;
+use crate::planner::releases;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::Sid;
+
+/// A plan without refusals, and the findings that refuse it.
+pub(crate) struct JudgedPlan {
+    pub(crate) plan: Plan,
+    pub(crate) verdict: Verdict,
+}
+
+impl JudgedPlan {
+    /// The plan, with the findings as its refusals.
+    pub(crate) fn into_plan(self) -> Plan {
+        Plan { refusals: self.verdict.refusals(), ..self.plan }
+    }
+}
+
+/// Plans a deploy.
+pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
+    judged(goal, None, views).into_plan()
+}
+
+/// Plans a deploy, and after it the `switch` of session passwords with its rolling restart.
+pub(crate) fn judged(goal: &Goal, switch: Option<&PasswordSwitch>, views: &[NodeView]) -> JudgedPlan {
+    let goal = goal.next_stage(views);
+    let mut verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
+    if let Some(finding) = two_leaders(views) {
+        verdict.refuse(exit::FAILED, [finding]);
+        return JudgedPlan { plan: Plan::default(), verdict };
+    }
+
+    let mut draft = Draft::observe(&goal, views, verdict);
+    draft.check_keep_old();
+    draft.decide_on_founding();
+
+    draft.add_moves();
+    draft.check_restarts_outside_the_inventory();
+    draft.check_quorum_loss();
+    draft.compare_files();
+    draft.add_file_steps();
+    draft.add_connection_stages();
+    draft.list_postponed_changes();
+    if let Some(switch) = switch {
+        draft.add_password_switch(switch);
+    }
+    draft.add_uploads();
+
+    draft.check_hosts();
+    draft.add_notes();
+    JudgedPlan { plan: draft.plan, verdict: draft.verdict }
+}
+
+/// A plan while the phases of `judged` build it.
+struct Draft<'a> {
+    goal: &'a Goal,
+    views: &'a [NodeView],
+    /// The ensemble as it is now.
+    seen: Observation,
+    /// The ensemble as it will be after the steps that are planned so far.
+    predicted: Change,
+    /// The members of `--forget` that cannot be reached.
+    forgotten: Set,
+    plan: Plan,
+    verdict: Verdict,
+}
+
+impl<'a> Draft<'a> {
+    /// Builds the model of the ensemble, and marks the servers that must restart or may keep running.
+    fn observe(goal: &'a Goal, views: &'a [NodeView], verdict: Verdict) -> Draft<'a> {
+        let AllowedChanges { gone, forget, keep_old, .. } = &goal.allowed;
+        // A forgotten member leaves like one that is gone, but until then it may lead.
+        let mut seen = Observation::new(views, &goal.ensemble.members(), &(gone - forget));
+        let forgotten = set_of((gone & forget).iter().filter_map(|sid| seen.registry.index(*sid)));
+        seen.change.gone |= forgotten;
+        seen.change.outdated = seen.set_of(views.iter().filter(|view| must_restart(goal, view)));
+        if *keep_old {
+            seen.change.kept = seen.set_of(views.iter().filter(|view| !view.in_inventory));
+        }
+        let plan = Plan { leaderless: seen.change.model.leader().is_none(), ..Plan::default() };
+        Draft { goal, views, predicted: seen.change.clone(), seen, forgotten, plan, verdict }
+    }
+
+    /// `--keep-old` needs servers that can reconfig.
+    fn check_keep_old(&mut self) {
+        if self.goal.allowed.keep_old && !self.seen.change.live {
+            let what = "to serve on without a vote, servers need release 0.2.0 or later";
+            let fix = "upgrade them first, or leave out --keep-old";
+            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
+        }
+    }
+
+    /// A deploy founds a new ensemble only if every node is known to have no data.
+    fn decide_on_founding(&mut self) {
+        if self.views.iter().any(|view| view.facts.as_ref().is_ok_and(|facts| facts.has_data)) {
+            return;
+        }
+        let unasked: Vec<Finding> = self.views.iter().filter_map(may_have_data).collect();
+        if !unasked.is_empty() {
+            if !self.views.iter().any(NodeView::is_running) {
+                self.verdict.refuse(exit::PARTIAL, unasked);
+            }
+            return;
+        }
+        self.plan.initialize = true;
+        if self.goal.ensemble.leaving.is_empty() {
+            self.verdict.refuse(exit::PREFLIGHT, self.reachable_nodes().filter_map(missing_disk));
+        } else {
+            let what = "none of the old nodes has data, so there is nothing to move";
+            let fix = advice!("`{}` begins a new ensemble", zkctl!("deploy"));
+            self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
+        }
+    }
+
+    /// Adds the starts, restarts, reconfigs and permanent stops that lead to the desired members and settings.
+    fn add_moves(&mut self) {
+        self.plan.steps = admission::steps(&self.seen, self.views, &mut self.predicted);
+    }
+
+    /// The first release learns members only from zoo.cfg, which is not rewritten for a node outside the inventory.
+    fn check_restarts_outside_the_inventory(&mut self) {
+        let needs_zoo_cfg =
+            self.views.iter().any(|view| !view.in_inventory && self.restarts_with_new_list(view));
+        if needs_zoo_cfg && let Some(mut finding) = releases::first_release(self.views) {
+            finding.fix = advice!("{}; or add and remove one node at a time", finding.fix);
+            self.verdict.refuse(exit::PREFLIGHT, [finding]);
+        }
+    }
+
+    /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
+    /// their own.
+    fn check_quorum_loss(&mut self) {
+        self.plan.may_lose_writes = self.seen.change.gives_up_a_majority();
+        if self.plan.may_lose_writes && self.forgotten != 0 {
+            let what =
+                "the other voters are no majority without the members of --forget, which may still run";
+            let fix = "start those, or use --gone if they are permanently lost";
+            self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
+        }
+    }
+
+    /// Compares each node's files with the files that it has after the moves.
+    fn compare_files(&mut self) {
+        let cluster_file = self.goal.cluster_file_for(self.views).to_text();
+        let desired = self.goal.ensemble.members();
+        let lists = self.predicted_lists();
+        for view in self.reachable_nodes() {
+            let members = lists.get(&view.node.sid).unwrap_or(&desired);
+            self.plan.nodes.extend(differences::of(
+                self.goal,
+                view,
+                members,
+                &cluster_file,
+                self.seen.change.live,
+            ));
+        }
+        for view in self.kept_nodes() {
+            self.plan.nodes.extend(differences::of_kept(view, &cluster_file));
+        }
+    }
+
+    /// Adds the steps that write files without a restart, before and after the moves.
+    fn add_file_steps(&mut self) {
+        let mut update = Update::default();
+        if self.seen.change.live {
+            // Servers that can reconfig all have the same list.
+            update.members = self.predicted_lists().into_values().next();
+        }
+        let has_leavers = !self.plan.is_empty() && self.views.iter().any(|view| !view.in_inventory);
+        let members_change = has_leavers || self.plan.steps.iter().any(Step::reconfigures);
+
+        // A server must not find members in zoo.cfg before the ensemble has committed them.
+        if !self.changes_members_live() {
+            let moved = self.plan.touched();
+            let unmoved = self.plan.nodes.iter().filter(|node| !moved.contains(node.node.as_str()));
+            let nodes: Vec<String> =
+                unmoved.filter(|node| node.need == Need::Files).map(|node| node.node.clone()).collect();
+            if !nodes.is_empty() {
+                self.plan.steps.insert(0, Step::new(Action::Configure(update.clone()), nodes));
+            }
+        }
+        if members_change {
+            let remaining = self.reachable_nodes().chain(self.kept_nodes());
+            // When a server has left, every cluster file changes.
+            let outdated = remaining.filter(|view| has_leavers || !self.joins_with_last_list(view));
+            let nodes = outdated.map(|view| view.node.name.clone()).collect();
+            self.plan.steps.push(Step::new(Action::Configure(update), nodes));
+        }
+    }
+
+    /// Adds the further rolling restarts that enable or disable TLS and authentication between servers.
+    fn add_connection_stages(&mut self) {
+        let mut progress = Progress::new(self.goal, self.views);
+        for step in self.plan.steps.iter().filter(|step| step.starts()) {
+            for sid in self.sids_of(step) {
+                progress.restarted(sid);
+            }
+        }
+        // Each restart changes what the other servers may do, so the restarts are planned one at a time.
+        while let Some(sids) = self.first_to_restart(&progress.behind()) {
+            self.add_restarts(&sids);
+            for sid in sids {
+                progress.restarted(sid);
+            }
+        }
+        let notes = Progress::new(self.goal, self.views).notes(&self.plan);
+        self.plan.notes.extend(notes);
+    }
+
+    fn list_postponed_changes(&mut self) {
+        for server in each(self.forgotten) {
+            self.predicted.model.forget(server);
+        }
+        notes::add_postponed(self.goal, self.views, &self.predicted, &mut self.plan);
+    }
+
+    /// No server may issue the new passwords until all servers accept them, so the switch waits for every postponed change.
+    fn add_password_switch(&mut self, switch: &PasswordSwitch) {
+        if !self.plan.later.is_empty() {
+            return;
+        }
+        self.plan.steps.push(Step::new(Action::SwitchPasswords(switch.clone()), Vec::new()));
+        let all: Vec<Sid> = self.reachable_nodes().map(|view| view.node.sid).collect();
+        self.add_restarts(&all);
+    }
+
+    /// Puts the step first that gives hosts the agent and the binaries for the other steps.
+    fn add_uploads(&mut self) {
+        // Any node may be the leader that runs a reconfig.
+        let needs_all = self.changes_members_live();
+        let touched = self.plan.touched();
+        let involved =
+            self.views.iter().filter(|view| needs_all || touched.contains(view.node.name.as_str()));
+        let nodes = first_on_each_host(involved.filter(|view| needs_program(self.goal, view)));
+        if !nodes.is_empty() {
+            self.plan.steps.insert(0, Step::new(Action::Upload, nodes));
+        }
+    }
+
+    /// Refuses what would make a step fail. A problem on a node without a step refuses nothing.
+    fn check_hosts(&mut self) {
+        let touched = self.plan.touched();
+        let uploads = self.plan.steps.iter().filter(|step| step.uploads());
+        let receivers: BTreeSet<&String> = uploads.flat_map(|step| &step.nodes).collect();
+        let mut obstacles = Vec::new();
+        for view in self.reachable_nodes() {
+            if touched.contains(view.node.name.as_str()) {
+                obstacles.extend(fitness::obstacles(self.goal, view, receivers.contains(&view.node.name)));
+            }
+        }
+        obstacles.extend(reconfig_obstacles::obstacles(self.goal, self.views, self.plan.may_lose_writes));
+        obstacles.extend(connections::obstacles(self.goal, self.views));
+        self.verdict.refuse(exit::PREFLIGHT, obstacles);
+    }
+
+    fn add_notes(&mut self) {
+        if let Some(live) = &self.seen.live {
+            self.plan.notes.extend(notes::changed_by_clients(self.goal, self.views, live));
+        }
+        notes::add_consequences(self.goal, self.views, &self.goal.ensemble.members(), &mut self.plan);
+    }
+
+    /// The inventory's nodes whose facts are known.
+    fn reachable_nodes(&self) -> impl Iterator<Item = &'a NodeView> + use<'a> {
+        self.views.iter().filter(|view| view.in_inventory && view.facts.is_ok())
+    }
+
+    /// The nodes outside the inventory that `--keep-old` leaves running.
+    fn kept_nodes(&self) -> impl Iterator<Item = &'a NodeView> + use<'a> {
+        let keep_old = self.goal.allowed.keep_old;
+        self.views.iter().filter(move |view| keep_old && !view.in_inventory && view.is_deployed())
+    }
+
+    /// Whether the plan changes the members of servers that can reconfig.
+    fn changes_members_live(&self) -> bool {
+        self.seen.change.live && self.plan.steps.iter().any(|step| step.reconfigures() || step.retires())
+    }
+
+    /// The member list of each server after the steps that are planned so far.
+    fn predicted_lists(&self) -> BTreeMap<Sid, MemberList> {
+        let registry = &self.seen.registry;
+        let mut lists = BTreeMap::new();
+        for server in each(self.predicted.model.configured()) {
+            let list = self.predicted.model.list(server).unwrap_or(&self.predicted.goal);
+            lists.insert(registry.sids[server], registry.member_list(list));
+        }
+        lists
+    }
+
+    /// Whether a new server starts with the desired member list, as an observer does. Its files then need no second change.
+    fn joins_with_last_list(&self, view: &NodeView) -> bool {
+        if view.is_deployed() || view.node.engine.profile().rewrites_zoo_cfg {
+            return false;
+        }
+        let start =
+            self.plan.steps.iter().rfind(|step| step.starts() && step.nodes.contains(&view.node.name));
+        let members = start.and_then(|step| step.update()?.members.as_ref());
+        members.is_some_and(|members| members.is_same_but_for_clients(&self.goal.ensemble.members()))
+    }
+
+    fn restarts_with_new_list(&self, view: &NodeView) -> bool {
+        let Some(old) = view.members() else { return false };
+        let restarts =
+            self.plan.steps.iter().filter(|step| step.restarts() && step.nodes.contains(&view.node.name));
+        restarts
+            .filter_map(|step| step.update()?.members.as_ref())
+            .any(|new| !old.is_same_but_for_clients(new))
+    }
+
+    /// The servers with which a rolling restart of `sids` would begin. `None` if none of them can be restarted.
+    fn first_to_restart(&self, sids: &[Sid]) -> Option<Vec<Sid>> {
+        if sids.is_empty() {
+            return None;
+        }
+        let mut trial = Change { outdated: self.servers(sids), ..self.predicted.clone() };
+        self.seen.steps(self.views, &mut trial).first().map(|step| self.sids_of(step))
+    }
+
+    /// Adds a rolling restart of these servers.
+    fn add_restarts(&mut self, sids: &[Sid]) {
+        self.predicted.outdated = self.servers(sids);
+        self.plan.steps.extend(self.seen.steps(self.views, &mut self.predicted));
+    }
+
+    fn servers(&self, sids: &[Sid]) -> Set {
+        set_of(sids.iter().filter_map(|sid| self.seen.registry.index(*sid)))
+    }
+
+    fn sids_of(&self, step: &Step) -> Vec<Sid> {
+        let view_of = |name: &String| self.views.iter().find(|view| view.node.name == *name);
+        step.nodes.iter().filter_map(view_of).map(|view| view.node.sid).collect()
+    }
+}
+
+/// Whether a running server must restart for its settings or its release, whatever its member list.
+fn must_restart(goal: &Goal, view: &NodeView) -> bool {
+    let Ok(facts) = &view.facts else { return false };
+    view.in_inventory && !differences::reasons_to_restart(goal, view, facts).is_empty()
+}
+
+/// Every reason to refuse a deploy on the reachable hosts, including nodes that it would not change now.
+pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let named = views.iter().filter(|view| view.in_inventory);
+    let unfit = named.flat_map(|view| fitness::obstacles(goal, view, needs_program(goal, view)));
+    let of_apache = reconfig_obstacles::obstacles(goal, views, false);
+    let of_connections = connections::obstacles(goal, views);
+    identity::obstacles(goal, views).into_iter().chain(unfit).chain(of_apache).chain(of_connections).collect()
+}
+
+/// Servers of two ensembles cannot become one: they may hold different data.
+fn two_leaders(views: &[NodeView]) -> Option<Finding> {
+    let what = format!("{}. If that lasts, they are in different ensembles", several_leaders(views)?);
+    let fix = advice!(
+        "stop the servers whose data is not to be kept (`{}`), then {}",
+        zkctl!("stop", "NODE", "--force"),
+        zkctl!("deploy").worded("deploy")
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.
+fn missing_disk(view: &NodeView) -> Option<Finding> {
+    let facts = view.facts.as_ref().ok()?;
+    let (dir, has_unit) = (&view.node.paths.dir, facts.unit.is_some());
+    (has_unit && facts.zoo_cfg.is_none() && !facts.retired).then(|| {
+        let what =
+            format!("it was deployed before, and its files in {dir} are gone: the disk may not be mounted");
+        let fix = advice!(
+            "mount the disk; if the data is permanently lost, `{}` clears the way for a new ensemble",
+            zkctl!("destroy")
+        );
+        Finding::error(what, fix).on(&view.node.name)
+    })
+}
+
+/// A node of the inventory that could not be asked may hold the only copy of the data.
+fn may_have_data(view: &NodeView) -> Option<Finding> {
+    let why = view.facts.as_ref().err()?;
+    let fix = "a new ensemble begins only when it is certain that none of its nodes has data";
+    view.in_inventory.then(|| Finding::error(why.to_string(), fix).on(&view.node.name))
+}

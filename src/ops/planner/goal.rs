@@ -1,0 +1,155 @@
+//! The desired state of an ensemble, and the files that follow from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::connections::{self, Adopted, Progress};
+use super::reconfig_obstacles::{has_dynamic_file, must_rejoin};
+use super::zoo_cfg_edit::edited;
+use crate::engine::Installation;
+use crate::hosts::agent::protocol::NodeFacts;
+use crate::hosts::agent::sha256;
+use crate::hosts::facts::{ClusterFile, NodeView};
+use crate::hosts::transport::{Program, binaries};
+use crate::inventory::{Engine, Ensemble, secrets};
+use crate::planner::render::{RenderError, Rendered, Renderer};
+use zkctl_proto::config::{MemberList, names_members, without};
+use zkctl_proto::ids::Sid;
+
+/// The desired state of the ensemble.
+#[derive(Clone)]
+pub struct Goal {
+    pub ensemble: Ensemble,
+    pub renderer: Arc<Renderer>,
+    /// The binary for nodes that have none.
+    pub program: Arc<Program>,
+    /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
+    pub archive: Option<Arc<Program>>,
+    pub allowed: AllowedChanges,
+    /// The cluster's id: that of its nodes, or a new one.
+    pub cluster_id: String,
+    /// Keys and certificates that nodes get.
+    pub certificates: BTreeMap<Sid, Certificate>,
+    /// The TLS and authentication stage of each node after the next step (`at`).
+    pub adopted: BTreeMap<Sid, Adopted>,
+}
+
+/// A node's certificate and its CA certificate, as PEM.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    pub authority: String,
+    /// The new key and certificate, and why the node needs them. `None` if its current ones are valid.
+    pub new: Option<(String, String)>,
+}
+
+/// Risky changes that the operator has allowed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AllowedChanges {
+    /// Nodes whose address, directory or cluster may change.
+    pub moves: BTreeSet<String>,
+    /// Members whose hosts are permanently lost.
+    pub gone: BTreeSet<Sid>,
+    /// Members outside the inventory that are removed although they may still run. The others never give up a majority for it.
+    pub forget: BTreeSet<Sid>,
+    /// Servers that leave keep serving clients, without a vote.
+    pub keep_old: bool,
+}
+
+impl Goal {
+    /// The ensemble, with the `joined` times that its servers know.
+    pub(crate) fn with_join_times(ensemble: &Ensemble, views: &[NodeView]) -> Ensemble {
+        let mut known = ensemble.clone();
+        for node in &mut known.nodes {
+            let view = views.iter().find(|view| view.node.sid == node.sid);
+            node.joined = node.joined.max(view.and_then(|view| view.node.joined));
+        }
+        known
+    }
+
+    /// The goal of the next step. TLS and authentication between servers are enabled in several stages.
+    pub(crate) fn next_stage(&self, views: &[NodeView]) -> Goal {
+        Goal { adopted: Progress::new(self, views).next(), ..self.clone() }
+    }
+
+    /// The certificate files that the node lacks (path, text, mode), and why it needs them.
+    pub(crate) fn missing_certificates(&self, view: &NodeView) -> (Vec<(String, &str, u32)>, Option<&str>) {
+        let (Some(wanted), Ok(facts)) = (self.certificates.get(&view.node.sid), &view.facts) else {
+            return (Vec::new(), None);
+        };
+        let has = |pem: &String| facts.certificate_sha256 == Some(sha256(pem.as_bytes()));
+        let new = wanted.new.as_ref().filter(|(pem, _)| !has(pem));
+        let authority = Some(&wanted.authority).filter(|pem| facts.authority.as_ref() != Some(pem));
+        let paths = &view.node.paths;
+        let files = authority.map(|pem| (paths.authority(), pem.as_str(), 0o644));
+        let files = files.into_iter().chain(new.map(|(pem, _)| (paths.certificate(), pem.as_str(), 0o640)));
+        (files.collect(), new.map(|(_, why)| why.as_str()))
+    }
+
+    /// Renders a node's files with a member list.
+    pub(crate) fn render(&self, view: &NodeView, members: &MemberList) -> Result<Rendered, RenderError> {
+        let mut node = view.node.clone();
+        if let Some(java) = &view.host.java {
+            node.apache.java = Some(java.home.clone());
+        }
+        let found = view.zoo_cfg();
+        if let Some(adopted) = self.adopted.get(&node.sid) {
+            connections::set(&mut node, *adopted, found);
+        }
+        let files = self.renderer.render(&self.ensemble, &node, members)?;
+        let files = files.beside_own_flags(&node, view.facts.as_ref().ok());
+        // With reconfig enabled, Apache ZooKeeper writes zoo.cfg itself, so the file is edited and not replaced.
+        let is_dynamic = |found: &&str| node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(found);
+        Ok(match found.filter(|found| node.paths.zoo_cfg.is_some() || is_dynamic(found)) {
+            // A joining Apache ZooKeeper adopts the others' list, which lacks it, and could not restart with that list.
+            Some(found) if must_rejoin(view, found) => {
+                Rendered { zoo_cfg: edited(&without(found, names_members), &files.zoo_cfg), ..files }
+            }
+            Some(found) => Rendered { zoo_cfg: edited(found, &files.zoo_cfg), ..files },
+            None => files,
+        })
+    }
+
+    /// The cluster file. It keeps a leaving server until that is stopped or declared lost, and no other server lists it.
+    pub(crate) fn cluster_file_for(&self, views: &[NodeView]) -> ClusterFile {
+        let listed = |sid: Sid| {
+            let mut lists = views.iter().filter(|view| view.node.sid != sid).filter_map(NodeView::members);
+            lists.any(|list| list.get(sid).is_some())
+        };
+        let may_run = |view: &NodeView| {
+            (view.is_deployed() || view.facts.is_err()) && !self.allowed.gone.contains(&view.node.sid)
+        };
+        let leaving =
+            views.iter().filter(|view| !view.in_inventory && (may_run(view) || listed(view.node.sid)));
+        let secrets = self.renderer.secrets().filter(|key| !secrets::is_secret(key)).cloned().collect();
+        let file = ClusterFile::of(&self.cluster_id, &self.ensemble, leaving.map(|view| &view.node));
+        ClusterFile { secrets, ..file }
+    }
+
+    /// The release that a node is to run: its current one, which `deploy` never changes, else the newest. `None` for a foreign
+    /// server.
+    pub(crate) fn release_for<'a>(&'a self, view: &'a NodeView) -> Option<&'a str> {
+        if view.node.is_foreign() {
+            return self.newest_for(view);
+        }
+        let present = view.facts.as_ref().ok().and_then(|facts| facts.release.as_deref());
+        let present = present.filter(|release| Engine::of_release(release) == view.node.engine);
+        present.or_else(|| self.newest_for(view))
+    }
+
+    /// The release that a node gets if it has none yet.
+    pub(crate) fn newest_for(&self, view: &NodeView) -> Option<&str> {
+        let binary = || binaries::server_for(&self.ensemble, &self.program, &view.host);
+        match view.node.installation() {
+            Installation::Binary => Some(&binary().unwrap_or(&self.program).release),
+            Installation::Archive => Some(&self.archive.as_ref()?.release),
+            Installation::Foreign => None,
+        }
+    }
+
+    /// Masks the secrets in a file's text: those of the inventory, and those that the node's cluster file names.
+    pub(super) fn mask(&self, facts: &NodeFacts, text: &str) -> String {
+        let noted = facts.cluster_file.as_deref().and_then(ClusterFile::read).map(|file| file.secrets);
+        let known = self.renderer.secrets().cloned();
+        secrets::mask(text, &known.chain(noted.into_iter().flatten()).collect())
+    }
+}

@@ -1,0 +1,243 @@
+//! Guards against accidental changes: to the cluster that owns a directory, to a node's id, address or data
+//! directories, and to members whose hosts are unreachable.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::goal::Goal;
+use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::failure::exit;
+use crate::base::finding::{Finding, Refusal};
+use crate::engine::base_of;
+use crate::hosts::agent::configuration;
+use crate::hosts::facts::NodeView;
+use crate::inventory::Node;
+use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
+use zkctl_proto::format::files::RESTORING;
+use zkctl_proto::ids::Sid;
+
+/// All such changes that the goal would make and the operator has not allowed.
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let mut out = Vec::new();
+    let mut refuse = |obstacle: Finding| out.push(obstacle);
+    for view in views.iter().filter(|view| view.in_inventory) {
+        let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
+        if let Some(obstacle) = other_cluster(goal, view, views) {
+            refuse(obstacle);
+            continue;
+        }
+        if let Some(finding) = other_id(view) {
+            refuse(finding.on(&node.name));
+        }
+        if let Some(config) = configuration(facts.zoo_cfg.as_deref()) {
+            paths(goal, view, &config, &mut refuse);
+        }
+    }
+    for (sid, member) in &known_members(views) {
+        match goal.ensemble.node_of(*sid) {
+            Some(node) => address(goal, node, member, views, &mut refuse),
+            None => unlisted(goal, *sid, member, views, &mut refuse),
+        }
+    }
+    out.extend(retired_with_data(goal, views));
+    out.extend(other_weights(goal, views));
+    out
+}
+
+/// The finding if the node's myid is not the inventory's.
+pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
+    let (node, found) = (&view.node, view.facts.as_ref().ok()?.my_id.as_deref()?.trim());
+    let (file, sid) = (node.paths.my_id(), node.sid);
+    if found == RESTORING {
+        return Some(Finding::error(
+            format!("{file} marks {RESTORING}"),
+            advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE")),
+        ));
+    }
+    let what = format!("{file} holds id {found}, the inventory says {sid}, and an id never changes");
+    (my_id_from_text(found) != Ok(sid))
+        .then_some(Finding::error(what, "correct the inventory, or use another directory"))
+}
+
+/// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
+fn retired_with_data(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    if views.iter().any(|view| view.is_running() || view.is_deployed()) {
+        return Vec::new();
+    }
+    let has_left = |view: &&NodeView| {
+        let left = view.facts.as_ref().is_ok_and(|facts| facts.retired && facts.has_data);
+        view.in_inventory && left && !goal.allowed.moves.contains(&view.node.name)
+    };
+    let obstacle = |view: &NodeView| {
+        let name = &view.node.name;
+        let what = "this node was moved or removed, so its data is out of date. Its ensemble may still run elsewhere";
+        let flags = views.iter().filter(has_left).flat_map(|view| ["--allow-move", &view.node.name]);
+        let deploy = zkctl!("deploy").args(flags).worded("deploy with --allow-move for each of these nodes");
+        let fix = advice!("use that ensemble's current inventory; if that ensemble is lost, {}", deploy);
+        Finding::error(what, fix).on(name)
+    };
+    views.iter().filter(has_left).map(obstacle).collect()
+}
+
+/// Refuses to change groups or weights by a rolling restart. Servers of earlier releases read them from zoo.cfg at
+/// startup, so restarted servers would count votes differently from the rest.
+fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+    let wanted = goal.ensemble.members().groups;
+    let mut running = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
+    let has_other = running.any(|now| now.groups != wanted) && !super::change_live(views);
+    has_other.then(|| {
+        let what =
+            "the groups or weights of the voters would change while servers run, and two of them could lead"
+                .to_owned();
+        let fix = advice!(
+            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release change \
+                   them while they run",
+            zkctl!("stop"),
+            zkctl!("deploy").worded("deploy"),
+            zkctl!("upgrade")
+        );
+        Finding::error(what, fix)
+    })
+}
+
+/// Refuses nodes that belong to another cluster, for commands that act on servers without deploying them.
+pub(super) fn refuse_other_clusters<'a>(
+    name: &str,
+    views: impl IntoIterator<Item = &'a NodeView>,
+) -> Vec<Refusal> {
+    let obstacle = |view: &NodeView| {
+        let what = view.of_other_cluster(name)?;
+        let fix = "name that cluster's inventory with -i, or give the node another directory in this one";
+        Some(Finding::error(what, fix).on(&view.node.name))
+    };
+    super::refusals(views.into_iter().filter_map(obstacle), exit::PREFLIGHT)
+}
+
+/// Refuses a directory that belongs to another cluster, or to an ensemble with different members.
+fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
+    let facts = view.facts.as_ref().ok()?;
+    let (node, dir) = (&view.node.name, &view.node.paths.dir);
+    if goal.allowed.moves.contains(node) {
+        return None;
+    }
+    if let Some(file) = view.cluster_file() {
+        let name = &goal.ensemble.name;
+        let way_out = "give the node another directory, or correct the inventory";
+        if let Some(what) = view.of_other_cluster(name) {
+            return Some(Finding::error(what, way_out).on(node));
+        }
+        return (file.id != goal.cluster_id).then(|| {
+            let what = format!("{dir} belongs to another cluster that is also called `{name}`");
+            Finding::error(what, way_out).on(node)
+        });
+    }
+    // A directory deployed before clusters had ids is adopted if its members match this ensemble.
+    let config = configuration(facts.zoo_cfg.as_deref())?;
+    let unknown = config.members.members.iter().find(|member| {
+        let known =
+            goal.ensemble.node_of(member.sid).is_some_and(|node| node.address == member.address().host);
+        let runs = views.iter().any(|view| !view.in_inventory && view.node.sid == member.sid);
+        !known && !runs && !goal.allowed.gone.contains(&member.sid)
+    })?;
+    let moved = goal.ensemble.node_of(unknown.sid).is_some();
+    (!moved).then(|| {
+        let (sid, host) = (unknown.sid, &unknown.address().host);
+        let what = format!(
+            "{dir} belongs to an ensemble with server {sid} on {host}, which the inventory does not have"
+        );
+        let fix = advice!("add that node, or {} if its host is permanently lost", deploy_without(sid));
+        Finding::error(what, fix).on(node)
+    })
+}
+
+fn paths(goal: &Goal, view: &NodeView, config: &ServerConfig, refuse: &mut impl FnMut(Finding)) {
+    let node = &view.node;
+    let is_empty = view.srvr().is_some_and(|srvr| srvr.zxid == "0x0");
+    let is_there = is_empty || view.facts.as_ref().is_ok_and(|facts| facts.has_data);
+    // A relative path is the inventory's if it ends like that one, and the data is there.
+    let is_relative_form = |old: &str, new: &str| {
+        is_there && !old.starts_with('/') && base_of(new, old.trim_start_matches("../")).is_some()
+    };
+    for (what, old, new) in
+        [("data", &config.data_dir, &node.paths.data), ("txn log", &config.data_log_dir, &node.paths.txlog)]
+    {
+        // `Path` comparison ignores a trailing slash.
+        if Path::new(old) != Path::new(new)
+            && !is_relative_form(old, new)
+            && !goal.allowed.moves.contains(&node.name)
+        {
+            let what = format!(
+                "its {what} directory would change from {old} to {new}, and what is in {old} would stay behind"
+            );
+            let fix =
+                advice!("move it first and {}, or correct the inventory", Advice::allow_move(&node.name));
+            refuse(Finding::error(what, fix).on(&node.name));
+        }
+    }
+}
+
+fn deploy_without(gone: Sid) -> Advice {
+    zkctl!("deploy", "--gone", gone).worded(format!("deploy with --gone {gone}"))
+}
+
+/// Every member that any server lists.
+fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
+    let mut out = BTreeMap::new();
+    // A running server's list takes precedence over a stopped one's.
+    let (running, stopped): (Vec<_>, Vec<_>) = views.iter().partition(|view| view.is_running());
+    for member in
+        running.into_iter().chain(stopped).filter_map(NodeView::members).flat_map(|list| list.members)
+    {
+        out.entry(member.sid).or_insert(member);
+    }
+    out
+}
+
+/// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
+fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
+    if goal.allowed.gone.contains(&sid) {
+        return;
+    }
+    let view = views.iter().find(|view| view.node.sid == sid);
+    let by_hand = "stop it there by hand and keep it from starting again";
+    let (why, fix) = match view.map(|view| (&view.facts, &view.node.name)) {
+        Some((Ok(_), _)) => return,
+        Some((Err(gone), name)) => (
+            gone.reason.clone(),
+            advice!(
+                "if its host is permanently lost, run: {}; else {by_hand}",
+                zkctl!("remove", name, "--gone")
+            ),
+        ),
+        None => ("no host says how to reach it".into(), by_hand.into()),
+    };
+    let what = format!(
+        "server {sid} ({}) is a member of the ensemble and not in the inventory, and it cannot be stopped from here: {why}",
+        member.address().host
+    );
+    let fix = advice!("{}, then {}; or add it to the inventory", fix, deploy_without(sid));
+    refuse(Finding::error(what, fix));
+}
+
+fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
+    if goal.allowed.moves.contains(&node.name) {
+        return;
+    }
+    let view = views.iter().find(|view| view.node.name == node.name);
+    let Some(facts) = view.and_then(|view| view.facts.as_ref().ok()) else { return };
+    let here = facts.zoo_cfg.is_some() || facts.has_data;
+    let (old, new) = (&member.address().host, &node.address);
+    let name = &node.name;
+    if old != new && here {
+        let what = format!(
+            "its address would change from {old} to {new}. Its data is on this host, so only the way to it changes"
+        );
+        refuse(Finding::error(what, advice!("if that is meant, {}", Advice::allow_move(name))).on(name));
+    } else if old != new {
+        let fix = advice!(
+            "if the host {old} is permanently lost, run: {}",
+            zkctl!("replace", name, "--host", node.host)
+        );
+        refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
+    }
+}

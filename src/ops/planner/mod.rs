@@ -1,0 +1,162 @@
+//! Turns facts and a goal into steps. Pure: nothing here reaches a host.
+//!
+//! Planning again after a step yields the rest of the plan, unless something else has changed.
+
+mod admission;
+pub mod connections;
+pub mod control;
+pub mod converge;
+mod differences;
+pub mod fitness;
+pub mod goal;
+mod identity;
+pub(crate) mod jaas_file;
+pub mod membership;
+pub mod model;
+mod notes;
+mod observation;
+mod reconfig_obstacles;
+pub(crate) mod releases;
+pub mod render;
+pub(crate) mod service_user;
+pub mod status;
+pub(crate) mod step;
+pub mod view;
+mod zoo_cfg_edit;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeSet;
+
+pub use differences::{FileChange, Need, NodePlan};
+pub(crate) use identity::other_id;
+use model::{Effect, bit};
+use observation::Observation;
+use step::voters;
+pub(crate) use step::{Action, Step};
+
+use crate::base::finding::{Finding, Refusal, Verdict};
+use crate::hosts::facts::NodeView;
+use zkctl_proto::config::MemberList;
+
+/// Findings as refusals with one exit code.
+pub(crate) fn refusals(obstacles: impl IntoIterator<Item = Finding>, exit: u8) -> Vec<Refusal> {
+    Verdict::refusing(exit, obstacles).refusals()
+}
+
+/// What will be done, why, and what it does to the ensemble.
+#[derive(Clone, Default)]
+pub(crate) struct Plan {
+    /// What differs, by node; empty for commands that change no files.
+    pub(crate) nodes: Vec<NodePlan>,
+    pub(crate) steps: Vec<Step>,
+    /// What the operator should know before agreeing.
+    pub(crate) notes: Vec<String>,
+    /// Changes that cannot be made now, each with the reason.
+    pub(crate) later: Vec<String>,
+    pub(crate) refusals: Vec<Refusal>,
+    /// Whether this is the first start of a new ensemble.
+    pub(crate) initialize: bool,
+    /// Whether acknowledged writes may be lost, because the quorum is permanently lost.
+    pub(crate) may_lose_writes: bool,
+    /// Client connections to the old servers that a move stops. These clients may know no other addresses.
+    pub(crate) stranded_clients: u64,
+    /// Whether no server leads before the first step.
+    pub(crate) leaderless: bool,
+}
+
+impl Plan {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// The worst effect of any step on writes.
+    pub(crate) fn worst(&self) -> Effect {
+        self.steps.iter().map(|step| step.writes).max().unwrap_or_default()
+    }
+
+    /// The nodes that have a step.
+    pub(crate) fn touched(&self) -> BTreeSet<&str> {
+        self.steps.iter().flat_map(|step| step.nodes.iter().map(String::as_str)).collect()
+    }
+
+    /// Whether a later plan contains nothing that this one lacks. Nodes may have converged meanwhile, since hosts complete the
+    /// step of an interrupted run.
+    pub(crate) fn covers(&self, later: &Plan) -> bool {
+        let is_known = |(then, now): (&NodePlan, &NodePlan)| {
+            now == then || (now.node == then.node && now.need == Need::Nothing)
+        };
+        later.refusals == self.refusals
+            && later.nodes.len() == self.nodes.len()
+            && self.nodes.iter().zip(&later.nodes).all(is_known)
+    }
+
+    /// Whether consent to this plan covers a step of a later one. The leader may have changed, and with it the order of
+    /// restarts.
+    pub(crate) fn allows(&self, step: &Step) -> bool {
+        let touched = self.touched();
+        let known = step.nodes.iter().all(|node| touched.contains(node.as_str()));
+        let is_planned = self.steps.iter().any(|planned| planned.action.covers(&step.action));
+        // Any restart can cause an election, if the server has become leader meanwhile. Consent to a gap covers any length.
+        let agreed = if self.worst() >= Effect::Gap { Effect::LongGap } else { Effect::Election };
+        known && is_planned && step.writes <= agreed
+    }
+}
+
+/// Whether these servers can reconfig.
+fn change_live(views: &[NodeView]) -> bool {
+    Observation::of(views).change.live
+}
+
+/// The first of these nodes on each host: a host needs one upload only.
+fn first_on_each_host<'a>(views: impl IntoIterator<Item = &'a NodeView>) -> Vec<String> {
+    let mut hosts = Vec::new();
+    let mut out = Vec::new();
+    for view in views {
+        let host = (&view.node.host, &view.node.ssh, view.node.paths.base());
+        if !hosts.contains(&host) {
+            hosts.push(host);
+            out.push(view.node.name.clone());
+        }
+    }
+    out
+}
+
+/// How many voters there are, what a quorum is, and how many may fail.
+pub fn arithmetic(list: &MemberList) -> String {
+    let observers = list.observers().count();
+    let failures = match list.tolerated_failures() {
+        0 => "no failure is tolerated".to_owned(),
+        1 => "1 failure is tolerated".to_owned(),
+        n => format!("{n} failures are tolerated"),
+    };
+    let observing = match observers {
+        0 => String::new(),
+        1 => " and 1 observer".to_owned(),
+        n => format!(" and {n} observers"),
+    };
+    let quorum = match &list.groups {
+        None => format!("a majority is {}", list.majority()),
+        Some(groups) => {
+            let line = groups.to_string().trim_end().replace('\n', ", ");
+            format!("a quorum has most of the weight in most groups ({line})")
+        }
+    };
+    format!("{}{observing}: {quorum}, {failures}", voters(list.voters().count()))
+}
+
+/// A message if more than one server reports that it leads.
+pub fn several_leaders(views: &[NodeView]) -> Option<String> {
+    let leaders = views.iter().filter(|view| view.says_it_leads());
+    let leaders: Vec<&str> = leaders.map(|view| view.node.name.as_str()).collect();
+    (leaders.len() > 1).then(|| format!("{} all say that they lead", leaders.join(" and ")))
+}
+
+/// Two servers that could each have a majority by their own lists.
+pub fn split(views: &[NodeView]) -> Option<(String, String)> {
+    let seen = Observation::of(views);
+    let (a, b) = seen.change.model.split()?;
+    let name = |i: usize| seen.names(views, bit(i)).remove(0);
+    Some((name(a), name(b)))
+}

@@ -1,0 +1,201 @@
+//! What the plan of a deploy tells the operator besides its steps: the consequences, and the changes that must wait.
+
+use super::connections::Progress;
+use super::goal::Goal;
+use super::membership::Change;
+use super::model::Effect;
+use super::{Plan, Step, arithmetic, differences, split};
+use crate::hosts::facts::{NodeView, Service, live_members};
+use crate::inventory::Node;
+use zkctl_proto::config::{Member, MemberList, Properties};
+
+/// Records the changes that must wait, and why. `end` is the state after the plan.
+pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
+    for view in views {
+        let (name, is_gone) = (&view.node.name, goal.allowed.gone.contains(&view.node.sid));
+        match &view.facts {
+            Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
+            Err(why) if !is_gone => plan.later.push(format!(
+                "{name}: it is to be stopped permanently, and {why}; if its host is permanently lost, run: zkctl remove {name} --gone"
+            )),
+            _ => {}
+        }
+    }
+    plan.later.extend(Progress::new(goal, views).later());
+    if end.model.configured() != 0 && !end.is_complete() {
+        let voters: Vec<&str> = goal.ensemble.voters().map(|node| node.name.as_str()).collect();
+        plan.later.push(format!(
+            "the voters become {} when all of them can be reached and serve: one that is away may return with the old member \
+             list",
+            voters.join(", ")
+        ));
+    }
+}
+
+/// A note on membership changes that clients made by reconfig since the last deploy, with the inventory lines that would keep
+/// them. The sign is a zoo.cfg that names a dynamic file; a foreign zoo.cfg proves nothing, since `deploy` leaves that line in
+/// it.
+pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberList) -> Option<String> {
+    let is_ours = |view: &&NodeView| view.node.paths.zoo_cfg.is_none();
+    let is_dynamic = |view: &NodeView| {
+        view.zoo_cfg().is_some_and(|text| text.lines().any(|line| line.starts_with("dynamicConfigFile=")))
+    };
+    let role = |member: &Member| if member.votes() { "" } else { ", role: observer" };
+    let kept = |member: &Member| match goal.ensemble.node_of(member.sid) {
+        Some(node) => changed_node(node, member),
+        None => {
+            let (sid, at) = (member.sid, member.address());
+            let client = member.client.as_ref().map(|client| format!(", client_port: {}", client.port));
+            Some(format!(
+                "`- {{ name: zk{sid}, id: {sid}, host: {}{}, quorum_port: {}, election_port: {}{} }}`",
+                at.host,
+                client.unwrap_or_default(),
+                at.quorum_port,
+                at.election_port,
+                role(member)
+            ))
+        }
+    };
+    let removed = views.iter().filter(|view| view.in_inventory && view.is_deployed());
+    let removed = removed.filter(|view| live.get(view.node.sid).is_none());
+    let removed = removed.map(|view| format!("no {}", view.node.name));
+    let changes: Vec<String> = live.members.iter().filter_map(kept).chain(removed).collect();
+    let is_theirs = live.is_from_reconfig() && views.iter().filter(is_ours).any(is_dynamic);
+    (is_theirs && !changes.is_empty()).then(|| {
+        format!(
+            "clients have changed the members since the last deploy, and this changes them back; to keep what they did, the \
+             inventory needs {}",
+            changes.join(", ")
+        )
+    })
+}
+
+/// The inventory keys that a node needs to match its entry in the member list.
+fn changed_node(node: &Node, member: &Member) -> Option<String> {
+    let at = member.address();
+    let client = member.client.as_ref().map_or(node.client_port, |client| client.port);
+    let fields = [
+        ("role", node.role.to_string(), member.role.to_string()),
+        ("address", node.address.clone(), at.host.clone()),
+        ("client_port", node.client_port.to_string(), client.to_string()),
+        ("quorum_port", node.quorum_port.to_string(), at.quorum_port.to_string()),
+        ("election_port", node.election_port.to_string(), at.election_port.to_string()),
+    ];
+    let changed = fields.into_iter().filter(|(_, inventory, live)| inventory != live);
+    let changed: Vec<String> = changed.map(|(key, _, live)| format!("{key}: {live}")).collect();
+    (!changed.is_empty()).then(|| format!("`{}` for {}", changed.join(", "), node.name))
+}
+
+/// Counts and reports the clients that are still connected to servers which a move stops.
+fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
+    let live = live_members(views).unwrap_or_default();
+    let is_old = |view: &&NodeView| {
+        let sid = view.node.sid;
+        live.get(sid).is_none() || goal.ensemble.leaving.iter().any(|node| node.sid == sid)
+    };
+    let stops = |view: &&NodeView| {
+        let retires = |step: &Step| step.retires() && step.nodes.contains(&view.node.name);
+        view.is_running() && plan.steps.iter().any(retires)
+    };
+    let old: Vec<&NodeView> = views.iter().filter(is_old).filter(stops).collect();
+    let clients = old.iter().filter_map(|view| Some((view.node.name.as_str(), view.clients()?)));
+    let connected: Vec<(&str, u64)> = clients.filter(|(_, count)| *count > 0).collect();
+    plan.stranded_clients = connected.iter().map(|(_, count)| count).sum();
+    if !connected.is_empty() {
+        let counts: Vec<String> =
+            connected.iter().map(|(name, count)| format!("{name} has {count}")).collect();
+        plan.notes.push(format!(
+            "clients are still connected to servers that stop: {}. Those that know no other addresses lose their sessions",
+            counts.join(", ")
+        ));
+    }
+    if !goal.ensemble.leaving.is_empty() && !old.is_empty() {
+        plan.notes.push(
+            "clients must know the new addresses before the old servers stop; with --keep-old these go on serving".into(),
+        );
+    }
+}
+
+/// A note on the clients that can no longer connect once TLS becomes required, or is disabled.
+fn shut_out(views: &[NodeView]) -> Option<String> {
+    let is_on = |value: Option<&str>| value.is_some_and(|value| !matches!(value, "false" | "0" | ""));
+    let takes_tls = |value: &dyn Fn(&str) -> Option<String>| {
+        ["secureClientPort", "client.portUnification"].iter().any(|key| is_on(value(key).as_deref()))
+    };
+    let running = || views.iter().filter(|view| view.in_inventory && view.is_running());
+    let use_tls = running().find_map(|view| {
+        let zoo_cfg = Properties::parse("", view.zoo_cfg()?).ok()?;
+        let now = |key: &str| zoo_cfg.get(key).map(|entry| entry.value.clone());
+        let node = &view.node;
+        match (node.takes_only_tls(), takes_tls(&|key| node.config.get(key).cloned())) {
+            (true, _) if now("clientPort").is_some() => Some(false),
+            (_, false) if takes_tls(&now) => Some(true),
+            _ => None,
+        }
+    })?;
+    let which = if use_tls { "use" } else { "do not use" };
+    let count: Option<u64> = running().filter_map(|view| view.clients_by_tls(use_tls)).reduce(|a, b| a + b);
+    let now = match count {
+        None => String::new(),
+        Some(0) => "; none is connected now".to_owned(),
+        Some(count) if use_tls => format!("; {count} are connected now"),
+        Some(count) => format!("; {count} are connected now, and `zkctl tls check` names them"),
+    };
+    Some(format!("clients that {which} TLS lose their connection and cannot come back{now}"))
+}
+
+/// Adds what the operator should know before agreeing.
+pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan) {
+    if let Some((a, b)) = split(views) {
+        plan.notes.push(format!(
+            "{a} and {b} count by different member lists, and each could have a majority without the other's: make this \
+             change now, and do not start other servers before"
+        ));
+    }
+    if plan.may_lose_writes {
+        plan.notes.push(
+            "a majority of the voters is permanently lost, so writes that reached only those voters are lost"
+                .into(),
+        );
+    }
+    let now = views.iter().filter(|view| view.is_running()).find_map(NodeView::members);
+    if let Some(old) = now.filter(|old| arithmetic(old) != arithmetic(members)) {
+        plan.notes.push(format!("before: {}", arithmetic(&old)));
+        plan.notes.push(format!("after:  {}", arithmetic(members)));
+        if members.tolerated_failures() == 0 && old.tolerated_failures() > 0 {
+            plan.notes.push(
+                "after this change, writes stop if any voter stops; an ensemble needs three voters to survive a failure"
+                    .into(),
+            );
+        }
+    }
+    // On a repeated run of a move the new nodes are deployed already, and the differences were shown.
+    if views.iter().any(|view| view.in_inventory && !view.is_deployed()) {
+        plan.notes.extend(differences::of_move(goal));
+    }
+    stranded_clients(goal, views, plan);
+    plan.notes.extend(shut_out(views));
+    let runs = views.iter().any(NodeView::is_running);
+    let together = |step: &Step| step.nodes.len() > 1 && step.starts();
+    let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
+    if runs && !serves && plan.steps.iter().any(|step| together(step) && step.writes == Effect::None) {
+        plan.notes.push("no writes are served now, so these nodes are started at once".into());
+    } else if plan.steps.iter().any(|step| together(step) && step.writes != Effect::None) {
+        plan.notes.push(
+            "no order of single restarts keeps a majority that agrees on its members and where they are, so these nodes are \
+             restarted at once"
+                .into(),
+        );
+    }
+    let old = views.iter().filter(|view| view.in_inventory).find_map(|view| {
+        let (release, newest) = (goal.release_for(view)?, goal.newest_for(view)?);
+        let binary = if goal.program.is_own { "this zkctl" } else { "the named binary" };
+        let newest_is = if view.node.needs_archive() { "the inventory's archive" } else { binary };
+        (release != newest).then_some((release, newest_is, newest))
+    });
+    if let Some((release, newest_is, newest)) = old {
+        plan.notes.push(format!(
+            "the nodes run release {release}, {newest_is} is {newest}: `zkctl upgrade` changes the release"
+        ));
+    }
+}

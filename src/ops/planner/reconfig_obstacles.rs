@@ -1,0 +1,124 @@
+//! Conditions that block a membership change while Apache ZooKeeper servers are members, each with its fix.
+//!
+//! With static member lists these servers get a rolling restart, like those of earlier zkctl releases. With
+//! `reconfigEnabled=true` they keep their members in dynamic files, which only a reconfig may change.
+
+use super::goal::Goal;
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::agent::allows_reconfig;
+use crate::hosts::facts::{NodeView, Service, live_members};
+use crate::inventory::Node;
+use zkctl_proto::config::{MemberList, Properties};
+
+/// All obstacles. `loses_writes`: the quorum is permanently lost, and the remaining voters are to continue alone.
+pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> Vec<Finding> {
+    let wanted = goal.ensemble.members();
+    let Some(now) = live_members(views).filter(|_| views.iter().any(uses_dynamic_files)) else {
+        return Vec::new();
+    };
+    if !views.iter().any(|view| has_dynamic_file(view.zoo_cfg().unwrap_or_default()) || allows(&view.node)) {
+        let changes = !now.is_same_but_for_clients(&wanted);
+        return if changes { static_beside_reconfigured(views).collect() } else { Vec::new() };
+    }
+    let mut out: Vec<Finding> = moved_ports(&now, views).collect();
+    if now.is_same_but_for_clients(&wanted) && !loses_writes {
+        return out;
+    }
+    if loses_writes {
+        let what = "a majority of the voters is permanently lost, and Apache's servers change their members by a majority only";
+        let fix = "stop the servers that are left. In each zoo.cfg, write a `server.N` line for each of them in the place of \
+                   `dynamicConfigFile`. Then start them";
+        return vec![Finding::error(what, fix)];
+    }
+    out.extend(super::admission::obstacles(views));
+    out.extend(views.iter().filter(|view| view.facts.is_ok()).filter_map(ignores_reconfigs));
+    if goal.ensemble.reconfig_auth.is_none() && !views.iter().all(skips_acl) {
+        let what = "Apache's servers let only some clients change their members, and the inventory names none of these";
+        let fix = "write `reconfig_auth: \"file:PATH\"` into it. The file holds `super:PASSWORD`, and \
+                   `DigestAuthenticationProvider.superDigest` in `config:` the digest of that";
+        out.push(Finding::error(what, fix));
+    }
+    let is_alone = |node: &Node| says(node, "standaloneEnabled", "false");
+    if wanted.voters().count() < 2 && !goal.ensemble.nodes.iter().all(is_alone) {
+        let what = "Apache's servers do not go down to one voter while they run";
+        let fix = advice!("keep two, or let zkctl run them first: `{}`", zkctl!("migrate", "--to", "zkctl"));
+        out.push(Finding::error(what, fix));
+    }
+    out
+}
+
+/// Whether the server needs the full member list in zoo.cfg to join again, because its dynamic file does not list it.
+pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str) -> bool {
+    let is_named = || view.members().is_some_and(|list| list.get(view.node.sid).is_some());
+    let serves = matches!(view.service(), Service::As(_));
+    view.node.engine.profile().rewrites_zoo_cfg && has_dynamic_file(zoo_cfg) && !serves && !is_named()
+}
+
+/// Whether the engine that runs on the node, or would be started there, keeps its members in dynamic files.
+fn uses_dynamic_files(view: &NodeView) -> bool {
+    let would_start = !view.is_running() && view.is_deployed();
+    view.runs(|engine| engine.rewrites_zoo_cfg)
+        || (would_start && view.node.engine.profile().rewrites_zoo_cfg)
+}
+
+pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {
+    Properties::parse("", zoo_cfg).is_ok_and(|has| has.get("dynamicConfigFile").is_some())
+}
+
+fn says(node: &Node, key: &str, value: &str) -> bool {
+    node.config.get(key).is_some_and(|found| found.trim().eq_ignore_ascii_case(value))
+}
+
+/// Whether the inventory lets a node take part in reconfigs.
+fn allows(node: &Node) -> bool {
+    says(node, "reconfigEnabled", "true")
+}
+
+/// Whether a server skips ACL checks. A server that is not known to run does not count against it.
+fn skips_acl(view: &NodeView) -> bool {
+    let has = Properties::parse("", view.zoo_cfg().unwrap_or_default()).unwrap_or_default();
+    !view.is_running() || has.get("skipACL").is_some_and(|entry| entry.value.trim() == "yes")
+}
+
+/// A server that would ignore a reconfig, and keep counting votes by the old list.
+fn ignores_reconfigs(view: &NodeView) -> Option<Finding> {
+    let (what, fix) = if !allows(&view.node) {
+        ("the inventory does not have `reconfigEnabled: true` for it", "write that into `config:`")
+    } else if view.is_deployed() && !allows_reconfig(view.zoo_cfg().unwrap_or_default()) {
+        ("its zoo.cfg does not have reconfigEnabled=true yet", "leave the members as they are")
+    } else {
+        return None;
+    };
+    let what = format!("{what}, and it would count votes by the old list of members");
+    Some(
+        Finding::error(what, advice!("{fix} and run `{}`; then change the members", zkctl!("deploy")))
+            .on(&view.node.name),
+    )
+}
+
+/// Apache ZooKeeper servers with static lists, beside servers that have a list from a reconfig and refuse to start with
+/// another.
+fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Finding> {
+    let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
+    let any = views.iter().any(decided);
+    views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
+        let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed theirs while they ran";
+        let migrate = zkctl!("migrate"; "--to", "zkctl");
+        let fix = advice!("let one kind of server run all nodes before the members change: `{}`", migrate);
+        Finding::error(what, fix).on(&view.node.name)
+    })
+}
+
+/// Nodes whose client port in the member list differs from the inventory's.
+fn moved_ports(now: &MemberList, views: &[NodeView]) -> impl Iterator<Item = Finding> {
+    let rewrites = |view: &&NodeView| view.in_inventory && view.runs(|engine| engine.rewrites_zoo_cfg);
+    views.iter().filter(rewrites).filter_map(|view| {
+        let port = now.get(view.node.sid)?.client.as_ref()?.port;
+        let wanted = view.node.client_port;
+        let what = format!("its client port is {port} in the member list, and {wanted} in the inventory");
+        let fix =
+            advice!("correct the inventory, or change the port with `reconfig` in `{}`", zkctl!("shell"));
+        (port != wanted).then(|| Finding::error(what, fix).on(&view.node.name))
+    })
+}

@@ -1,0 +1,701 @@
+//! Derives an ensemble's status from the facts of its nodes. No I/O.
+
+use super::connections::{self, Adoption};
+use super::{several_leaders, split};
+use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
+use crate::hosts::agent::{Mode, Srvr, configuration};
+use crate::hosts::facts::{NodeView, Service, live_members};
+use crate::inventory::{Ensemble, Node};
+use zkctl_proto::config::{MemberList, Role};
+use zkctl_proto::ids::Sid;
+pub use zkctl_reports::ensemble::{Health, NodeState, Row, Status, TlsState, TlsStates};
+
+const DAY_S: i64 = 24 * 60 * 60;
+
+/// The status of an ensemble, and the advice that its texts contain.
+pub struct Diagnosis {
+    pub status: Status,
+    /// `Status::summary` with its commands.
+    pub summary: Advice,
+    /// The remarks of the rows, but for those on the serving state.
+    pub findings: Vec<Finding>,
+}
+
+/// Computes the ensemble's health, its summary line and a row for each node.
+pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
+    diagnose(ensemble, views).status
+}
+
+/// Like `status`, and keeps the advised commands.
+pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
+    let live = live_members(views);
+    let leader = views.iter().position(NodeView::says_it_leads);
+    let (mut nodes, mut findings) = (Vec::new(), Vec::new());
+    for (at, view) in views.iter().enumerate() {
+        let mut of_node = problems(ensemble, view, live.as_ref());
+        if view.says_it_leads() {
+            of_node.extend(several_leaders(views).map(|what| Finding::warning(what, "")));
+        }
+        if leader == Some(at) {
+            of_node.extend(unknown_learners(view, views));
+        }
+        let mut row = row(view);
+        for finding in of_node {
+            add_remark(&mut row, &finding.to_string());
+            findings.push(finding.on(&view.node.name));
+        }
+        nodes.push(row);
+    }
+    // Prefer the servers' own member list to the inventory's: a client may have changed it with `reconfig`.
+    let list = live.unwrap_or_else(|| ensemble.members());
+    let mut health = health(views, &nodes, &list);
+    let mut summary = summary(health, views, &nodes, &list);
+    if let Some((a, b)) = split(views) {
+        if health == Health::Healthy {
+            health = Health::Degraded;
+        }
+        summary = advice!(
+            "{}\nDANGER: {a} and {b} count by different member lists, and each could have a majority without the \
+             other's; `{}` gives all the same list",
+            summary,
+            zkctl!("deploy")
+        );
+    }
+    let mut trusted = views.iter().filter_map(|view| view.facts.as_ref().ok()?.authority.as_ref());
+    if trusted.any(|pem| pem.contains(crate::base::pem::NEXT_AUTHORITY)) {
+        summary = advice!(
+            "{}\na CA rotation is under way; `{}` shows what is left",
+            summary,
+            zkctl!("tls", "rotate")
+        );
+    }
+    let cluster = ensemble.name.clone();
+    let status =
+        Status { schema: 1, cluster, health, summary: summary.to_string(), tls: tls_states(views), nodes };
+    Diagnosis { status, summary, findings }
+}
+
+/// What the answers prove. A quorum is lost only if it would be so with every server that could not be asked.
+fn health(views: &[NodeView], nodes: &[Row], list: &MemberList) -> Health {
+    if nodes.iter().any(|row| row.writes == Some(true)) {
+        // A node without a write probe, such as a leader that takes no clients, is judged by its state.
+        let serves = |row: &Row| row.writes.unwrap_or(row.state == NodeState::Serving);
+        let is_whole = nodes.iter().all(|row| serves(row) && row.remark.is_none());
+        return if is_whole { Health::Healthy } else { Health::Degraded };
+    }
+    let fails = |(view, row): (&NodeView, &Row)| {
+        row.writes == Some(false) || view.service() == Service::No || view.is_silent()
+    };
+    let may_serve = |sid: Sid| !views.iter().zip(nodes).any(|both| both.0.node.sid == sid && fails(both));
+    if list.is_quorum(may_serve) { Health::Unknown } else { Health::NoQuorum }
+}
+
+fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList) -> Advice {
+    let serves = |sid: Sid| nodes.iter().any(|row| row.id == sid.0 && row.state == NodeState::Serving);
+    let (up, voters) = (list.voters().filter(|member| serves(member.sid)).count(), list.voters().count());
+    let leader = views.iter().find(|view| view.says_it_leads());
+    let leads = leader.map(|view| format!(", {} leads", view.node.name)).unwrap_or_default();
+    let unasked = views.iter().filter(|view| view.facts.is_err() && !serves(view.node.sid));
+    let unasked = match unasked.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => names,
+        names => format!("; {names} could not be asked"),
+    };
+    let word = if health == Health::Healthy { "healthy" } else { "degraded" };
+    let text = match health {
+        Health::Unknown if up == 0 => {
+            format!("unknown: whether writes are acknowledged is not known{unasked}")
+        }
+        Health::Unknown => format!(
+            "unknown: at least {up} of {voters} voters serve{leads}; whether writes are acknowledged is not known{unasked}"
+        ),
+        Health::Healthy | Health::Degraded if !list.is_quorum(serves) => {
+            format!(
+                "{word}: writes are acknowledged, so a quorum of the {voters} voters serves{leads}{unasked}"
+            )
+        }
+        Health::Healthy | Health::Degraded => {
+            let weight = if up * 2 <= voters { ", since these voters are a quorum by weight" } else { "" };
+            format!("{word}: {up} of {voters} voters serve{leads}; writes are acknowledged{weight}{unasked}")
+        }
+        Health::NoQuorum if views.iter().any(NodeView::is_half_restored) => {
+            return advice!(
+                "NO QUORUM: a restore was interrupted; run the same `{}` again, which completes it",
+                zkctl!("restore"; "FILE")
+            );
+        }
+        Health::NoQuorum => return no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
+    };
+    text.into()
+}
+
+/// The TLS state of peer and client connections, from the running servers' zoo.cfg. `None` if both are off.
+fn tls_states(views: &[NodeView]) -> Option<TlsStates> {
+    let running = views.iter().filter(|view| view.is_running()).filter_map(|view| view.facts.as_ref().ok());
+    let files: Vec<&str> = running.filter_map(|facts| facts.zoo_cfg.as_deref()).collect();
+    let common = |of: &dyn Fn(&str) -> TlsState| {
+        let states: Vec<TlsState> = files.iter().map(|file| of(file)).collect();
+        let first = states.first().copied().unwrap_or(TlsState::Off);
+        if states.iter().all(|state| *state == first) { first } else { TlsState::Changing }
+    };
+    let servers = common(&|file| match connections::TLS.of_file(file) {
+        Adoption::Off => TlsState::Off,
+        Adoption::Accepted => TlsState::Accepted,
+        Adoption::Used => TlsState::Used,
+        Adoption::Required => TlsState::Required,
+    });
+    let clients = common(&|file| match configuration(Some(file)) {
+        Some(config) if config.client.is_none() && config.secure_client.is_some() => TlsState::Required,
+        Some(config) if config.secure_client.is_some() || config.tls.client_port_accepts => {
+            TlsState::Accepted
+        }
+        _ => TlsState::Off,
+    });
+    (servers != TlsState::Off || clients != TlsState::Off).then_some(TlsStates { servers, clients })
+}
+
+/// The finding if the leader has learners beyond the known servers.
+fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
+    let learners = leader.facts.as_ref().ok()?.learners;
+    // Unreachable servers count as known learners: the leader may not have dropped them yet.
+    let may_follow = |view: &&NodeView| {
+        view.node.sid != leader.node.sid && (view.is_running() || view.service() != Service::No)
+    };
+    let known = views.iter().filter(may_follow).count() as u64;
+    let count = learners.checked_sub(known).filter(|count| *count > 0)?;
+    let servers_follow = if count == 1 { "server follows" } else { "servers follow" };
+    let what = format!(
+        "{count} {servers_follow} it that no inventory or host here knows of, such as one that was removed with --gone \
+         and has come back"
+    );
+    Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))))
+}
+
+/// A row with only the inventory's values.
+fn empty_row(node: &Node) -> Row {
+    Row {
+        node: node.name.clone(),
+        id: node.sid.0,
+        host: node.host.clone(),
+        role: node.role.to_string(),
+        state: NodeState::Unreachable,
+        client_port: node.client_port,
+        quorum_port: node.quorum_port,
+        election_port: node.election_port,
+        ..Row::default()
+    }
+}
+
+/// Fills in the node's state, uptime, write probe and `srvr` figures.
+fn fill_state(row: &mut Row, facts: &NodeFacts) {
+    row.state = state(facts);
+    row.uptime_ms = facts.process.as_ref().map(|p| p.up_ms);
+    row.writes = facts.session.as_ref().map(Result::is_ok);
+    match &facts.session {
+        Some(Ok(ms)) => row.write_ms = Some(*ms),
+        Some(Err(reason)) => add_remark(row, reason),
+        None => {}
+    }
+    match &facts.answer {
+        Answer::Serving(srvr) => fill_srvr(row, srvr),
+        Answer::Refused if facts.process.is_some() => {
+            add_remark(row, "its process runs, but does not listen on its client port yet");
+        }
+        Answer::Silent(why) if facts.process.is_some() => add_remark(row, why),
+        Answer::Strange(text) => add_remark(row, &format!("its client port answers: {}", text.trim())),
+        _ => {}
+    }
+}
+
+/// A node's problems other than its serving state.
+fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Vec<Finding> {
+    let Ok(facts) = &view.facts else { return Vec::new() };
+    if let Some(what) = view.of_other_cluster(&ensemble.name) {
+        return vec![Finding::warning(what, "")];
+    }
+    let mut out = Vec::new();
+    if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
+        out.push(Finding::warning(
+            "its znodes are not the leader's",
+            "see docs/operating/disaster-recovery.md",
+        ));
+    }
+    out.extend(view.extra.findings());
+    let certificate = match (facts.certificate_left_s, &facts.certificate_problem) {
+        (Some(..0), _) => Some("has expired".to_owned()),
+        (_, Some(why)) => Some(format!("cannot be used: {why}")),
+        (Some(left), None) if left < ensemble.renewal_due_days() * DAY_S => {
+            Some(format!("expires in {} days", left / DAY_S))
+        }
+        _ => None,
+    };
+    if view.uses_certificate()
+        && let Some(what) = certificate
+    {
+        let next = if ensemble.makes_certificates() {
+            advice!("`{}` renews it", zkctl!("deploy"))
+        } else {
+            "deploy a new one".into()
+        };
+        out.push(Finding::warning(format!("its certificate {what}"), next));
+    }
+    if facts.unit_alone {
+        out.push(Finding::warning(
+            "systemd starts it, but no server stays",
+            advice!("`{}` shows why, `{}` ends it", zkctl!("logs"), zkctl!("stop")),
+        ));
+    }
+    if let Some(dir) = view.unit_elsewhere() {
+        out.push(Finding::warning(
+            format!("its unit runs a server in {dir}, not in {}", view.node.paths.dir),
+            "",
+        ));
+    }
+    out.extend(deviations(ensemble, view, facts, live));
+    if facts.process.is_none()
+        && let Some(taken) = facts.taken_ports.first()
+    {
+        let by = taken.by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
+        out.push(Finding::warning(format!("port {} is taken{by}", taken.port), ""));
+    }
+    out
+}
+
+pub(crate) fn fill_srvr(row: &mut Row, srvr: &Srvr) {
+    row.mode = Some(srvr.mode.text().into());
+    row.zxid = Some(srvr.zxid.clone());
+    // Exclude the connection that sent `srvr`.
+    row.clients = Some(srvr.connections.saturating_sub(1));
+    row.outstanding = Some(srvr.outstanding);
+    row.received = Some(srvr.received);
+    row.latency_ms = Some(srvr.latency);
+    // Apache's version string ends with a commit hash.
+    let apache = || format!("Apache {}", srvr.version.split('-').next().unwrap_or_default());
+    row.version = Some(if srvr.version.contains("zkctl") { srvr.version.clone() } else { apache() });
+}
+
+pub(crate) fn add_remark(row: &mut Row, text: &str) {
+    let remark = row.remark.get_or_insert_default();
+    if !remark.is_empty() {
+        remark.push_str("; ");
+    }
+    remark.push_str(text);
+}
+
+/// The summary when no write is acknowledged, with a fix where one is evident.
+fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unasked: &str) -> Advice {
+    let voters = list.voters().count();
+    let all = |state: NodeState| nodes.iter().all(|r| r.state == state);
+    if all(NodeState::NotDeployed) {
+        return advice!("NO QUORUM: nothing is deployed yet; `{}` does it", zkctl!("deploy"));
+    }
+    if all(NodeState::Stopped) {
+        return advice!("NO QUORUM: every node is stopped; `{}` starts them", zkctl!("start"));
+    }
+    if is_quorum {
+        return advice!(
+            "NO QUORUM: {up} of {voters} voters serve, but no write is acknowledged{}",
+            hung_leader_hint(nodes)
+        );
+    }
+    let stopped: Vec<&str> =
+        nodes.iter().filter(|r| r.state == NodeState::Stopped).map(|r| r.node.as_str()).collect();
+    let start = if !stopped.is_empty() {
+        advice!("; `{}` starts what is stopped", zkctl!("start").args(stopped))
+    } else if all(NodeState::NoQuorum) {
+        advice!("; every server runs, so look in `{}` for corrupt files or unreachable peers", zkctl!("logs"))
+    } else {
+        Advice::default()
+    };
+    let needed = match &list.groups {
+        None => format!("{} are needed", list.majority()),
+        Some(_) => "which are no quorum by their groups and weights".to_owned(),
+    };
+    advice!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{}", start)
+}
+
+/// Names the leader if it hangs: the followers wait for it until `syncLimit` expires.
+fn hung_leader_hint(nodes: &[Row]) -> Advice {
+    let leads = |row: &Row| row.mode.as_deref() == Some(Mode::Leader.text());
+    let silent = |row: &&Row| matches!(row.state, NodeState::Silent | NodeState::Unreachable);
+    match nodes.iter().filter(silent).map(|row| row.node.as_str()).collect::<Vec<_>>()[..] {
+        [name] if !nodes.iter().any(leads) => {
+            advice!(". {name} leads and does not answer; `{}` replaces it", zkctl!("restart", name))
+        }
+        _ => Advice::default(),
+    }
+}
+
+fn row(view: &NodeView) -> Row {
+    let mut row = empty_row(&view.node);
+    match &view.facts {
+        Ok(facts) => fill_state(&mut row, facts),
+        Err(gone) => {
+            add_remark(&mut row, &gone.reason);
+            if gone.is_connected {
+                row.state = NodeState::Unknown;
+            }
+            if let Some(srvr) = &gone.srvr {
+                row.state = NodeState::Serving;
+                fill_srvr(&mut row, srvr);
+                row.remark = Some(format!("it answers clients, but {gone}"));
+            }
+        }
+    }
+    row
+}
+
+/// Remarks on where a server differs from the inventory. `zkctl deploy` corrects these.
+fn deviations(
+    ensemble: &Ensemble,
+    view: &NodeView,
+    facts: &NodeFacts,
+    live: Option<&MemberList>,
+) -> Vec<Finding> {
+    if !view.in_inventory {
+        return vec![unlisted_remark(view, live)];
+    }
+    let mut out = Vec::new();
+    if facts.enabled == Some(false) {
+        out.push(Finding::warning(
+            "systemd would not start it after a reboot",
+            advice!("`{}` enables it", zkctl!("deploy")),
+        ));
+    }
+    out.extend(view.old_unit_problem());
+    if facts.process.is_none() {
+        return out;
+    }
+    let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file).map(|spec| spec.engine);
+    if let Some(runs) =
+        view.last_engine().filter(|runs| *runs != view.node.engine && deployed == Some(view.node.engine))
+    {
+        let (runs, meant) = (runs.profile().title, view.node.engine.profile().title);
+        out.push(Finding::warning(
+            format!("{runs} runs in the place of {meant}"),
+            advice!("`{}` says more, and `{}` replaces it", zkctl!("check"), zkctl!("deploy")),
+        ));
+    }
+    if live.is_some_and(|list| list.get(view.node.sid).is_none()) {
+        out.push(Finding::warning(
+            "it is no longer a member and has no vote",
+            advice!("`{}` adds it again", zkctl!("deploy")),
+        ));
+    } else if let Service::As(mode) = view.service()
+        && (mode == Mode::Observer) != (view.node.role == Role::Observer)
+    {
+        let (is, role) = (mode.text(), view.node.role);
+        out.push(Finding::warning(
+            format!("it is {is}, the inventory says {role}"),
+            advice!("`{}` makes it so", zkctl!("deploy")),
+        ));
+    } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(&ensemble.members())) {
+        out.push(Finding::warning(
+            "its member list is not the inventory's",
+            advice!("`{}` changes it", zkctl!("deploy")),
+        ));
+    }
+    let port = configuration(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
+    if let Some(port) = port.filter(|port| *port != view.node.client_port) {
+        out.push(Finding::warning(
+            format!("its client port is {port}, the inventory says {}", view.node.client_port),
+            "",
+        ));
+    }
+    out
+}
+
+/// The remark for a server that is not in the inventory.
+fn unlisted_remark(view: &NodeView, live: Option<&MemberList>) -> Finding {
+    let own = view.members();
+    let is_member = live.or(own.as_ref()).is_some_and(|list| list.get(view.node.sid).is_some());
+    match (is_member, view.is_running()) {
+        (true, _) => Finding::warning("it is a member of the ensemble, but not in the inventory", ""),
+        (false, true) => Finding::warning(
+            "it serves without a vote and is not in the inventory",
+            advice!("`{}` stops it permanently", zkctl!("deploy")),
+        ),
+        (false, false) => Finding::warning(
+            "it has left the ensemble",
+            advice!("`{}` removes its configuration", zkctl!("deploy")),
+        ),
+    }
+}
+
+fn state(facts: &NodeFacts) -> NodeState {
+    match (&facts.answer, &facts.process) {
+        (Answer::Serving(srvr), _) if srvr.mode == Mode::ReadOnly => NodeState::NoQuorum,
+        (Answer::Serving(_), _) => NodeState::Serving,
+        (Answer::NotServing, _) => NodeState::NoQuorum,
+        (Answer::Strange(_), None) => NodeState::Foreign,
+        (Answer::Refused | Answer::Silent(_) | Answer::Strange(_) | Answer::None, Some(_)) => {
+            NodeState::Silent
+        }
+        (_, None) if facts.zoo_cfg.is_none() => NodeState::NotDeployed,
+        (_, None) => NodeState::Stopped,
+    }
+}
+
+/// Formats a duration with at most two units, such as `1h01m`.
+pub fn duration(ms: u64) -> String {
+    let s = ms / 1000;
+    match s {
+        0..60 => format!("{s}s"),
+        60..3600 => format!("{}m{:02}s", s / 60, s % 60),
+        3600..86_400 => format!("{}h{:02}m", s / 3600, s % 3600 / 60),
+        _ => format!("{}d{:02}h", s / 86_400, s % 86_400 / 3600),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosts::agent::protocol::{NO_ANSWER, ProcessFacts};
+
+    #[test]
+    fn durations() {
+        for (ms, text) in [(900, "0s"), (61_000, "1m01s"), (3_660_000, "1h01m"), (90_000_000, "1d01h")] {
+            assert_eq!(duration(ms), text);
+        }
+    }
+
+    #[test]
+    fn without_quorum_the_way_on_is_named() {
+        let ensemble = ensemble(THREE);
+        let summary = |facts: &[Option<NodeFacts>]| {
+            let gone = || crate::hosts::facts::Unreachable::new("x".into());
+            let view = |(node, facts): (&Node, &Option<NodeFacts>)| NodeView {
+                facts: facts.clone().ok_or_else(gone),
+                ..NodeView::example(node, NodeFacts::default())
+            };
+            let views: Vec<NodeView> = ensemble.nodes.iter().zip(facts).map(view).collect();
+            status(&ensemble, &views).summary
+        };
+        let stopped = || Some(NodeFacts { zoo_cfg: Some(String::new()), ..NodeFacts::default() });
+        assert!(summary(&[stopped(), stopped(), stopped()]).ends_with("`zkctl start` starts them"));
+        let nothing = || Some(NodeFacts::default());
+        assert!(summary(&[nothing(), nothing(), nothing()]).ends_with("`zkctl deploy` does it"));
+        let start = "NO QUORUM: 0 of 3 voters serve, 2 are needed; no write is acknowledged";
+        assert_eq!(
+            summary(&[stopped(), nothing(), stopped()]),
+            format!("{start}; `zkctl start a d` starts what is stopped")
+        );
+        assert_eq!(
+            summary(&[stopped(), stopped(), None]),
+            format!("{start}; d could not be asked; `zkctl start a b` starts what is stopped")
+        );
+        let electing = [(); 3].map(|()| Row { state: NodeState::NoQuorum, ..Row::default() });
+        let list =
+            MemberList::from_dynamic_text("", "server.1=a:1:2\nserver.2=b:1:2\nserver.3=d:1:2").unwrap();
+        let said = no_quorum(&electing, 0, &list, false, "").to_string();
+        assert!(said.starts_with(&format!("{start}; every server runs, so look in `zkctl logs`")), "{said}");
+    }
+
+    /// Each letter is a voter: it acknowledges a `w`rite, `f`ails one, is `s`topped, is `u`nreachable, answers only on its
+    /// client `p`ort, or `c`loses the connection.
+    #[test]
+    fn health_is_what_the_answers_prove() {
+        let ensemble = ensemble(THREE);
+        let members = ensemble.members().to_dynamic_text();
+        let view = |(node, letter): (&Node, char)| {
+            let mut view = serving(node, Mode::Follower, &members, 2181);
+            let facts = view.facts.as_mut().unwrap();
+            let mut gone = crate::hosts::facts::Unreachable::new("x".into());
+            gone.srvr = (letter == 'p').then(|| Srvr::example(Mode::Follower));
+            match letter {
+                'w' => {}
+                'f' => facts.session = Some(Err("no answer".into())),
+                's' => (facts.process, facts.answer, facts.session) = (None, Answer::Refused, None),
+                'c' => (facts.answer, facts.session) = (Answer::Silent(NO_ANSWER.into()), None),
+                _ => view.facts = Err(gone),
+            }
+            view
+        };
+        for (letters, exit, summary) in [
+            ("www", 0, "healthy: 3 of 3 voters serve; writes are acknowledged"),
+            ("wwu", 10, "degraded: 2 of 3 voters serve; writes are acknowledged; d could not be asked"),
+            (
+                "wuu",
+                10,
+                "degraded: writes are acknowledged, so a quorum of the 3 voters serves; b, d could not",
+            ),
+            ("uuu", 4, "unknown: whether writes are acknowledged is not known; a, b, d could not be asked"),
+            ("suu", 4, "unknown: "),
+            ("fuu", 4, "unknown: at least 1 of 3 voters serve"),
+            ("ppp", 4, "unknown: at least 3 of 3 voters serve"),
+            ("ccc", 4, "unknown: "),
+            ("ssu", 11, "NO QUORUM: "),
+            ("fsu", 11, "NO QUORUM: "),
+        ] {
+            let views: Vec<NodeView> = ensemble.nodes.iter().zip(letters.chars()).map(view).collect();
+            let status = status(&ensemble, &views);
+            assert!(status.summary.starts_with(summary), "{letters}: {}", status.summary);
+            assert_eq!(status.exit(), exit, "{letters}");
+        }
+    }
+
+    #[test]
+    fn a_slow_host_is_not_called_unreachable() {
+        let ensemble = ensemble(THREE);
+        for (is_connected, state) in [(true, NodeState::Unknown), (false, NodeState::Unreachable)] {
+            let gone = crate::hosts::facts::Unreachable { is_connected, reason: "x".into(), srvr: None };
+            let view =
+                NodeView { facts: Err(gone), ..NodeView::example(&ensemble.nodes[0], NodeFacts::default()) };
+            assert_eq!(row(&view).state, state);
+        }
+    }
+
+    /// The followers keep following a hung leader until `syncLimit` expires.
+    #[test]
+    fn a_leader_that_hangs_is_named() {
+        let ensemble = ensemble(THREE);
+        let members = ensemble.members().to_dynamic_text();
+        let mut views: Vec<NodeView> =
+            ensemble.nodes.iter().map(|node| serving(node, Mode::Follower, &members, 2181)).collect();
+        for view in &mut views {
+            view.facts.as_mut().unwrap().session = Some(Err("no answer".into()));
+        }
+        views[1].facts = Err(crate::hosts::facts::Unreachable::new("x".into()));
+        let summary = status(&ensemble, &views).summary;
+        assert!(summary.ends_with("b leads and does not answer; `zkctl restart b` replaces it"), "{summary}");
+    }
+
+    const THREE: &str = "cluster: c\nnodes:\n- {name: a, id: 1, host: h1}\n- {name: b, id: 2, host: h2}\n\
+        - {name: d, id: 3, host: h3}\n";
+
+    /// A node that serves with this member list and client port.
+    fn serving(node: &Node, mode: Mode, members: &str, port: u16) -> NodeView {
+        let members_only = members.replace("version=0", "");
+        let zoo_cfg =
+            format!("tickTime=2000\ninitLimit=5\nsyncLimit=5\ndataDir=/d\nclientPort={port}\n{members_only}");
+        let facts = NodeFacts {
+            zoo_cfg: Some(zoo_cfg),
+            process: Some(ProcessFacts { members: members.to_owned(), ..ProcessFacts::example() }),
+            answer: Answer::Serving(Srvr::example(mode)),
+            session: Some(Ok(1)),
+            ..NodeFacts::default()
+        };
+        NodeView::example(node, facts)
+    }
+
+    fn ensemble(text: &str) -> Ensemble {
+        crate::inventory::parse("f", text, std::path::Path::new("/")).unwrap().0
+    }
+
+    /// A client has removed a voter with `reconfig`. Its server still runs.
+    #[test]
+    fn voters_are_those_that_the_servers_count() {
+        let ensemble = ensemble(THREE);
+        let [a, b, d] = &ensemble.nodes[..] else { unreachable!() };
+        let members = "server.1=h1:2182:2183\nserver.2=h2:2182:2183\nversion=100000002";
+        let mut views = [
+            serving(a, Mode::Leader, members, 2181),
+            serving(b, Mode::Follower, members, 2181),
+            serving(d, Mode::Observer, members, 2181),
+        ];
+        assert!(status(&ensemble, &views).summary.contains("2 of 2 voters serve, a leads"));
+        // The node is removed from the inventory too. Its server still has the old list.
+        views[2] = serving(d, Mode::Observer, &ensemble.members().to_dynamic_text(), 2181);
+        views[2].in_inventory = false;
+        let remark = status(&ensemble, &views).nodes[2].remark.clone().unwrap();
+        assert!(remark.starts_with("it serves without a vote"), "{remark}");
+        // One of two is no majority, though a third server runs.
+        for view in &mut views[1..] {
+            view.facts.as_mut().unwrap().answer = Answer::NotServing;
+        }
+        views.iter_mut().for_each(|view| view.facts.as_mut().unwrap().session = None);
+        views[0].facts.as_mut().unwrap().answer = Answer::NotServing;
+        let summary = status(&ensemble, &views).summary;
+        assert!(summary.contains("0 of 2 voters serve, 2 are needed"), "{summary}");
+    }
+
+    #[test]
+    fn a_server_that_serves_reads_only_has_no_quorum_and_keeps_its_role() {
+        let ensemble = ensemble(&format!("{THREE}- {{name: o, id: 4, host: h4, role: observer}}\n"));
+        let members = ensemble.members().to_dynamic_text();
+        let of = |node: &Node| serving(node, Mode::ReadOnly, &members, 2181);
+        let mut views: Vec<NodeView> = ensemble.nodes.iter().map(of).collect();
+        views.iter_mut().for_each(|view| view.facts.as_mut().unwrap().session = None);
+        let status = status(&ensemble, &views);
+        assert!(status.nodes.iter().all(|row| (row.state, &row.remark) == (NodeState::NoQuorum, &None)));
+        assert!(status.summary.contains("0 of 3 voters serve"), "{}", status.summary);
+    }
+
+    /// With groups and weights, two of three voters need not be a quorum.
+    #[test]
+    fn weights_decide_what_a_quorum_is() {
+        let text = THREE
+            .replace("nodes:", "config: {group.1: '1', group.2: '2', group.3: '3', weight.3: 0}\nnodes:");
+        let ensemble = ensemble(&text);
+        let members = ensemble.members().to_dynamic_text();
+        let of = |node: &Node| serving(node, Mode::Follower, &members, 2181);
+        let mut views: Vec<NodeView> = ensemble.nodes.iter().map(of).collect();
+        views.iter_mut().for_each(|view| view.facts.as_mut().unwrap().session = None);
+        views[0].facts.as_mut().unwrap().answer = Answer::NotServing;
+        let summary = status(&ensemble, &views).summary;
+        assert!(summary.contains("2 of 3 voters serve, which are no quorum by their groups"), "{summary}");
+    }
+
+    #[test]
+    fn two_leaders_unequal_member_lists_and_other_ports_are_named() {
+        let ensemble = ensemble(THREE);
+        let members = ensemble.members().to_dynamic_text();
+        let shorter: String = members.lines().take(2).map(|line| format!("{line}\n")).collect();
+        let cases = [
+            (Mode::Follower, members.as_str(), 2181, ""),
+            (Mode::Leader, &members, 2181, "a and b all say that they lead"),
+            (Mode::Follower, &shorter, 2181, "its member list is not the inventory's"),
+            (Mode::Follower, &members, 2191, "its client port is 2191, the inventory says 2181"),
+        ];
+        for (mode, list, port, remark) in cases {
+            let [a, b, d] = &ensemble.nodes[..] else { unreachable!() };
+            let views = [
+                serving(a, Mode::Leader, &members, 2181),
+                serving(b, mode, list, port),
+                serving(d, Mode::Follower, &members, 2181),
+            ];
+            let status = status(&ensemble, &views);
+            let said = status.nodes[1].remark.clone().unwrap_or_default();
+            assert!(said.contains(remark), "{remark}: {said}");
+            let expected = if remark.is_empty() { (Health::Healthy, 0) } else { (Health::Degraded, 10) };
+            assert_eq!((status.health, status.exit()), expected, "{remark}: {}", status.summary);
+        }
+    }
+
+    #[test]
+    fn servers_that_have_lost_their_vote_and_strangers_are_named() {
+        let ensemble = ensemble(THREE);
+        let members = ensemble.members().to_dynamic_text();
+        let two: String = members.lines().take(2).map(|line| format!("{line}\n")).collect();
+        let view = |(node, mode): (&Node, Mode)| serving(node, mode, &two, 2181);
+        let modes = [Mode::Leader, Mode::Follower, Mode::Follower];
+        let mut views: Vec<NodeView> = ensemble.nodes.iter().zip(modes).map(view).collect();
+        let remark = |views: &[NodeView], i: usize| {
+            status(&ensemble, views).nodes[i].remark.clone().unwrap_or_default()
+        };
+        let expected = "it is no longer a member and has no vote; `zkctl deploy` adds it again";
+        assert_eq!(remark(&views, 2), expected);
+        for (learners, says_so) in [(0, false), (2, false), (3, true)] {
+            views[0].facts.as_mut().unwrap().learners = learners;
+            let is_said = remark(&views, 0).contains("1 server follows it that no inventory");
+            assert_eq!(is_said, says_so, "{learners}");
+        }
+    }
+
+    #[test]
+    fn states_are_told_apart() {
+        let facts = |answer: Answer, deployed: bool| NodeFacts {
+            answer,
+            zoo_cfg: deployed.then(String::new),
+            ..NodeFacts::default()
+        };
+        assert_eq!(state(&facts(Answer::Refused, true)), NodeState::Stopped);
+        assert_eq!(state(&facts(Answer::Refused, false)), NodeState::NotDeployed);
+        assert_eq!(state(&facts(Answer::NotServing, true)), NodeState::NoQuorum);
+        let process = Some(ProcessFacts::example());
+        let runs = NodeFacts { process, ..facts(Answer::Refused, true) };
+        assert_eq!((state(&runs), state(&runs).word()), (NodeState::Silent, "no answer"));
+        assert_eq!(state(&facts(Answer::Strange("x".into()), true)), NodeState::Foreign);
+    }
+}

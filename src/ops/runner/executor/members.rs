@@ -1,0 +1,174 @@
+//! The steps that change the leader or the members of a running ensemble.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
+use crate::base::failure::{Failure, exit};
+use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
+use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::hosts::transport::FactsTimeout;
+use crate::inventory::Node;
+use crate::planner::control::leads;
+use crate::planner::{Plan, Step};
+use crate::runner::event::Event;
+use zkctl_proto::config::{Member, MemberList};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::wire::order::{self, Order};
+
+impl Executor {
+    /// Tells the running servers which addresses are about to join. With TLS they refuse unknown peers.
+    pub(super) async fn announce(&self, nodes: &[NodeView], views: &[NodeView]) {
+        let members = facts::live_members(views);
+        let is_member = |view: &&NodeView| {
+            let known = members.as_ref().and_then(|list| list.get(view.node.sid));
+            known.is_some_and(|known| known.addresses.iter().any(|at| at.host == view.node.address))
+        };
+        let new: Vec<String> =
+            nodes.iter().filter(|view| !is_member(view)).map(|view| view.node.address.clone()).collect();
+        if new.is_empty() {
+            return;
+        }
+        let order = Order::Expect(new).to_string();
+        for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
+            // Servers of earlier releases reject the command, but accept unknown peers anyway.
+            let _ = self.order(&view.node, order.clone(), "").await;
+        }
+    }
+
+    pub(super) async fn transfer_leadership(
+        &self,
+        nodes: &[NodeView],
+        views: &[NodeView],
+    ) -> Result<(), Failure> {
+        self.each(nodes, |executor, view| {
+            let leader = leader(views).cloned();
+            async move { executor.lead(&view.node, leader.as_ref()).await }
+        })
+        .await
+    }
+
+    /// Asks the leader to transfer its leadership to a node.
+    async fn lead(&self, node: &Node, leader: Option<&Node>) -> Result<String, Failure> {
+        let failed = "leadership was not transferred";
+        let Some(leader) = leader else {
+            return Err(self.failure_on(node, failed, "no server leads now".into()));
+        };
+        let order = Order::Lead(Some(node.sid)).to_string();
+        self.order(leader, order, failed).await.map(|_| "leads".into())
+    }
+
+    /// Has the leader run a reconfig. First all servers learn which ids were taken over, because a replaced server may return.
+    pub(super) async fn reconfigure(&self, members: &MemberList, views: &[NodeView]) -> Result<(), Failure> {
+        let failed = "the members were not changed";
+        if members.members.is_empty() {
+            return Err(Failure::new(exit::QUORUM, format!("{failed}: the step names no members")));
+        }
+        let Some(leader) = leader(views) else {
+            return Err(Failure::new(exit::QUORUM, format!("{failed}: no server leads now")).next(AGAIN));
+        };
+        self.tell(leader, "changing the members");
+        let known = self.goal.as_ref().map_or(&*self.ensemble, |goal| &goal.ensemble);
+        let joined: BTreeMap<Sid, i64> =
+            known.nodes.iter().filter_map(|node| Some((node.sid, node.joined?))).collect();
+        if !joined.is_empty() {
+            let order = Order::Joined(joined).to_string();
+            for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
+                self.order(&view.node, order.clone(), failed).await?;
+            }
+        }
+        let text = if needs_client_reconfig(views) {
+            self.reconfigure_as_client(views, Some(members), failed).await?
+        } else {
+            let node = NodeSpec::of(&self.ensemble, leader);
+            let request = Request::Reconfigure { node, members: members.to_dynamic_text() };
+            self.ordered(leader, &request, failed).await?
+        };
+        if views.iter().any(rewrites_zoo_cfg) {
+            self.wait_for_files(members, order::members_version(&text)).await;
+        }
+        self.reporter.report(&Event::Done { node: leader.name.clone(), text });
+        self.await_quorum("the members had changed").await
+    }
+
+    /// Checks that Apache ZooKeeper permits the plan's reconfigs, before anything is changed for them.
+    pub(crate) async fn check_reconfig_permission(
+        &self,
+        plan: &Plan,
+        views: &[NodeView],
+    ) -> Result<(), Failure> {
+        let reconfigures = plan.steps.iter().any(Step::reconfigures);
+        if !reconfigures || !needs_client_reconfig(views) {
+            return Ok(());
+        }
+        let failed = "Apache's servers do not let their members be changed";
+        self.reconfigure_as_client(views, None, failed).await.map(drop)
+    }
+
+    /// Requests a reconfig as a client. Prefers a follower that stays a voter: other servers close the connection before they
+    /// reply.
+    async fn reconfigure_as_client(
+        &self,
+        views: &[NodeView],
+        members: Option<&MemberList>,
+        failed: &str,
+    ) -> Result<String, Failure> {
+        let votes = |view: &NodeView, list: &MemberList| list.get(view.node.sid).is_some_and(Member::votes);
+        let changes = |view: &NodeView| {
+            let now = view.members().is_some_and(|now| votes(view, &now));
+            !now || members.is_some_and(|members| !votes(view, members))
+        };
+        let serving = views.iter().filter(|view| view.acknowledges_writes());
+        let Some(view) = serving.min_by_key(|view| (changes(view), leads(view))) else {
+            let what = format!("{failed}: no write is acknowledged now");
+            return Err(Failure::new(exit::QUORUM, what).next(AGAIN));
+        };
+        let node = NodeSpec::for_request(&self.ensemble, &view.node);
+        let auth = self.ensemble.reconfig_auth.clone();
+        let members = members.map(MemberList::to_dynamic_text);
+        self.ordered(&view.node, &Request::ReconfigureAsClient { node, auth, members }, failed).await
+    }
+
+    /// Waits until Apache ZooKeeper's servers have written the new members to their files. They would overwrite anything
+    /// written earlier.
+    async fn wait_for_files(&self, members: &MemberList, version: Option<u64>) {
+        let begun = Instant::now();
+        loop {
+            let views =
+                facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(ANSWER)).await;
+            let is_old = |view: &&NodeView| view.members().map(|list| list.version) < version;
+            let stay = views.iter().filter(|view| members.get(view.node.sid).is_some());
+            if !stay.filter(|view| rewrites_zoo_cfg(view)).any(|view| is_old(&view))
+                || begun.elapsed() > ELECT
+            {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Sends an admin command to a server, and returns its reply.
+    async fn order(&self, node: &Node, order: String, failed: &str) -> Result<String, Failure> {
+        let request = Request::Order { node: NodeSpec::of(&self.ensemble, node), order };
+        self.ordered(node, &request, failed).await
+    }
+
+    async fn ordered(&self, node: &Node, request: &Request, failed: &str) -> Result<String, Failure> {
+        match self.fleet.ask(&self.ensemble, node, request, CONTROL).await {
+            Ok(Response::Ordered(text)) => Ok(text),
+            Ok(other) => Err(self.failure_on(node, failed, unexpected(&other))),
+            Err(answer) => Err(self.failure_on(node, failed, answer)),
+        }
+    }
+}
+
+fn leader(views: &[NodeView]) -> Option<&Node> {
+    views.iter().find(|view| leads(view)).map(|view| &view.node)
+}
+
+/// Whether the leader has no control socket, so that a reconfig must be requested as a client.
+pub(crate) fn needs_client_reconfig(views: &[NodeView]) -> bool {
+    views.iter().any(|view| leads(view) && view.runs(|engine| !engine.takes_admin_commands))
+}

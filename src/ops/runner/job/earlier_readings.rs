@@ -1,0 +1,101 @@
+//! Stops a deploy that would change a secret, a name or a directory only because this release reads the inventory in
+//! another way than the release that deployed it.
+
+use super::Job;
+use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::facts::NodeView;
+use crate::hosts::transport::Command;
+use crate::inventory::{Inventory, Rereading};
+use zkctl_proto::config::Properties;
+
+/// A finding for each node that holds the earlier reading of a value.
+pub(crate) async fn findings(job: &Job<'_>, inventory: &Inventory, views: &[NodeView]) -> Vec<Finding> {
+    let mut out = Vec::new();
+    for rereading in inventory.rereadings() {
+        for view in views.iter().filter(|view| view.in_inventory) {
+            if holds(job, view, &rereading).await {
+                out.push(describe(&rereading).on(&view.node.name));
+            }
+        }
+    }
+    out
+}
+
+async fn holds(job: &Job<'_>, view: &NodeView, rereading: &Rereading) -> bool {
+    let node = &view.node;
+    match rereading {
+        Rereading::Secret { key, now, earlier, .. } => {
+            let deployed = view.zoo_cfg().and_then(|text| Properties::parse("", text).ok());
+            let deployed = deployed.as_ref().and_then(|deployed| deployed.get(key));
+            // The server ignores spaces around a value.
+            let (earlier, is_meant) = (earlier.trim_ascii(), node.config.get(key) == Some(now));
+            is_meant
+                && earlier != now.trim_ascii()
+                && deployed.is_some_and(|entry| entry.value.trim_ascii() == earlier)
+        }
+        Rereading::Name { of_cluster: true, earlier, .. } => {
+            view.cluster_file().is_some_and(|file| file.name == *earlier)
+        }
+        Rereading::Name { now, earlier, .. } if node.name == *now && view.facts.is_ok() => {
+            if let Some(file) = view.cluster_file() {
+                return file.nodes.get(&node.sid.0).is_some_and(|known| known.spec.name == *earlier);
+            }
+            let Some((head, tail)) = node.paths.dir.rsplit_once(now.as_str()) else { return false };
+            let command =
+                Command::new(["test".to_owned(), "-d".into(), format!("{head}{earlier}{tail}/conf")]);
+            job.fleet.run(&job.ensemble, node, command).await.is_ok_and(|output| output.is_ok())
+        }
+        Rereading::Name { .. } => false,
+        Rereading::Path { node: name, .. } => node.name == *name,
+    }
+}
+
+/// The problem and its fix, without any secret.
+fn describe(rereading: &Rereading) -> Finding {
+    match rereading {
+        Rereading::Secret { key, file: None, .. } => Finding::error(
+            format!(
+                "the secret `{key}` would change: an earlier zkctl took it for a number or a boolean, and deployed it in \
+                 another spelling than the inventory has"
+            ),
+            "to keep the deployed value, copy it from the node's zoo.cfg into the inventory, in quotes; to take the value as \
+             typed, put that in quotes",
+        ),
+        Rereading::Secret { key, file: Some(file), .. } => Finding::error(
+            format!(
+                "the secret `{key}` would change: an earlier zkctl deployed it with the byte order mark or the invisible \
+                 characters that {file} has"
+            ),
+            format!(
+                "to keep the deployed value, write \"cmd:cat '{file}'\"; to take the value as it looks, save the file without them"
+            ),
+        ),
+        Rereading::Name { of_cluster, now, earlier } => {
+            let key = if *of_cluster { "cluster" } else { "name" };
+            Finding::error(
+                format!(
+                    "an earlier zkctl read `{key}: {now}` as `{earlier}`, and deployed it under that name"
+                ),
+                format!(
+                    "to keep that, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is another name, which starts without that data"
+                ),
+            )
+        }
+        Rereading::Path { node, key, earlier, now, keep } => {
+            let take = now.as_ref().map(|now| {
+                advice!(
+                    "; to use {now}, run `{}`, move it there, and {}",
+                    zkctl!("stop"),
+                    Advice::allow_move(node)
+                )
+            });
+            Finding::error(
+                format!(
+                    "an earlier zkctl took `paths.{key}` for another place than is typed, and the node's files are in {earlier}"
+                ),
+                advice!("to keep that, write `{key}: {keep}`{}", take.unwrap_or_default()),
+            )
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! What all commands share: their context, the connections of one run, and its outcome.
+
+pub(crate) mod apache_archive;
+mod audit_log;
+pub(crate) mod earlier_readings;
+mod goal;
+pub(crate) mod older_inventory;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub(crate) use goal::{archive, goal, program, renderer};
+
+use super::event::{Approval, Approver, Event, Question, Reporter};
+use crate::base::failure::{Failure, exit};
+use crate::hosts::facts::{self, NodeView};
+use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
+use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
+use crate::planner::status::Status;
+use crate::planner::{Plan, view};
+use zkctl_proto::config::nearest;
+
+/// The environment of a command.
+#[derive(Clone)]
+pub struct Context {
+    /// The operator's working directory.
+    pub directory: PathBuf,
+    /// The inventory named on the command line.
+    pub argument: Option<PathBuf>,
+    /// `ZKCTL_INVENTORY`.
+    pub environment: Option<PathBuf>,
+    pub transport: Arc<dyn Transport>,
+    /// Receives progress and warnings.
+    pub reporter: Arc<dyn Reporter>,
+    /// Asks for consent.
+    pub approver: Arc<dyn Approver>,
+    /// Set when the operator interrupts: the current step finishes, and no other begins.
+    pub interrupted: Arc<AtomicBool>,
+    /// Whether anything may have been changed yet.
+    pub changes: Arc<AtomicBool>,
+    /// The command as it was typed.
+    pub command: String,
+}
+
+/// The result of a command that changes an ensemble.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    pub plan: view::Plan,
+    /// Whether the plan was executed.
+    pub done: bool,
+    /// The status afterwards; absent after `--dry-run` and refusals.
+    pub status: Option<Status>,
+    pub refused: Option<Failure>,
+}
+
+impl Outcome {
+    /// The outcome of a plan that was refused, or only shown.
+    pub(crate) fn not_run(plan: &Plan) -> Outcome {
+        Outcome { refused: Failure::refused(&plan.refusals), plan: plan.view(), done: false, status: None }
+    }
+}
+
+/// The result from one node, or from the host of several.
+#[derive(Clone, Debug)]
+pub struct NodeReply<T> {
+    pub node: String,
+    pub result: Result<T, String>,
+}
+
+pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
+    inventory::load(path).map_err(|e| {
+        let code = match e {
+            inventory::InventoryError::Unreadable { .. } => exit::USAGE,
+            inventory::InventoryError::Invalid(_) => exit::INVALID,
+        };
+        let failure = Failure::new(code, e.to_string());
+        // `zkctl deploy zk1`, say.
+        let is_yaml = path.extension().is_some_and(|end| end == "yaml" || end == "yml");
+        if code == exit::USAGE && !is_yaml {
+            failure.next("name an inventory, such as inventories/prod.yaml; it says what each node is to be")
+        } else {
+            failure
+        }
+    })
+}
+
+/// The message when the operator interrupts before the first change.
+pub const NOT_BEGUN: &str = "interrupted; nothing was changed";
+
+impl Context {
+    /// Locates and reads the inventory, and reports which one it is.
+    pub(crate) fn inventory(&self) -> Result<(PathBuf, Inventory), Failure> {
+        let (path, why) = locate(&self.directory, self.argument.as_deref(), self.environment.as_deref())
+            .map_err(|e| Failure::new(exit::USAGE, e.to_string()))?;
+        self.reporter.report(&Event::Inventory { file: path.display().to_string(), why: why.remark() });
+        let full = self.directory.join(&path);
+        let inventory = read(&full)?;
+        Ok((full, inventory))
+    }
+
+    /// This context, pinned to the inventory that it finds now. Another may be deployed while a live view is open.
+    pub fn settled(&self) -> Result<Context, Failure> {
+        let (file, _) = self.inventory()?;
+        Ok(Context { argument: Some(file), ..self.clone() })
+    }
+
+    pub(crate) fn warn(&self, warnings: &[InventoryProblem]) {
+        self.report_all(warnings.iter().map(ToString::to_string), Event::Warning);
+    }
+
+    pub(crate) fn note(&self, text: impl Into<String>) {
+        self.reporter.report(&Event::Note(text.into()));
+    }
+
+    pub(crate) fn warning(&self, text: String) {
+        self.reporter.report(&Event::Warning(text));
+    }
+
+    pub(crate) fn report_all(
+        &self,
+        texts: impl IntoIterator<Item = String>,
+        event: fn(String) -> Event<'static>,
+    ) {
+        texts.into_iter().for_each(|text| self.reporter.report(&event(text)));
+    }
+}
+
+/// Asks the operator, and turns any answer but yes into a failure.
+pub fn confirm(context: &Context, question: &Question) -> Result<(), Failure> {
+    match context.approver.approve(question) {
+        Approval::Yes => Ok(()),
+        Approval::Interrupted => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
+        Approval::No => Err(Failure::new(exit::DECLINED, "declined; nothing was changed")),
+        Approval::CannotAsk => {
+            let (needed, flag) = match &question.typed {
+                Some(name) if question.certain => {
+                    (format!(" with the exact name `{name}`"), format!("--confirm {name}"))
+                }
+                _ => (String::new(), "--yes".into()),
+            };
+            let what = format!("this needs a confirmation{needed}, and there is no terminal");
+            Err(Failure::new(exit::DECLINED, what).next(format!("pass {flag} to agree beforehand")))
+        }
+    }
+}
+
+/// One run of a command on an ensemble: its connections and audit entry.
+pub(crate) struct Job<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) ensemble: Arc<Ensemble>,
+    pub(crate) fleet: Arc<Fleet>,
+    noted: tokio::sync::Mutex<Option<audit_log::OpenEntry>>,
+}
+
+impl Job<'_> {
+    pub(crate) fn new(context: &Context, ensemble: Ensemble) -> Job<'_> {
+        let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
+        Job { context, ensemble: Arc::new(ensemble), fleet, noted: tokio::sync::Mutex::default() }
+    }
+
+    /// A job for another inventory of the same ensemble. It shares this job's connections.
+    pub(crate) fn with_ensemble(&self, ensemble: Ensemble) -> Job<'_> {
+        Job { fleet: Arc::clone(&self.fleet), ..Job::new(self.context, ensemble) }
+    }
+
+    /// A job for the context's inventory, and the nodes with these names (all if none is named).
+    pub(crate) fn open<'a>(context: &'a Context, names: &[String]) -> Result<(Job<'a>, Vec<Node>), Failure> {
+        let ensemble = context.inventory()?.1.ensemble;
+        let nodes = chosen(&ensemble, names)?;
+        Ok((Job::new(context, ensemble), nodes))
+    }
+
+    /// The current facts, without a test write.
+    pub(crate) async fn facts(&self) -> Vec<NodeView> {
+        facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(facts::ANSWER)).await
+    }
+
+    /// The facts, after waiting some seconds for a running election.
+    pub(crate) async fn settled_facts(&self) -> Vec<NodeView> {
+        let interrupted = || self.context.interrupted.load(Ordering::Relaxed);
+        let tell = |text| self.context.reporter.waiting(text);
+        facts::gather_settled(&self.fleet, &self.ensemble, interrupted, tell).await
+    }
+}
+
+/// The nodes with these names; all when none is named.
+pub(crate) fn chosen(ensemble: &Ensemble, names: &[String]) -> Result<Vec<Node>, Failure> {
+    if let Some(name) = names.iter().find(|name| ensemble.node(name).is_none()) {
+        return Err(no_such_node(ensemble, name));
+    }
+    let named = |node: &&Node| names.is_empty() || names.contains(&node.name);
+    Ok(ensemble.nodes.iter().filter(named).cloned().collect())
+}
+
+/// The failure for an unknown node, with a suggestion. A name that differs only in its number is not suggested: zk4 is no typo
+/// of zk1.
+pub(crate) fn no_such_node(ensemble: &Ensemble, name: &str) -> Failure {
+    let names: Vec<&str> = ensemble.nodes.iter().map(|n| n.name.as_str()).collect();
+    let near = nearest(name, names.iter().copied().filter(|n| stem(n) != stem(name)));
+    let near = near.map(|n| format!("did you mean {n}? ")).unwrap_or_default();
+    let next = format!("{near}nodes: {}", names.join(", "));
+    Failure::new(exit::USAGE, format!("there is no node {name} in the inventory")).next(next)
+}
+
+pub(crate) fn stem(name: &str) -> &str {
+    name.trim_end_matches(|c: char| c.is_ascii_digit())
+}
+
+/// The results of numbered tasks, in the order of their numbers.
+pub(crate) async fn in_order<T: Send + 'static>(tasks: tokio::task::JoinSet<(usize, T)>) -> Vec<T> {
+    let mut out = tasks.join_all().await;
+    out.sort_by_key(|(place, _)| *place);
+    out.into_iter().map(|(_, result)| result).collect()
+}

@@ -1,0 +1,148 @@
+//! The one runner of every command that changes an ensemble. A command cannot skip a stage, since only the runner takes locks
+//! and makes an executor.
+//!
+//! ```text
+//! facts ─► checks ─► plan ─► consent ─► lock ─► facts ─► plan ─► step ─┬─► final check ─► audit
+//!                                                 ▲────────────────────┘
+//! ```
+
+pub mod audit;
+mod bystanders;
+mod consent;
+mod engine_change;
+pub mod event;
+pub mod executor;
+mod final_check;
+pub(crate) mod job;
+mod lock;
+mod operation;
+pub(crate) mod restartable;
+mod steps;
+
+pub(crate) use consent::changed_since;
+pub(crate) use final_check::{runs, serves};
+pub(crate) use operation::{Facts, Operation, reachable_nodes};
+pub(crate) use steps::execute;
+
+use std::sync::Arc;
+
+use self::steps::Completion;
+use crate::base::failure::{Failure, exit};
+use crate::planner::status::status;
+use crate::planner::{Plan, view};
+use crate::runner::event::{Event, Question};
+use crate::runner::executor::Executor;
+use crate::runner::job::{Job, Outcome, confirm, program};
+
+/// Runs the operation that `goal` makes from the first facts, and ends the job. `command` names it to other operators.
+pub(crate) async fn run<O: Operation>(
+    job: &Job<'_>,
+    command: &str,
+    dry_run: bool,
+    goal: impl FnOnce(&O::Facts) -> Result<O, Failure>,
+) -> Result<Outcome, Failure> {
+    let outcome = stages(job, command, dry_run, goal).await;
+    let failure = match &outcome {
+        Ok(outcome) => left_over(&outcome.plan),
+        Err(failure) => Some(failure.clone()),
+    };
+    let _ = job.end(failure.map_or(Ok(()), Err)).await;
+    outcome
+}
+
+async fn stages<O: Operation>(
+    job: &Job<'_>,
+    command: &str,
+    dry_run: bool,
+    goal: impl FnOnce(&O::Facts) -> Result<O, Failure>,
+) -> Result<Outcome, Failure> {
+    let executor = executor(job)?;
+    let facts = O::Facts::gather(&executor).await;
+    let mut operation = goal(&facts)?;
+    let plan = checked_plan(job, &operation, &facts).await?;
+
+    let is_refused = !plan.refusals.is_empty();
+    let question = if is_refused { None } else { operation.question(&plan, &facts) };
+    if question.is_some() {
+        job.context.reporter.report(&Event::Plan(&plan.view()));
+    } else if !dry_run {
+        operation.announce(job.context, &plan);
+    }
+    if dry_run || is_refused {
+        return Ok(Outcome::not_run(&plan));
+    }
+
+    if let Some(question) = &question {
+        confirm(job.context, question)?;
+    }
+    let completion = if plan.is_empty() && question.is_none() {
+        // An earlier run may have failed at the final check.
+        let goal_is_reached = final_check::goal_is_reached(&operation, &facts, &[]);
+        Completion {
+            postponed: final_check::postponed(&plan, goal_is_reached)?,
+            views: facts.views().to_vec(),
+        }
+    } else {
+        let _locks = lock::take(job, operation.nodes_to_lock(&facts), command, &plan).await?;
+        run_locked(executor, &mut operation, &plan, question.as_ref()).await?
+    };
+    Ok(Outcome {
+        done: !plan.is_empty(),
+        plan: Plan { later: completion.postponed, ..plan }.view(),
+        status: Some(status(&job.ensemble, &completion.views)),
+        refused: None,
+    })
+}
+
+/// The plan to show to the operator, with the refusals of all checks. Reports their warnings.
+async fn checked_plan<O: Operation>(job: &Job<'_>, operation: &O, facts: &O::Facts) -> Result<Plan, Failure> {
+    let mut verdict = operation.check(facts).await?;
+    let mut plan = operation.plan(facts);
+    if verdict.includes_planner {
+        plan.refusals.clear();
+    }
+    verdict.append(restartable::check(job, &plan, facts.views()).await);
+    plan.refusals.extend(verdict.refusals());
+    job.context.report_all(verdict.warnings(), Event::Warning);
+    Ok(plan)
+}
+
+/// The stages that run under the locks. `answered` is the question by which the operator agreed to the plan.
+async fn run_locked<O: Operation>(
+    executor: Executor,
+    operation: &mut O,
+    agreed: &Plan,
+    answered: Option<&Question>,
+) -> Result<Completion, Failure> {
+    // The facts from before the question and the locks may be minutes old.
+    let facts = operation.observe(&executor).await;
+    let plan = steps::plan(operation, &facts);
+    consent::check_plan(agreed, &plan)?;
+    consent::check_question(answered, operation.question(&plan, &facts).as_ref())?;
+
+    operation.begin(&facts)?;
+    match execute(&executor, operation, agreed, facts).await {
+        Ok(completion) => Ok(completion),
+        Err(failure) => Err(operation.recover(operation.equip(executor), failure).await),
+    }
+}
+
+fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
+    let agent = program(None)?;
+    Ok(Executor {
+        ensemble: Arc::clone(&job.ensemble),
+        fleet: Arc::clone(&job.fleet),
+        goal: None,
+        program: Arc::clone(&agent),
+        archive: None,
+        agent,
+        reporter: Arc::clone(&job.context.reporter),
+        interrupted: Arc::clone(&job.context.interrupted),
+    })
+}
+
+/// A failure for the changes that the plan had to postpone, such as those on unreachable hosts.
+pub fn left_over(plan: &view::Plan) -> Option<Failure> {
+    let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
+    (!plan.later.is_empty()).then(|| failure.next("run the same command again when that has changed"))
+}
