@@ -24,7 +24,19 @@ const CRATES: &[(&str, &[&str])] = &[
 
 /// The layers of `core`, lowest first.
 const CORE_LAYERS: &[&[&str]] =
-    &[&["tree", "session", "auth", "pipeline"], &["zab"], &["storage"], &["server"]];
+    &[&["tree", "session", "auth", "pipeline"], &["zab"], &["storage"], &["server"], &["compat"]];
+
+/// The layers of `ops`, lowest first.
+const OPS_LAYERS: &[&[&str]] = &[
+    &["base"],
+    &["engine"],
+    &["inventory"],
+    &["hosts"],
+    &["planner"],
+    &["runner"],
+    &["features"],
+    &["compat"],
+];
 
 const FILE_LINES_MAX: usize = 1000;
 
@@ -136,12 +148,8 @@ fn crate_imports(folder: &str) -> BTreeMap<Module, BTreeSet<Module>> {
             let names = path.iter().map(|name| name.to_str().unwrap().to_owned());
             (names.filter(|name| name != "mod" && name != "lib").collect::<Module>(), code(&text))
         });
-    // These two kinds of module are compiled for tests only.
-    imports(
-        &modules
-            .filter(|(module, _)| !module.iter().any(|name| name == "tests" || name == "simulated"))
-            .collect(),
-    )
+    // These modules are compiled for tests only.
+    imports(&modules.filter(|(module, _)| !module.iter().any(|name| name == "tests")).collect())
 }
 
 /// Imports by which a folder depends on itself through its siblings, or through the items of its parent module.
@@ -222,17 +230,27 @@ fn no_folder_is_in_an_import_circle() {
     assert!(found.is_empty(), "\n{}", found.join("\n"));
 }
 
-#[test]
-fn the_layers_of_core_import_only_downwards() {
+/// Asserts that each module of a crate has one of these layers, and imports from no higher layer.
+fn assert_layers(folder: &str, layers: &[&[&str]]) {
     let layer = |module: &Module| {
         let name = module.first()?.as_str();
-        let layer = CORE_LAYERS.iter().position(|layer| layer.contains(&name));
-        assert!(layer.is_some() || name == "compat", "src/core/{name} has no layer");
+        let layer = layers.iter().position(|layer| layer.contains(&name));
+        assert!(layer.is_some(), "src/{folder}/{name} has no layer");
         layer
     };
-    for (from, all) in crate_imports("core").iter().filter(|(from, _)| layer(from).is_some()) {
+    for (from, all) in crate_imports(folder).iter().filter(|(from, _)| layer(from).is_some()) {
         all.iter().for_each(|to| assert!(layer(to) <= layer(from), "{from:?} imports {to:?}"));
     }
+}
+
+#[test]
+fn the_layers_of_core_import_only_downwards() {
+    assert_layers("core", CORE_LAYERS);
+}
+
+#[test]
+fn the_layers_of_ops_import_only_downwards() {
+    assert_layers("ops", OPS_LAYERS);
 }
 
 #[test]

@@ -1,18 +1,17 @@
 //! Operates ZooKeeper ensembles: gather facts, make a plan, execute its steps. Each layer uses only those below it.
 //!
-//! | layer | modules |
+//! | layer | owns |
 //! |---|---|
-//! | commands | `commands` (deploy, start, members, migrate, ...), and a folder for each feature: `backup`, `import`, `check`, `certificates`, `data`, `files`, `kubernetes`, `migration` |
-//! | the runner | `pipeline`: facts, checks, plan, consent, lock, steps, final check, audit |
-//! | one run of a command | `job`: context, connections, audit log |
-//! | execution | `execute`: runs one step, and verifies it by a write; `status`, `audit`, `event` |
-//! | planning (pure) | `plan`: from facts and a goal to steps; `finding`; `render` and `monitoring`: the files to write |
-//! | facts | `facts`: the state of hosts and servers; `transport`: ssh and local hosts |
-//! | on the host | `agent`: probes, writes files, starts and stops the server |
-//! | desired state | `inventory`; `engine`: what differs between Apache ZooKeeper and zkctl's server |
+//! | `compat` | released functions and types that the code no longer works with |
+//! | `features` | one folder for each feature: `deploy`, `members`, `migrate`, `backup`, `check`, `certificates` and others |
+//! | `runner` | consent, locks, the loop over the steps, their execution, the final check and the audit log |
+//! | `planner` | pure functions from a goal and facts to steps, rendered files and a status |
+//! | `hosts` | ssh and local hosts, the agent that runs there, and the facts that it reports |
+//! | `inventory` | the desired state |
+//! | `engine` | what differs between Apache ZooKeeper and zkctl's server |
+//! | `base` | failures, findings and their advice, durable files, the clock |
 //!
-//! This crate neither prints nor prompts. It keeps no private state to decide by: the inventory and the hosts are the only
-//! sources of truth.
+//! This crate neither prints nor prompts. docs/internals/architecture.md follows one `deploy` through these layers.
 
 pub mod base;
 pub mod compat;

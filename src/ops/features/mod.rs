@@ -1,4 +1,4 @@
-//! The commands that operate an ensemble: those that change it give `pipeline` an operation.
+//! The features, each in its own folder. A command that changes an ensemble gives the runner an `Operation`.
 
 pub mod backup;
 pub mod certificates;

@@ -1,4 +1,4 @@
-//! What a node needs before it changes its engine: the settings of its JVM, and proof that the other engine can start there.
+//! Proves that the other engine can start on a node, before any deploy changes the node's engine.
 //!
 //! The proof reads the node's files over ssh, and changes nothing on the host. So it needs no agent, and runs before consent.
 
