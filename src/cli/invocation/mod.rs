@@ -164,13 +164,15 @@ impl Invocation {
         let result = block_on(async {
             let context = self.context(dry.is_some_and(|dry| dry.dry_run))?;
             tokio::select! {
-                result = work(&context) => result,
+                // The first poll installs the signal handlers, which must precede any work.
+                biased;
                 () = interrupt(&context) => match dry {
                     Some(_) if context.changes.load(Ordering::Relaxed) => Err(Failure::new(exit::INTERRUPTED, "interrupted")
                         .next("`zkctl status` shows each server's state; run the same command again to complete it")),
                     Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
                     None => Ok(exit::INTERRUPTED),
                 },
+                result = work(&context) => result,
             }
         });
         let result = result.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())));
