@@ -39,6 +39,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
             None => unlisted(goal, *sid, member, views, &mut refuse),
         }
     }
+    out.extend(leavers_of_other_clusters(goal, views));
     out.extend(retired_with_data(goal, views));
     out.extend(other_weights(goal, views));
     out
@@ -57,6 +58,16 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
     let what = format!("{file} holds id {found}, the inventory says {sid}, and an id never changes");
     (my_id_from_text(found) != Ok(sid))
         .then_some(Finding::error(what, "correct the inventory, or use another directory"))
+}
+
+/// `move` must neither take the data of another cluster's nodes nor stop them.
+fn leavers_of_other_clusters(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let is_leaving = |view: &&NodeView| goal.ensemble.leaving.iter().any(|node| node.name == view.node.name);
+    let obstacle = |view: &NodeView| {
+        let what = view.of_other_cluster(&goal.ensemble.name)?;
+        Some(Finding::error(what, "correct the inventory of the old nodes").on(&view.node.name))
+    };
+    views.iter().filter(is_leaving).filter_map(obstacle).collect()
 }
 
 /// Servers that were removed from an ensemble must not found a new one: clients would see their stale data.
