@@ -1,6 +1,7 @@
 //! A small blocking client: one connection, one session that survives it, requests in pieces.
 
 use crate::framed::Framed;
+use crate::memory::client::request;
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,13 +9,15 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
-use zkctl_proto::wire::frame;
-use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::reply::{ReplyHeader, Stat};
-use zkctl_proto::wire::request::{CreateRequest, RequestHeader, SetDataRequest, WatchedRequest};
+use zkctl_proto::wire::request::{CreateRequest, SetDataRequest, WatchedRequest};
 
 /// How long an answer may take before the connection counts as lost.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// How long an answer may take before the client pings, as real clients do. Apache ZooKeeper 3.8.0 can miss a commit until the next
+/// request wakes it (ZOOKEEPER-4537). Without the ping, the session would expire first.
+const PING_AFTER: Duration = Duration::from_secs(2);
 /// The session timeout that is asked for, unless a test says otherwise.
 const SESSION: Duration = Duration::from_secs(30);
 
@@ -99,6 +102,7 @@ impl Client {
             return Err(io::Error::other("the session is over"));
         }
         (self.session, self.password) = (session, password);
+        stream.set_read_timeout(PING_AFTER)?;
         self.stream = Some(stream);
         Ok(())
     }
@@ -107,9 +111,22 @@ impl Client {
         Ok(self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?)
     }
 
-    fn reply(&mut self, xid: i32) -> io::Result<Reply> {
+    /// The next frame. Pings while it waits, until `deadline`.
+    fn frame(&mut self, deadline: Instant) -> io::Result<Vec<u8>> {
         loop {
-            let payload = self.stream()?.frame()?;
+            match self.stream()?.frame() {
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock && Instant::now() < deadline => {
+                    self.stream()?.send(&request(xid::PING, OpCode::Ping, b""))?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn reply(&mut self, xid: i32) -> io::Result<Reply> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let payload = self.frame(deadline)?;
             let mut reader = Reader::new(&payload);
             let header = ReplyHeader::read(&mut reader).map_err(io::Error::other)?;
             if header.xid < 0 {
@@ -141,10 +158,7 @@ impl Client {
         let first = self.next_xid;
         let mut out = Vec::new();
         for (op, body) in requests {
-            let open = frame::begin(&mut out);
-            RequestHeader { xid: self.next_xid, op: op.wire() }.encode(&mut out);
-            out.extend_from_slice(body);
-            open.end(&mut out);
+            out.extend(request(self.next_xid, *op, body));
             self.next_xid += 1;
         }
         self.stream()?.send(&out)?;

@@ -39,6 +39,11 @@ impl Framed {
         Ok((response.timeout_ms, response.session, response.password))
     }
 
+    /// From now on, `frame` fails with `WouldBlock` after this time without bytes. It can be called again then.
+    pub fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.stream.set_read_timeout(Some(timeout))
+    }
+
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)
     }

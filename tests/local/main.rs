@@ -10,3 +10,4 @@ mod data;
 mod docs;
 mod server_processes;
 mod shell;
+mod test_client;

@@ -53,7 +53,7 @@ fn master(ensemble: &Ensemble) -> usize {
     until("the observer names its master", || metric().filter(|id| *id > 0)) - 1
 }
 
-/// Starts a server again while `client` keeps its session alive: it sends no pings, and a JVM may take longer than `SESSION` to start.
+/// Starts a server again while `client` keeps its session alive: it sends no pings between requests, and a JVM may take longer than `SESSION` to start.
 fn restart(ensemble: &mut Ensemble, server: usize, client: &mut Client) {
     std::thread::scope(|scope| {
         let started = scope.spawn(|| {
