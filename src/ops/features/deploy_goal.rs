@@ -9,7 +9,7 @@ use crate::features::certificates::{self, Addresses};
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Program;
 use crate::inventory::{Ensemble, Inventory};
-use crate::planner::converge::{JudgedPlan, judged};
+use crate::planner::converge::{JudgedPlan, OtherSteps, judged};
 use crate::planner::goal::{AllowedChanges, Goal};
 use crate::planner::render::Renderer;
 use crate::planner::step::{AuthorityFile, PasswordSwitch};
@@ -81,16 +81,18 @@ pub(crate) struct DeployGoal {
 }
 
 impl DeployGoal {
-    /// The steps that are left. `last_preparation` is a further step that must precede every change of a server.
+    /// The steps that are left. `old_server_stop` stops a server that is being replaced, before any other server changes.
     pub(crate) fn plan(
         &self,
         inventory: &Inventory,
         views: &[NodeView],
-        last_preparation: Option<Step>,
+        old_server_stop: Option<Step>,
     ) -> JudgedPlan {
         let mut new_users = service_user::to_create(inventory, views);
         let views = service_user::as_if_created(inventory, views);
-        let JudgedPlan { mut plan, verdict } = judged(&self.state, self.password_switch.as_ref(), &views);
+        let other =
+            OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };
+        let JudgedPlan { mut plan, verdict } = judged(&self.state, other, &views);
 
         new_users.retain(|node| plan.touched().contains(node.name.as_str()));
         let mut preparations = Vec::from_iter(service_user::step(&new_users));
@@ -100,7 +102,7 @@ impl DeployGoal {
             preparations.push(Step::new(Action::CreateAuthority(file.clone()), Vec::new()));
         }
         preparations.extend(certificates::early_renewal(&self.state, &views, &plan));
-        preparations.extend(last_preparation);
+        preparations.extend(old_server_stop);
 
         // Uploads stay first: whether the members may be changed at all is known only once the hosts have an agent.
         let uploads = plan.steps.iter().take_while(|step| step.uploads()).count();

@@ -39,10 +39,6 @@ pub(super) fn steps(seen: &Observation, views: &[NodeView], change: &mut Change)
     }
     let unreachable = change.unreachable;
     change.unreachable |= new;
-    if change.model.leader().is_none() && change.model.serving() != 0 {
-        // The servers follow the one that is being replaced, which is stopped first.
-        change.model.elect(None);
-    }
     let mut steps = seen.steps(views, change);
     change.unreachable = unreachable;
     steps.extend(seen.steps(views, change));

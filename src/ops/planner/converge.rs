@@ -34,13 +34,22 @@ impl JudgedPlan {
     }
 }
 
-/// Plans a deploy.
-pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
-    judged(goal, None, views).into_plan()
+/// What a command does before and after a deploy, in the same plan.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct OtherSteps<'a> {
+    /// Whether it first stops a server that is being replaced. No view shows that server.
+    pub(crate) stops_old_server: bool,
+    /// The switch of session passwords, which follows the deploy with a rolling restart of its own.
+    pub(crate) switch: Option<&'a PasswordSwitch>,
 }
 
-/// Plans a deploy, and after it the `switch` of session passwords with its rolling restart.
-pub(crate) fn judged(goal: &Goal, switch: Option<&PasswordSwitch>, views: &[NodeView]) -> JudgedPlan {
+/// Plans a deploy.
+pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
+    judged(goal, OtherSteps::default(), views).into_plan()
+}
+
+/// Plans a deploy among the `other` steps of a command.
+pub(crate) fn judged(goal: &Goal, other: OtherSteps<'_>, views: &[NodeView]) -> JudgedPlan {
     let goal = goal.next_stage(views);
     let mut verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
     if let Some(finding) = two_leaders(views) {
@@ -49,6 +58,9 @@ pub(crate) fn judged(goal: &Goal, switch: Option<&PasswordSwitch>, views: &[Node
     }
 
     let mut draft = Draft::observe(&goal, views, verdict);
+    if other.stops_old_server {
+        draft.predict_election();
+    }
     draft.check_keep_old();
     draft.decide_on_founding();
 
@@ -59,7 +71,7 @@ pub(crate) fn judged(goal: &Goal, switch: Option<&PasswordSwitch>, views: &[Node
     draft.add_file_steps();
     draft.add_connection_stages();
     draft.list_postponed_changes();
-    if let Some(switch) = switch {
+    if let Some(switch) = other.switch {
         draft.add_password_switch(switch);
     }
     draft.add_uploads();
@@ -97,6 +109,14 @@ impl<'a> Draft<'a> {
         }
         let plan = Plan { leaderless: seen.change.model.leader().is_none(), ..Plan::default() };
         Draft { goal, views, predicted: seen.change.clone(), seen, forgotten, plan, verdict }
+    }
+
+    /// Servers that serve without a leader in sight follow the one that is being replaced. They elect another when it stops.
+    fn predict_election(&mut self) {
+        let model = &mut self.predicted.model;
+        if model.leader().is_none() && model.serving() != 0 {
+            model.elect(None);
+        }
     }
 
     /// `--keep-old` needs servers that can reconfig.
