@@ -306,7 +306,7 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
         }
         Some(Service::As(Mode::Standalone)) => Finding::error("it is the only server", ""),
         Some(Service::As(Mode::Observer)) => {
-            Finding::error("it is an observer", advice!("`{}` gives it a vote", zkctl!("promote"; name)))
+            Finding::error("it is an observer", advice!("`{}` gives it a vote", zkctl!("promote", name)))
         }
         Some(Service::As(_)) => Finding::error("no server is known to lead now", look),
         _ => Finding::error("it does not serve", look),

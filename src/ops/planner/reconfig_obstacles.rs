@@ -104,7 +104,7 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Findin
     let any = views.iter().any(decided);
     views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
         let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed theirs while they ran";
-        let migrate = zkctl!("migrate"; "--to", "zkctl");
+        let migrate = zkctl!("migrate", "--to", "zkctl");
         let fix = advice!("let one kind of server run all nodes before the members change: `{}`", migrate);
         Finding::error(what, fix).on(&view.node.name)
     })

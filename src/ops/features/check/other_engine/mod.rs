@@ -90,7 +90,7 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
         if named_files::has_relative_paths(file, &bytes, config) {
             let fix = advice!(
                 "write the directory in which it begins as `user.dir` below `config:`; `{}` does that for a server that runs",
-                zkctl!("migrate"; "--to", "zkctl")
+                zkctl!("migrate", "--to", "zkctl")
             );
             out.push(Finding::error(
                 format!("{file} names a keytab or ticket cache by a relative path"),
