@@ -95,6 +95,17 @@ impl Passwords {
         }
     }
 
+    /// The password for a client that has resumed its session with the valid password `shown`.
+    ///
+    /// During the switch to keyed passwords, a server that has not switched yet hands a keyed one back. The servers that have
+    /// switched would refuse Apache ZooKeeper's.
+    pub(crate) fn of_resumed(&self, session: SessionId, shown: &[u8]) -> Password {
+        match &self.key {
+            Some(key) if !key.is_optional && is_equal(&key.password(session), shown) => key.password(session),
+            _ => self.of(session),
+        }
+    }
+
     /// Whether `given` is the session's password. Session 0 has none.
     pub fn is_valid(&self, session: SessionId, given: &[u8]) -> bool {
         let either = self.key.as_ref().filter(|key| key.from_ms.is_none() || key.is_optional);
@@ -171,6 +182,18 @@ mod tests {
                 leaving.is_valid(session, &both.of(session)) && both.is_valid(session, &leaving.of(session))
             );
         }
+    }
+
+    #[test]
+    fn a_session_moves_between_servers_during_a_switch_and_back() {
+        let switched = 1_800_000_000_000;
+        let session = SessionIds::new(Sid(1), switched).allocate();
+        let keyed = Passwords::keyed("a secret", Some(switched));
+        let not_yet = Passwords::keyed("a secret", None);
+        assert!(keyed.is_valid(session, &not_yet.of_resumed(session, &keyed.of(session))));
+        assert_eq!(not_yet.of_resumed(session, &of_original(session)), of_original(session));
+        let back = Passwords::keyed("a secret", None).or_of_original();
+        assert_eq!(back.of_resumed(session, &keyed.of(session)), of_original(session));
     }
 
     const GOLDEN: &str = "054cc74a37327db215e702e20c73f005";

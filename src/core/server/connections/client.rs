@@ -17,7 +17,9 @@ use zkctl_proto::mutant;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::time::{Millis, Now, WallMillis};
 use zkctl_proto::top::ClientName;
+use zkctl_proto::wire::connect::PASSWORD_LEN;
 use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::{self, AuthInfo};
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
@@ -110,6 +112,8 @@ pub(crate) struct Client {
     pub(super) timeout_ms: i32,
     /// Whether the client wants to go on with a session that it had.
     pub(super) resumes: bool,
+    /// The session's password, for the answer to the ConnectRequest.
+    pub(super) password: [u8; PASSWORD_LEN],
     /// A txn has recorded that the session was resumed on another server.
     pub(super) has_moved: bool,
     /// What is added to the xids of its requests for the txns that come of them.
@@ -164,6 +168,7 @@ impl Client {
             scope: SessionScope::Global,
             timeout_ms: 0,
             resumes: false,
+            password: [0; PASSWORD_LEN],
             has_moved: false,
             cxid_offset: 0,
             waits_for_leader: false,

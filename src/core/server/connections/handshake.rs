@@ -107,6 +107,9 @@ impl Connections {
         client.timeout_ms = request.timeout_ms.clamp(min, max);
         client.read_only = request.read_only.map(|_| is_read_only);
         (client.session, client.resumes) = (session, resumes);
+        let passwords = &ctx.settings.passwords;
+        client.password =
+            if resumes { passwords.of_resumed(session, request.password) } else { passwords.of(session) };
         if resumes {
             if !ctx.settings.passwords.is_valid(session, request.password) {
                 ctx.log(Level::Warn, "password", || {
@@ -168,7 +171,7 @@ impl Connections {
             ConnectResponse {
                 timeout_ms: client.timeout_ms,
                 session: client.session.0,
-                password: ctx.settings.passwords.of(client.session),
+                password: client.password,
                 read_only: client.read_only,
             }
         } else {

@@ -42,6 +42,10 @@ impl KeyRollout<'_> {
                 new_key = Some(SecretFile::new(file, digits, "the cluster's key")?);
             }
         }
+        if is_disabled(&inventory) && all_nodes_have(&inventory, KEY_OPTIONAL, "true") {
+            // An earlier return to Apache ZooKeeper has left this. Servers with it would take back keyed passwords.
+            inventory = with_config(self.path, &inventory.text, &[(KEY_OPTIONAL, "false")])?;
+        }
         let must_switch = is_disabled(&inventory) || all_nodes_have(&inventory, KEY_OPTIONAL, "true");
         self.deploy(inventory, new_key, must_switch.then_some(Passwords::Keyed)).await
     }

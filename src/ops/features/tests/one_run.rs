@@ -91,6 +91,27 @@ fn the_way_back_to_apache_disables_the_key_in_one_run_and_migrates_in_the_next()
 }
 
 #[test]
+fn no_server_takes_back_keyed_passwords_while_they_are_enabled_again() {
+    let world = with_archive("key-on-again", KEYED);
+    world.refuses(&Migrate(Engine::Apache), "go on for now");
+    assert_eq!(world.nodes_with("keyOptional=true"), 3);
+    world.interrupt_after(&FinishMigration, ROLLING_RESTART.len());
+    assert_eq!((world.nodes_with("keyFrom=never"), world.nodes_with("keyOptional=false")), (3, 3));
+}
+
+#[test]
+fn the_plan_for_replacing_any_voter_has_the_steps_that_run() {
+    for node in ["zk1", "zk2", "zk3"] {
+        let world = World::running("replace-plan", "zk1 zk2 zk3");
+        let command = replace(node, "10.0.0.9");
+        let planned = titles(&world.dry_run(&command).plan);
+        world.run_as_one(&command, true).unwrap();
+        assert_eq!(world.last_entry().steps, planned);
+        assert!(planned.iter().any(|title| title.contains(&format!("{node} leaves"))), "{planned:?}");
+    }
+}
+
+#[test]
 fn no_server_of_apache_starts_while_another_issues_keyed_passwords() {
     let back = Migrate(Engine::Apache);
     for done in 1..7 {
