@@ -23,8 +23,14 @@ const CRATES: &[(&str, &[&str])] = &[
 ];
 
 /// The layers of `core`, lowest first.
-const CORE_LAYERS: &[&[&str]] =
-    &[&["tree", "session", "auth", "pipeline"], &["zab"], &["storage"], &["server"], &["compat"]];
+const CORE_LAYERS: &[&[&str]] = &[
+    &["tree", "session", "auth", "pipeline"],
+    &["failover"],
+    &["zab"],
+    &["storage"],
+    &["server"],
+    &["compat"],
+];
 
 /// The layers of `ops`, lowest first.
 const OPS_LAYERS: &[&[&str]] = &[

@@ -3,6 +3,7 @@
 //! | layer | modules | owns |
 //! |---|---|---|
 //! | state | `tree` `session` `auth` `pipeline` | the replicated state; requests to txns; txns to changes |
+//! | failover | `failover` | leases, and when leaders are replaced, clients wait and sessions expire |
 //! | replication | `zab` | election, discovery, synchronization, broadcast |
 //! | storage policy | `storage` | what to write, sync, keep, recover and purge |
 //! | server | `server` | the coordinator that joins them, and client connections |
@@ -12,6 +13,7 @@
 
 pub mod auth;
 mod compat;
+mod failover;
 pub mod pipeline;
 pub mod server;
 pub mod session;

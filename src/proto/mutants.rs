@@ -13,10 +13,14 @@
 use std::cell::Cell;
 
 macro_rules! mutants {
-    ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal from $origin:literal,)+) => {
+    (
+        $($(#[doc = $doc:literal])+ $variant:ident = $name:literal from $origin:literal,)+
+        ; $($retired:ident = $retired_name:literal from $retired_origin:literal,)*
+    ) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Mutant {
             $($(#[doc = $doc])+ $variant,)+
+            $($retired,)*
         }
 
         #[cfg(feature = "mutants")]
@@ -25,12 +29,12 @@ macro_rules! mutants {
 
             /// The name by which tests choose the bug.
             pub const fn name(self) -> &'static str {
-                match self { $(Mutant::$variant => $name),+ }
+                match self { $(Mutant::$variant => $name,)+ $(Mutant::$retired => $retired_name,)* }
             }
 
             /// Where the bug comes from.
             pub const fn origin(self) -> &'static str {
-                match self { $(Mutant::$variant => $origin),+ }
+                match self { $(Mutant::$variant => $origin,)+ $(Mutant::$retired => $retired_origin,)* }
             }
         }
     };
@@ -90,17 +94,29 @@ mutants! {
     SilentLearnersSessionsExpire = "silent_learners_sessions_expire" from "failover, one holder of a lock",
     /// A new leader does not wait for a server outside its member list, which may be cut off and still answer its clients.
     OutsidersSessionsExpire = "outsiders_sessions_expire" from "failover, one holder of a lock",
-    /// A new leader takes every member that refuses connections for down, although a firewall may have cut off several.
-    RefusingMembersAreDown = "refusing_members_are_down" from "failover, one holder of a lock",
-    /// A leader that hears no quorum serves its clients until `syncLimit`.
+    /// Old messages of its followers, from a backlog, renew a leader's lease.
     CutOffLeaderKeepsClients = "cut_off_leader_keeps_clients" from "failover, one holder of a lock",
+    /// Any message of its leader, however old, renews a learner's lease.
+    OldBytesRenewLease = "old_bytes_renew_lease" from "failover, one holder of a lock",
+    /// A leader takes a report from a backlog for what its learner knows now.
+    LateReportCountsAsNew = "late_report_counts_as_new" from "failover, one holder of a lock",
+    /// A learner serves the clients that it has held under a new lease, before its leader knows of them.
+    KeptClientsGetNewLease = "kept_clients_get_new_lease" from "failover, one holder of a lock",
+    /// Each time that a learner joins, its leader renews all sessions.
+    JoiningRenewsSessions = "joining_renews_sessions" from "failover, a dead client's lock is freed",
+    /// Each new leader gives a whole timeout to a session whose server knows that its client is gone.
+    AbandonedSessionsRenewed = "abandoned_sessions_renewed" from "failover, a dead client's lock is freed",
+    /// A follower leaves a silent leader although the other voters hear it.
+    LoneFollowerLeaves = "lone_follower_leaves" from "failover, no needless election",
+    /// A leader counts as silent although it answers on fresh connections.
+    FreshAnswerIgnored = "fresh_answer_ignored" from "failover, no needless election",
     /// A server without a leader sends replies and events to its held clients.
     HeldOutputSent = "held_output_sent" from "failover, held clients hear nothing",
     /// A front goes on answering a held client.
     PermitOutlivesLeader = "permit_outlives_leader" from "failover, held clients hear nothing",
     /// Each further election begins the hold anew.
     HoldRestarts = "hold_restarts" from "failover, a hold ends",
-    /// A client is held for longer than a third of its timeout.
+    /// A client is held whatever its timeout is.
     HoldIgnoresTimeout = "hold_ignores_timeout" from "failover, a hold ends",
     /// Clients are held although they have waited for `syncLimit` already.
     HeldAfterSyncLimit = "held_after_sync_limit" from "failover, a hold ends",
@@ -136,8 +152,6 @@ mutants! {
     StaleRouteAccepted = "stale_route_accepted" from "sessions, one connection",
     /// A server keeps its clients although their leader has announced unrecorded moves.
     AnnouncedMovesIgnored = "announced_moves_ignored" from "sessions, one connection",
-    /// A session whose client a paused leader has closed keeps its old deadline.
-    CutOffSessionNotRenewed = "cut_off_session_not_renewed" from "sessions, a whole timeout",
     /// A client stays connected although the leader has refused to make its session global.
     RefusedUpgradeStays = "refused_upgrade_stays" from "limit of the tree",
 
@@ -337,6 +351,10 @@ mutants! {
     FrontTouchesLost = "front_touches_lost" from "fronts, session liveness",
     /// A front checks ACLs against the identities that a connection had before its addauth.
     FrontKeepsIdentities = "front_keeps_identities" from "fronts, ACLs",
+    ;
+    // Retired: the code that they broke is gone, and only `released_mutants` names them.
+    RefusingMembersAreDown = "refusing_members_are_down" from "failover, one holder of a lock",
+    CutOffSessionNotRenewed = "cut_off_session_not_renewed" from "sessions, a whole timeout",
 }
 
 #[cfg(feature = "mutants")]

@@ -31,13 +31,13 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::limits::PREALLOCATE_AFTER_MS;
 use zkctl_proto::time::Millis;
 
-/// Any value of `zkctl.leader.silenceMs` replaces the default limit.
+/// A number for `zkctl.leader.silenceMs` is among the settings of Zab, and replaces the default limit.
 fn failover(config: &ServerConfig) -> Failover {
-    let (default, extra) = (Failover::by_default(config.tick_ms.into()), ExtraSettings::of(config));
-    let is_set = extra.leader_silence_is_off || config.zkctl.leader_silence_ms.is_some();
+    let default = Failover::by_default(config.tick_ms.into());
+    let extra = ExtraSettings::of(config);
     Failover {
         hold_ms: extra.election_hold_ms.unwrap_or(default.hold_ms),
-        silence_ms: default.silence_ms.filter(|_| !is_set),
+        silence_ms: if extra.leader_silence_is_off { None } else { default.silence_ms },
     }
 }
 

@@ -135,6 +135,12 @@ pub fn takes_peer_bytes(server: &Server, link: LinkId) -> bool {
         || !server.peers.is_quorum_link(link)
 }
 
+/// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
+pub fn on_sign_of_life(server: &mut Server, now: Now, conn: ConnId) {
+    let out = &mut Vec::new();
+    server.connections.on_sign_of_life(ctx!(server, now, out), conn);
+}
+
 /// If the server has logged its last txn as the only voter, it takes only a SNAP from a leader. The other servers may have given
 /// the same zxids to other txns, which neither DIFF nor TRUNC would notice. Must be called before `Server::start`.
 pub fn was_alone(server: &mut Server, mark: AloneMark) {
@@ -158,7 +164,7 @@ impl std::fmt::Debug for Server {
 /// another server may still serve. Must be called before `Server::start`.
 #[must_use]
 pub fn with_failover(mut server: Server, failover: Failover) -> Server {
-    server.replica.drive(|zab, _| zab.set_failover(failover));
+    server.replica.drive(|zab, _| zab.enable_failover(failover));
     server
 }
 
@@ -248,8 +254,17 @@ impl Server {
             return;
         }
         self.metrics.set_time(now.micros);
+        if self.is_overdue(now) {
+            self.on_event(now, Event::Tick, out);
+        }
         self.on_event(now, event, out);
         self.lend_tree();
+    }
+
+    /// Whether the lease or a hold has ended unnoticed, as during a pause. No client may be answered before that is handled.
+    fn is_overdue(&self, now: Now) -> bool {
+        let end = self.connections.hold_deadline().or(self.zab().failover().service_end());
+        end.is_some_and(|end| now.mono >= end)
     }
 
     fn on_event(&mut self, now: Now, event: Event<'_>, out: &mut Vec<Action>) {
@@ -279,10 +294,7 @@ impl Server {
             }
             Event::PeerDialled(link) => self.peers.on_dialled(peer_ctx!(self, now, out), link),
             Event::PeerDialFailed { link, refused } => {
-                let down = self.peers.on_dial_failed(peer_ctx!(self, now, out), link, refused);
-                if let Some(member) = down {
-                    self.sessions.unreported().on_refusal(now.mono, member, self.replica.zab());
-                }
+                self.peers.on_dial_failed(peer_ctx!(self, now, out), link, refused)
             }
             Event::PeerBytes { link, bytes } => self.on_peer_bytes(now, link, bytes, out),
             Event::PeerDrained(link) => self.peers.on_drained(peer_ctx!(self, now, out), link),
@@ -351,9 +363,12 @@ impl Server {
         self.detect_pause(now);
         self.connections.collect_notes(ctx!(self, now, out));
         self.peers.on_tick(now, out);
+        if self.db.has_too_much_backlog() {
+            self.replica.drive(|zab, _| zab.on_links_unread(now.mono));
+        }
         self.replica.input(now, Input::Tick);
         self.drain(now, out);
-        self.renew_unreported(now, out);
+        self.sessions.review(now, self.replica.zab());
         let ctx = ctx!(self, now, out);
         self.connections.expire_hold(ctx, &mut self.writes);
         self.writes.expire_sessions(ctx);
@@ -369,15 +384,6 @@ impl Server {
         self.connections.close_idle(ctx);
     }
 
-    /// Renews the sessions that servers out of reach may still serve, and finds out which missing members refuse connections.
-    fn renew_unreported(&mut self, now: Now, out: &mut Vec<Action>) {
-        if self.sessions.renew_unreported(now, self.replica.zab(), self.db.sessions()) {
-            for member in self.sessions.unreported().missing() {
-                self.peers.connect(peer_ctx!(self, now, out), member, false);
-            }
-        }
-    }
-
     /// Detects that this server was suspended (SIGSTOP, swapping, a paused machine). What clients have sent meanwhile is still
     /// unread, and learners report their active sessions with the next PING. Until each of them has, and for one tick at
     /// least, no session expires.
@@ -388,9 +394,10 @@ impl Server {
             self.sessions.postpone_expiry(now.mono + self.settings.tick_ms);
             self.replica.drive(|zab, _| zab.on_pause(now.mono));
         }
-        // Learners may have left and closed their clients. These get a whole timeout to return, as from a new leader
+        // Without the pre-vote, learners may have left and closed their clients. These get a whole timeout to return, as from a new leader
         // (`clients_of_a_learner_that_left_a_paused_leader_get_a_whole_timeout`).
-        if self.settings.zab.leader_silence_ms.is_some_and(|ms| is_late_by(ms / 2)) {
+        let was_silent = self.settings.zab.leader_silence_ms.is_some_and(|ms| is_late_by(ms / 2));
+        if was_silent && !self.zab().failover().is_enabled() {
             self.sessions.renew_global(now);
         }
     }

@@ -100,7 +100,8 @@ impl SessionTracker {
         }
     }
 
-    fn move_to(&mut self, session: SessionId, deadline: Millis) {
+    /// Sets a session's deadline, which need not be a multiple of `tickTime`.
+    pub(crate) fn move_to(&mut self, session: SessionId, deadline: Millis) {
         let Some(tracked) = self.sessions.get_mut(&session) else { return };
         let old = std::mem::replace(&mut tracked.deadline, deadline);
         self.leave_bucket(session, old);
@@ -133,25 +134,28 @@ impl SessionTracker {
         self.buckets.keys().next().copied()
     }
 
+    /// The session with the earliest deadline, if that has passed.
+    pub(crate) fn next_due(&self, now: Millis) -> Option<SessionId> {
+        self.buckets.range(..=now).next().and_then(|(_, sessions)| sessions.first().copied())
+    }
+
+    /// `next_due` and `expired` do not return this session again.
+    pub(crate) fn unschedule(&mut self, session: SessionId) {
+        if let Some(tracked) = self.sessions.get(&session) {
+            self.leave_bucket(session, tracked.deadline);
+        }
+    }
+
     /// Returns at most `limit` sessions whose deadline has passed, and marks them as closing. The caller proposes a
     /// closeSession for each; they are not returned again.
     pub fn expired(&mut self, now: Millis, limit: usize) -> Vec<SessionId> {
         let mut expired = Vec::new();
-        while expired.len() < limit {
-            let Some(mut bucket) = self.buckets.first_entry() else { break };
-            if *bucket.key() > now {
-                break;
-            }
-            let Some(session) = bucket.get_mut().pop_first() else {
-                bucket.remove();
-                continue;
-            };
-            if bucket.get().is_empty() {
-                bucket.remove();
-            }
-            if let Some(tracked) = self.sessions.get_mut(&session)
-                && !std::mem::replace(&mut tracked.closing, true)
-            {
+        while expired.len() < limit
+            && let Some(session) = self.next_due(now)
+        {
+            self.unschedule(session);
+            if self.is_alive(session) {
+                self.set_closing(session);
                 expired.push(session);
             }
         }
@@ -264,6 +268,12 @@ pub struct Touches {
 impl Touches {
     pub fn touch(&mut self, session: SessionId, timeout_ms: i32) {
         self.sessions.insert(session, timeout_ms);
+    }
+
+    /// Like `touch`, but keeps a longer timeout that is noted already.
+    pub(crate) fn touch_at_least(&mut self, session: SessionId, timeout_ms: i32) {
+        let noted = self.sessions.entry(session).or_insert(timeout_ms);
+        *noted = timeout_ms.max(*noted);
     }
 
     pub fn forget(&mut self, session: SessionId) {

@@ -4,9 +4,9 @@
 //! Before DIFF, TRUNC or SNAP the leader sends a PING with the fingerprint of the last txn that both seem to have. A learner whose
 //! own txn differs asks for a SNAP, and copies its database before that replaces it.
 
-use super::features::{notice, read_notice};
 use super::message::Message;
 use super::shared::Shared;
+use crate::failover::{notice, read_notice};
 use zkctl_proto::zxid::Zxid;
 
 /// Stands for a fingerprint among the (session, number) pairs of a leader's PING. No session has this id.

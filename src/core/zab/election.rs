@@ -345,6 +345,12 @@ impl Election {
         }
     }
 
+    /// Tells a voter unasked which leader this server follows.
+    pub(super) fn tell(&self, ctx: &mut ElectionCtx<'_>, voter: Sid, state: PeerState, vote: Vote) {
+        ctx.out.push(ElectionAction::Connect(voter));
+        ctx.out.push(ElectionAction::Notify(voter, self.notification(state, vote)));
+    }
+
     /// Switches this election to other member lists.
     pub(super) fn on_other_voters(&mut self, ctx: &mut ElectionCtx<'_>) {
         for sid in self.others(ctx.members).into_iter().filter(|sid| !self.heard.contains_key(sid)) {

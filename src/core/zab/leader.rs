@@ -3,21 +3,23 @@
 //! Holds the progress of each learner, and commits txns. The leader's own acknowledgement is the completion of its
 //! write to disk. Deliberately absent: clients, and what a txn means.
 
+mod checks;
 mod promises;
 mod reconfig;
+mod space;
 mod successor;
 
 use super::action::{Action, LearnerPort, Service};
-use super::disk_space::{self, DiskSpace, Voter};
 use super::history::Proposal;
 use super::learners::Learners;
 use super::message::Message;
 use super::progress::{Kind, LearnerProgress, Stage};
 use super::shared::{Ctx, DatabaseState, DiskWrite, NextRole};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use checks::LeadershipCheck;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
 use successor::Successor;
 use zkctl_proto::ids::{LinkId, Sid};
-use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::time::Millis;
 use zkctl_proto::zxid::{Epoch, Zxid};
@@ -34,6 +36,8 @@ const LEADING_TICKS_MIN: u64 = 4;
 /// raises the promises of the servers that took part by one, and a server that missed a few elections may lead next. If
 /// it missed more, the next elections close the gap in steps of this size.
 const EPOCH_CLAIM_MAX: u32 = 4;
+
+const NO_QUORUM: &str = "too few followers are connected for a quorum";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -59,17 +63,6 @@ impl Phase {
             Phase::Broadcast => "serving",
         }
     }
-}
-
-#[derive(Debug)]
-struct LeadershipCheck {
-    id: u64,
-    /// The last zxid proposed before the check. It must be delivered before the check succeeds.
-    after: Zxid,
-    /// For each learner's link, the number of the PING whose answer counts.
-    pings: BTreeMap<LinkId, u64>,
-    /// The learner that gets a SYNC when the check succeeds; `None` for a check on behalf of this server's clients.
-    learner: Option<LinkId>,
 }
 
 #[derive(Debug)]
@@ -133,9 +126,10 @@ impl Leader {
         let Some(epoch) = promised.successor() else {
             return NextRole::looking("there is no later epoch: the last one is used up");
         };
-        self.learners.epoch = match quorum.decides_alone() {
-            true => promises::epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied()),
-            false => epoch,
+        self.learners.epoch = if quorum.decides_alone() {
+            promises::epoch_alone(epoch, ctx.shared.cfg.me, quorum.voters().iter().copied())
+        } else {
+            epoch
         };
         self.phase = Phase::Promising;
         self.phase_deadline = ctx.now + ctx.shared.cfg.init_ms();
@@ -157,10 +151,10 @@ impl Leader {
 
     /// The number of followers in broadcast, how many of them vote, and the number of observers.
     pub(super) fn counts(&self, is_voter: impl Fn(Sid) -> bool) -> (usize, usize, usize) {
-        let active = || self.learners.by_link.values().filter(|l| l.stage == Stage::Active);
-        let followers = active().filter(|l| l.kind == Kind::Follower).count();
-        let voting = active().filter(|l| l.kind == Kind::Follower && is_voter(l.sid)).count();
-        (followers, voting, active().count() - followers)
+        let followers = self.learners.active().filter(|l| l.kind == Kind::Follower);
+        let voting = followers.clone().filter(|l| is_voter(l.sid));
+        let observers = self.learners.active().filter(|l| l.kind == Kind::Observer);
+        (followers.count(), voting.count(), observers.count())
     }
 
     pub(super) fn end(&self, ctx: &mut Ctx<'_>, reason: &str) {
@@ -180,7 +174,7 @@ impl Leader {
         let is_quorum = quorum
             .is_quorum(self.us_and_followers(ctx, |s| matches!(s, Stage::Synchronized | Stage::Active)));
         if self.phase == Phase::Broadcast && !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
-            return NextRole::looking("too few followers are connected for a quorum");
+            return NextRole::looking(NO_QUORUM);
         }
         self.check_disk_space(ctx)
     }
@@ -244,7 +238,7 @@ impl Leader {
                 NextRole::Same
             }
             (Stage::Synchronized, Message::Ping { .. }) => {
-                learner.pongs += u64::from(learner.zkctl);
+                learner.on_pong(ctx);
                 NextRole::Same
             }
             (Stage::Active, message @ Message::Ping { .. }) => {
@@ -312,7 +306,8 @@ impl Leader {
         for link in self.learners.links_at(Stage::Synchronized) {
             self.learners.activate(ctx, link);
         }
-        ctx.shared.failover.on_broadcast(ctx.shared.cfg.me, true);
+        ctx.shared.failover.on_broadcast(ctx.now, self.learners.epoch);
+        self.renew_lease(ctx);
         self.learners.agree(ctx);
         ctx.out.push(Action::Serve(Service::Leading(self.learners.epoch)));
     }
@@ -375,7 +370,7 @@ impl Leader {
 
     fn commit_to(&mut self, ctx: &mut Ctx<'_>, upto: Zxid) {
         let next_leader = self.leader_after(ctx.shared, upto);
-        self.learners.commit_to(ctx, upto, |proposal| next_leader.filter(|_| proposal.zxid == upto));
+        self.learners.commit_to(ctx, upto, |proposal| if proposal.zxid == upto { next_leader } else { None });
     }
 
     pub(super) fn on_durable(&mut self, ctx: &mut Ctx<'_>, done: &[DiskWrite]) -> NextRole {
@@ -397,152 +392,59 @@ impl Leader {
         NextRole::Same
     }
 
-    /// Begins a check that a quorum still follows, and returns its id. `learner` gets a SYNC when it succeeds.
-    pub(super) fn check_leadership(&mut self, ctx: &mut Ctx<'_>, learner: Option<LinkId>) -> u64 {
-        let id = self.next_check_id;
-        self.next_check_id += 1;
-        if !self.pinged_this_turn {
-            self.learners.ping(ctx);
-            self.pinged_this_turn = true;
-        }
-        let active = self.learners.by_link.iter().filter(|(_, l)| l.stage == Stage::Active);
-        let pings = active.map(|(link, l)| (*link, l.pings)).collect();
-        let after = ctx.shared.history.last();
-        if let Some(learner) = learner.and_then(|link| self.learners.by_link.get_mut(&link)) {
-            learner.syncs.push_back(after);
-        }
-        self.checks.push_back(LeadershipCheck { id, after, pings, learner });
-        self.confirm_checks(ctx);
-        id
-    }
-
-    /// The next check will send its own PINGs.
-    pub(super) fn on_turn_end(&mut self) {
-        self.pinged_this_turn = false;
-    }
-
-    fn confirm_checks(&mut self, ctx: &mut Ctx<'_>) {
-        while let Some(check) = self.checks.front() {
-            // A follower that joined after the check began was first pinged after that, so its first answer counts.
-            // Otherwise a check could wait for ever after followers reconnect, and block all later ones.
-            let asked = |link| check.pings.get(link).copied().unwrap_or(1);
-            let followers = self.learners.by_link.iter().filter(|(_, l)| l.kind == Kind::Follower);
-            let confirmed = followers.filter(|(link, l)| l.pongs >= asked(*link)).map(|(_, l)| l.sid);
-            let confirmed: BTreeSet<Sid> = confirmed.chain([ctx.shared.cfg.me]).collect();
-            let is_quorum = ctx.shared.members.quorum().is_quorum(confirmed.into_iter());
-            if !mutant!(is_quorum, SyncWithoutQuorum => true) || check.after > ctx.shared.history.delivered()
-            {
-                return;
-            }
-            let (id, after, learner) = (check.id, check.after, check.learner);
-            self.checks.pop_front();
-            match learner {
-                Some(link) => self.learners.send_sync(ctx, link, after),
-                None => ctx.out.push(Action::LeadershipConfirmed(id)),
-            }
-        }
-    }
-
     pub(super) fn on_tick(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
-        let now = ctx.now;
-        if self.phase < Phase::Broadcast && now >= self.phase_deadline {
+        if !self.is_established() && ctx.now >= self.phase_deadline {
             return NextRole::looking(format!(
                 "no quorum of followers within initLimit, while this server was {}",
                 self.phase.text()
             ));
         }
         self.learners.on_tick(ctx);
-        if self.phase == Phase::Broadcast {
-            self.learners.agree(ctx);
-        }
-        if self.phase == Phase::Broadcast && now >= self.next_quorum_check {
-            self.next_quorum_check = now + ctx.shared.cfg.tick_ms;
-            let active = self.us_and_followers(ctx, |s| s == Stage::Active);
-            let is_quorum = ctx.shared.members.quorum().is_quorum(active);
-            if !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
-                ctx.shared.failover.forbid_hold();
-                return NextRole::looking("too few followers are connected for a quorum");
-            }
-            let last = ctx.shared.history.last();
-            let quiet = last == self.learners.committed && last.epoch() == self.learners.epoch;
-            let counter_max = ctx.shared.cfg.counter_max;
-            if quiet && last.counter() >= counter_max - counter_max / COUNTER_RESERVE_SHARE {
-                return NextRole::looking(
-                    "the zxids of this epoch are nearly used up, and an election begins the next epoch",
-                );
-            }
-            return self.check_disk_space(ctx);
-        }
-        NextRole::Same
-    }
-
-    pub(super) fn refuses_writes(&self) -> bool {
-        self.refuses_writes
-    }
-
-    pub(super) fn is_leaving_for_disk_space(&self) -> bool {
-        self.handing_over
-    }
-
-    pub(super) fn on_learner_disk_space(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        link: LinkId,
-        disk_space: DiskSpace,
-    ) -> NextRole {
-        let Some(learner) = self.learners.by_link.get_mut(&link) else { return NextRole::Same };
-        if learner.disk_space.replace(disk_space) == Some(disk_space) {
+        if !self.is_established() {
             return NextRole::Same;
+        }
+        self.learners.agree(ctx);
+        self.renew_lease(ctx);
+        let is_lease_over = ctx.shared.failover.service_end().is_some_and(|end| ctx.now >= end);
+        if ctx.now < self.next_quorum_check && !is_lease_over {
+            return NextRole::Same;
+        }
+        self.next_quorum_check = ctx.now + ctx.shared.cfg.tick_ms;
+        let active = self.us_and_followers(ctx, |s| s == Stage::Active);
+        let is_quorum = ctx.shared.members.quorum().is_quorum(active);
+        if !mutant!(is_quorum, LeaderWithoutQuorumStays => true) {
+            return NextRole::looking(NO_QUORUM);
+        }
+        if self.should_end_epoch(ctx) {
+            return NextRole::looking(
+                "the zxids of this epoch are nearly used up, and an election begins the next epoch",
+            );
         }
         self.check_disk_space(ctx)
     }
 
-    /// Compares the voters' free disk space, and transfers leadership, refuses writes or closes links accordingly.
-    pub(super) fn check_disk_space(&mut self, ctx: &mut Ctx<'_>) -> NextRole {
-        if self.phase != Phase::Broadcast {
-            return NextRole::Same;
+    /// This server's lease lasts while the deadlines of a quorum do. Without a quorum it stays as it is.
+    fn renew_lease(&self, ctx: &mut Ctx<'_>) {
+        let sync_ms = ctx.shared.cfg.sync_ms();
+        let followers = self.learners.active().filter(|l| l.kind == Kind::Follower);
+        let mut deadlines: Vec<(Millis, Sid)> = followers.map(|l| (l.deadline, l.sid)).collect();
+        deadlines.push((ctx.now + sync_ms, ctx.shared.cfg.me));
+        deadlines.sort_unstable_by_key(|(deadline, _)| Reverse(*deadline));
+        for count in 1..=deadlines.len() {
+            if ctx.shared.members.quorum().is_quorum(deadlines[..count].iter().map(|(_, sid)| *sid)) {
+                let (end, _) = deadlines[count - 1];
+                ctx.shared.failover.lease.set_end(end);
+                ctx.shared.failover.silence.on_heard(Millis(end.0.saturating_sub(sync_ms)));
+                return;
+            }
         }
-        let (shared, last) = (&ctx.shared, ctx.shared.history.last());
-        let is_active_voter =
-            |l: &LearnerProgress| l.stage == Stage::Active && l.votes(shared.members.quorum());
-        let active = self.learners.by_link.iter().filter(|(_, l)| is_active_voter(l));
-        let voter = |(link, l): (&LinkId, &LearnerProgress)| Voter {
-            link: *link,
-            sid: l.sid,
-            reports: l.zkctl,
-            disk_space: l.disk_space,
-            caught_up: l.acked.max(l.new_leader_covers) >= last,
-        };
-        let voters: Vec<Voter> = active.map(voter).collect();
-        let decision = disk_space::decide(shared.cfg.me, shared.disk_space, &voters, shared.members.quorum());
-        let better_candidate_since =
-            decision.better_leader.map(|_| self.better_candidate_since.unwrap_or(ctx.now));
-        // When all disks fill up or empty at once, their reports arrive one by one. Wait for all before a transfer.
-        let reports_ms = limits::DISK_SPACE_EVERY_MS + ctx.shared.cfg.tick_ms;
-        let reports_are_current = better_candidate_since.is_some_and(|since| ctx.now >= since + reports_ms);
-        self.better_candidate_since = better_candidate_since;
-        self.handing_over = reports_are_current && ctx.now >= self.transfer_from;
-        if let (true, Some((sid, true)), true) =
-            (self.handing_over, decision.better_leader, last == self.learners.committed)
-        {
-            return NextRole::looking(format!(
-                "disk space on this server is {}; server {sid} has more and can lead",
-                shared.disk_space.text()
-            ));
-        }
-        let refuses_writes = decision.refuses_writes || self.handing_over;
-        if std::mem::replace(&mut self.refuses_writes, refuses_writes) != refuses_writes {
-            let text = match (refuses_writes, self.handing_over) {
-                (false, _) => "writes are accepted again",
-                (true, true) => "disk space is low: writes wait until another server leads",
-                (true, false) => "writes are refused: the disks of too many voters are full",
-            };
-            ctx.out.push(Action::Note(text.into()));
-        }
-        for link in decision.not_needed {
-            self.learners.drop(ctx, link, "its disk is full, and the others are a quorum without it");
-        }
-        NextRole::Same
+    }
+
+    fn should_end_epoch(&self, ctx: &Ctx<'_>) -> bool {
+        let last = ctx.shared.history.last();
+        let is_quiet = last == self.learners.committed && last.epoch() == self.learners.epoch;
+        let counter_max = ctx.shared.cfg.counter_max;
+        is_quiet && last.counter() >= counter_max - counter_max / COUNTER_RESERVE_SHARE
     }
 
     pub(super) fn next_deadline(&self) -> Millis {

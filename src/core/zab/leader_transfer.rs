@@ -14,7 +14,7 @@ use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Millis;
 
 /// How long the successor may take to lead, in milliseconds. Then an election begins.
-pub(super) const TAKE_OVER_MS: u64 = 1000;
+const TAKE_OVER_MS: u64 = 1000;
 
 impl Zab {
     /// Transfers leadership to `to`, or to any server that can lead. Until that has all txns, this server must not

@@ -7,13 +7,13 @@ mod joining;
 
 use super::action::Action;
 use super::divergence::CommonTxn;
-use super::features::Features;
 use super::history::Proposal;
 use super::members::MemberLists;
 use super::message::Message;
 use super::progress::{Kind, LearnerProgress, Stage};
 use super::shared::{Ctx, Shared};
 use super::sync_plan::{SyncPlan, plan};
+use crate::failover::Features;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use zkctl_proto::config::MemberList;
@@ -31,6 +31,21 @@ pub(super) struct Learners {
     pub(super) is_established: bool,
     pub(super) by_link: BTreeMap<LinkId, LearnerProgress>,
     next_ping: Millis,
+}
+
+/// The txn by which a learner finds out whether its history has diverged from this server's; `None` if it cannot compare any.
+fn txn_to_compare(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) -> Option<CommonTxn> {
+    if !learner.features.has(Features::ANNOUNCES) {
+        return None;
+    }
+    let may_lose_txns = matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) && learner.logged_txn.is_none();
+    if may_lose_txns
+        && let Some(lost) = learner.last.and_then(|last| CommonTxn::before_sole_voter(shared, last))
+    {
+        return Some(lost);
+    }
+    let last_common = if let SyncPlan::Trunc(to) = chosen { Some(to) } else { learner.last };
+    last_common.and_then(|zxid| CommonTxn::of_leader(shared, zxid)).or(learner.logged_txn)
 }
 
 impl Learners {
@@ -56,10 +71,11 @@ impl Learners {
         }
     }
 
-    /// The learner that has sent a message. In broadcast it may then be silent for another syncLimit.
+    /// The learner that has sent a message. In broadcast, one without a lease may then be silent for another syncLimit.
     pub(super) fn hear(&mut self, ctx: &Ctx<'_>, link: LinkId) -> Option<&mut LearnerProgress> {
         let learner = self.by_link.get_mut(&link)?;
-        if learner.stage == Stage::Active {
+        let any_message_counts = mutant!(!learner.has_lease, CutOffLeaderKeepsClients => true);
+        if learner.stage == Stage::Active && any_message_counts {
             learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
         }
         Some(learner)
@@ -71,7 +87,7 @@ impl Learners {
         let sid = learner.sid;
         match (learner.stage, &message) {
             (Stage::Active, Message::Ping { .. }) => {
-                learner.pongs += 1;
+                learner.on_pong(ctx);
                 self.refuse_conflicting(ctx, link);
             }
             (Stage::Active, Message::Request { .. } | Message::Revalidate { .. }) => {}
@@ -148,8 +164,28 @@ impl Learners {
         }
     }
 
+    /// The learners in broadcast.
+    pub(super) fn active(&self) -> impl Iterator<Item = &LearnerProgress> + Clone {
+        self.by_link.values().filter(|learner| learner.stage == Stage::Active)
+    }
+
     pub(super) fn links_at(&self, stage: Stage) -> Vec<LinkId> {
         self.by_link.iter().filter(|(_, l)| l.stage == stage).map(|(link, _)| *link).collect()
+    }
+
+    fn plan_for(&self, shared: &Shared, learner: &LearnerProgress) -> SyncPlan {
+        let chosen = plan(learner.last, &shared.history, self.committed);
+        // This server has served in the epoch of the learner's last txn, and has none of its txns. So that epoch began with this
+        // server's history. A replaced leader whose first write was lost needs no SNAP then, which would disconnect its clients.
+        if chosen == SyncPlan::Snap
+            && let Some(last) = learner.last
+            && learner.has_lease
+            && shared.failover.previous_epoch() == Some(last.epoch())
+            && let Some(before) = shared.history.at_or_before(last)
+        {
+            return SyncPlan::Trunc(before);
+        }
+        chosen
     }
 
     /// Chooses how a learner gets the history that it lacks. `None`: the log on disk is searched first.
@@ -157,7 +193,7 @@ impl Learners {
         let learner = self.by_link.get(&link)?;
         let history = &ctx.shared.history;
         let base = history.base();
-        let chosen = plan(learner.last, history, self.committed);
+        let chosen = self.plan_for(ctx.shared, learner);
         let from = match chosen {
             SyncPlan::Diff(from) | SyncPlan::Trunc(from) => from,
             SyncPlan::Log(_) => base,
@@ -186,13 +222,10 @@ impl Learners {
             return Some("its log is longer than the new leader's, which is not established yet");
         }
         let cfg = &ctx.shared.cfg;
-        let (max, reason) = match gets_snap {
-            true => {
-                (cfg.syncs_max.snap, "other learners are being sent the tree (leader.maxConcurrentSnapSyncs)")
-            }
-            false => {
-                (cfg.syncs_max.diff, "other learners are being sent txns (leader.maxConcurrentDiffSyncs)")
-            }
+        let (max, reason) = if gets_snap {
+            (cfg.syncs_max.snap, "other learners are being sent the tree (leader.maxConcurrentSnapSyncs)")
+        } else {
+            (cfg.syncs_max.diff, "other learners are being sent txns (leader.maxConcurrentDiffSyncs)")
         };
         let is_under_way = |l: &&LearnerProgress| l.gets_snap == gets_snap && l.stage == Stage::Synchronizing;
         let is_observer = self.by_link.get(&link).is_some_and(|learner| learner.kind == Kind::Observer);
@@ -252,12 +285,7 @@ impl Learners {
             .last
             .map_or("whose database is incomplete".into(), |last| format!("whose last txn is {last}"));
         let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
-        let common = if let SyncPlan::Trunc(to) = chosen { Some(to) } else { learner.last };
-        let common = common.and_then(|zxid| CommonTxn::of_leader(ctx.shared, zxid)).or(learner.logged_txn);
-        let may_lose = matches!(chosen, SyncPlan::Trunc(_) | SyncPlan::Snap) && learner.logged_txn.is_none();
-        let lost =
-            learner.last.filter(|_| may_lose).and_then(|last| CommonTxn::before_sole_voter(ctx.shared, last));
-        let common = lost.or(common).filter(|_| learner.features.has(Features::ANNOUNCES));
+        let common = txn_to_compare(ctx.shared, learner, chosen);
         let observer = learner.kind == Kind::Observer;
         learner.stage = Stage::Synchronizing;
         learner.gets_snap = chosen == SyncPlan::Snap;
@@ -281,7 +309,9 @@ impl Learners {
             messages.extend(outstanding.into_iter().map(Message::Propose));
         }
         ctx.out.push(Action::Note(note));
-        common.into_iter().for_each(|txn| ctx.send(link, txn.message()));
+        if let Some(txn) = common {
+            ctx.send(link, txn.message());
+        }
         ctx.send(link, first);
         match chosen {
             SyncPlan::Diff(_) | SyncPlan::Trunc(_) => {}
@@ -295,6 +325,11 @@ impl Learners {
 
     pub(super) fn activate(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         if let Some(learner) = self.by_link.get_mut(&link) {
+            if learner.has_lease {
+                // This receipt tells the learner that it gets a lease.
+                learner.ping(ctx, link);
+            }
+            learner.grant.on_up_to_date();
             learner.stage = Stage::Active;
             learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
             let role = if learner.kind == Kind::Follower { "follows" } else { "observes" };
@@ -318,9 +353,7 @@ impl Learners {
     }
 
     pub(super) fn observers(&self) -> Vec<Sid> {
-        let observers =
-            self.by_link.values().filter(|l| l.kind == Kind::Observer && l.stage == Stage::Active);
-        observers.map(|l| l.sid).collect()
+        self.active().filter(|l| l.kind == Kind::Observer).map(|l| l.sid).collect()
     }
 
     pub(super) fn pending_syncs(&self) -> usize {
@@ -328,39 +361,32 @@ impl Learners {
     }
 
     pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>) {
-        let zxid = ctx.shared.history.last().wire();
         // A learner that waits for UPTODATE would leave if it heard nothing while another one receives a SNAP.
         for (link, learner) in self.by_link.iter_mut().filter(|(_, l)| l.stage >= Stage::Synchronized) {
-            // An Apache learner does not answer before UPTODATE.
-            let is_answered = learner.zkctl || learner.stage == Stage::Active;
-            learner.pings += u64::from(is_answered);
             if learner.stage == Stage::Synchronized {
                 learner.deadline = ctx.now + ctx.shared.cfg.sync_ms();
             }
-            let message = Message::Ping { zxid, touched: None };
-            ctx.out.push(Action::Send { link: *link, message });
+            learner.ping(ctx, *link);
         }
     }
 
     /// After this server was suspended: a learner's answer to the next PING tells which clients were active meanwhile.
     pub(super) fn call_roll(&mut self) {
         for learner in self.by_link.values_mut().filter(|l| l.stage == Stage::Active) {
-            learner.roll_call = learner.pings + 1;
+            learner.roll_call = learner.grant.pings() + 1;
         }
     }
 
     pub(super) fn is_roll_complete(&self) -> bool {
-        self.by_link.values().all(|l| l.pongs >= l.roll_call)
+        self.by_link.values().all(|l| l.grant.pongs() >= l.roll_call)
     }
 
     pub(super) fn ping_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, touched: Bytes) -> bool {
-        let zxid = ctx.shared.history.last().wire();
         let Some(learner) = self.by_link.get_mut(&link).filter(|l| l.zkctl && l.stage == Stage::Active)
         else {
             return false;
         };
-        learner.pings += 1;
-        ctx.send(link, Message::Ping { zxid, touched: Some(touched) });
+        learner.ping_with(ctx, link, touched);
         true
     }
 
@@ -412,7 +438,7 @@ impl Learners {
         match proposed {
             Some(list) if !for_zkctl && !self.is_established => list.to_dynamic_text(),
             proposed => {
-                let proposed = proposed.clone().filter(|_| for_zkctl);
+                let proposed = if for_zkctl { proposed.clone() } else { None };
                 MemberLists { decided, proposed }.to_text()
             }
         }

@@ -5,13 +5,12 @@
 //! sockets, files, clocks, packet bytes, and what a txn means.
 
 mod action;
+mod agreement;
 mod buffers;
 mod disk_full;
 mod disk_space;
 mod divergence;
 mod election;
-mod failover;
-mod features;
 mod history;
 mod leader;
 mod leader_transfer;
@@ -19,8 +18,8 @@ mod learner;
 mod learners;
 mod members;
 mod message;
-mod observer_master;
 mod oracle;
+mod pre_vote;
 mod progress;
 mod quorum;
 mod reconfig;
@@ -28,11 +27,11 @@ mod shared;
 mod sync_plan;
 mod votes;
 
+pub use crate::failover::Failover;
 pub use action::{Action, Input, LearnerPort, Reloaded, Service, Ticket};
 pub(crate) use buffers::{TurnCapacity, TxnBlocks};
 pub use disk_space::DiskSpace;
 pub(crate) use divergence::CommonTxn;
-pub use features::Failover;
 pub use history::{Gap, History, Proposal};
 pub use members::{MemberLists, Members, MembersDiffer};
 pub use message::Message;
@@ -78,10 +77,10 @@ impl Role {
         }
     }
 
-    fn on_snapshot_progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {
+    fn on_snapshot_progress(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         match self {
             Role::Leading(leader) => leader.on_snapshot_progress(ctx, link),
-            Role::Learning(learner) if learner.has(link) => learner.on_snapshot_progress(ctx),
+            Role::Learning(learner) if learner.has(link) => learner.extend_deadline(ctx),
             Role::Learning(learner) => {
                 learner.observers.iter_mut().for_each(|observers| observers.on_snapshot_progress(ctx, link));
             }
@@ -105,6 +104,8 @@ pub struct Zab {
     /// Who leads next, while this server still waits for its disk.
     appointment: Option<Appointment>,
     take_over_until: Option<Millis>,
+    /// The leader that this server has just given up. The election does not wait for its vote.
+    silent_leader: Option<Sid>,
     looking_since: Millis,
     /// Until when the oracle lets this server decide without the other voter.
     approved_until: Option<Millis>,
@@ -172,6 +173,7 @@ impl Zab {
             change_lists_at: Millis(0),
             appointment: None,
             take_over_until: None,
+            silent_leader: None,
             looking_since: Millis(0),
             approved_until: None,
         }
@@ -179,6 +181,7 @@ impl Zab {
 
     pub fn start(&mut self, now: Millis, out: &mut Vec<Action>) {
         self.change_lists_at = now + LISTS_TURN_MS;
+        self.shared.failover.on_renewal_sent(now);
         if !self.shared.cfg.standalone {
             self.look(now, "start", out);
             return;
@@ -212,15 +215,10 @@ impl Zab {
                 Role::Leading(leader) => leader.on_learner_disk_space(&mut ctx, link, room),
                 _ => NextRole::Same,
             },
-            Input::Dialled { leader, link } => match &mut self.role {
-                Role::Learning(learner) if learner.source() == leader => learner.on_dialled(&mut ctx, link),
-                _ => {
-                    ctx.close(link, "this connection is no longer needed");
-                    NextRole::Same
-                }
-            },
+            Input::Dialled { leader, link } => return self.on_dialled(now, leader, link, out),
             Input::DialFailed(leader) => {
                 if let Role::Learning(learner) = &mut self.role
+                    && learner.is_dialling()
                     && learner.source() == leader
                 {
                     learner.on_dial_failed(now);
@@ -237,7 +235,7 @@ impl Zab {
             Input::LinkDown(link) => return self.on_link_down(now, link, out),
             Input::Received { link, message } => self.on_received(now, link, message, out),
             Input::SnapshotProgress(link) => {
-                self.role.on_snapshot_progress(&ctx, link);
+                self.role.on_snapshot_progress(&mut ctx, link);
                 NextRole::Same
             }
             Input::LogSearched { link, is_usable } => {
@@ -261,6 +259,20 @@ impl Zab {
         self.change_role(now, next, out);
     }
 
+    fn on_dialled(&mut self, now: Millis, server: Sid, link: LinkId, out: &mut Vec<Action>) {
+        if self.is_inquiring(now) {
+            return self.inquire(server, link, out);
+        }
+        let mut ctx = Ctx { now, shared: &mut self.shared, out };
+        match &mut self.role {
+            Role::Learning(learner) if learner.is_dialling() && learner.source() == server => {
+                learner.on_dialled(&mut ctx, link)
+            }
+            _ => ctx.close(link, "this connection is no longer needed"),
+        }
+        self.change_role(now, NextRole::Same, out);
+    }
+
     fn on_received(
         &mut self,
         now: Millis,
@@ -268,6 +280,17 @@ impl Zab {
         message: Message,
         out: &mut Vec<Action>,
     ) -> NextRole {
+        if let Some(server) = self.shared.failover.silence.remove_fresh_link(link) {
+            self.on_inquiry_answered(now, server, link, &message, out);
+            return NextRole::Same;
+        }
+        if pre_vote::is_inquiry(&message) && self.has_learner(link) {
+            if let Some(answer) = self.leadership_message() {
+                out.push(Action::Send { link, message: answer });
+            }
+            self.disconnect_learner(now, link, "it has only asked for the leader", out);
+            return NextRole::Same;
+        }
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         match &mut self.role {
             Role::Leading(leader) if leader.learners.has(link) => leader.on_message(&mut ctx, link, message),
@@ -322,6 +345,7 @@ impl Zab {
         if !self.stopped {
             out.push(Action::Note(format!("looking for a leader: {reason}")));
         }
+        self.shared.failover.on_leader_lost(now);
         self.leave_role(now, reason, out);
         self.serve(Service::Down, out);
         if was_active {
@@ -361,8 +385,8 @@ impl Zab {
         self.report_missing_at = self.report_missing_at.max(now + REPORT_MISSING_MS.0);
         let own_state = self.shared.own_state();
         self.run_election(now, out, |election, ctx| election.begin(ctx, own_state));
-        if let Some(silent) =
-            self.shared.failover.take_silent().filter(|_| matches!(self.role, Role::Looking))
+        if let Some(silent) = self.silent_leader.take()
+            && matches!(self.role, Role::Looking)
         {
             self.run_election(now, out, |election, ctx| election.on_unreachable(ctx, silent));
         }
@@ -391,9 +415,10 @@ impl Zab {
             match action {
                 ElectionAction::Notify(to, notification) => {
                     let lists = self.shared.members.lists();
-                    let config = match self.election.is_zkctl(to) {
-                        true => lists.to_text(),
-                        false => lists.decided.to_dynamic_text(),
+                    let config = if self.election.is_zkctl(to) {
+                        lists.to_text()
+                    } else {
+                        lists.decided.to_dynamic_text()
                     };
                     out.push(Action::Notify { to, notification: Notification { config, ..notification } });
                 }
@@ -421,6 +446,8 @@ impl Zab {
             self.back_off(now, out);
             return self.begin_election(now, out);
         }
+        self.silent_leader = None;
+        self.shared.failover.on_elected();
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         let next = if leader == ctx.shared.cfg.me {
             let (leader, next) = Leader::begin(&mut ctx);
@@ -459,10 +486,14 @@ impl Zab {
         if n.state == PeerState::Looking {
             self.end_back_off_if_due(now, out);
         }
+        self.on_opinion(now, from, n, out);
         self.check_election_result(now, out);
     }
 
     fn on_link_down(&mut self, now: Millis, link: LinkId, out: &mut Vec<Action>) {
+        if self.shared.failover.silence.remove_fresh_link(link).is_some() {
+            return;
+        }
         let mut ctx = Ctx { now, shared: &mut self.shared, out };
         let next = match &mut self.role {
             Role::Leading(leader) => leader.on_link_down(&mut ctx, link),
@@ -542,7 +573,12 @@ impl Zab {
     fn disk_deadline(&self) -> Option<Millis> {
         let (_, limit_ms) = self.disk_limit();
         let is_impatient = limit_ms < self.shared.cfg.sync_ms();
-        self.shared.disk_deadline(limit_ms).filter(|_| self.is_in_broadcast() || is_impatient)
+        if self.is_in_broadcast() || is_impatient { self.shared.disk_deadline(limit_ms) } else { None }
+    }
+
+    /// Whether a write to this server's disk has been pending for this long, and none has completed meanwhile.
+    pub(crate) fn has_disk_stalled_for(&self, ms: u64, now: Millis) -> bool {
+        self.shared.disk_deadline(ms).is_some_and(|deadline| deadline <= now)
     }
 
     /// The setting that limits how long a write to the disk may take, and its milliseconds.
@@ -561,11 +597,21 @@ impl Zab {
         }
     }
 
+    /// When a leadership transfer has failed. Clients are answered during it, so it also ends with the lease.
     fn take_over_deadline(&self) -> Option<Millis> {
-        self.take_over_until.filter(|_| !self.is_in_broadcast())
+        if self.is_in_broadcast() {
+            return None;
+        }
+        let until = self.take_over_until?;
+        Some(self.shared.failover.service_end().map_or(until, |end| end.min(until)))
     }
 
     fn on_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
+        self.on_role_tick(now, out);
+        self.run_round_if_due(now, out);
+    }
+
+    fn on_role_tick(&mut self, now: Millis, out: &mut Vec<Action>) {
         if self.disk_deadline().is_some_and(|at| now >= at) {
             let (limit, limit_ms) = self.disk_limit();
             if limit_ms >= self.shared.cfg.sync_ms() {
@@ -582,7 +628,11 @@ impl Zab {
             Role::Leading(leader) => leader.on_tick(&mut ctx),
             Role::Learning(learner) => {
                 learner.observers.iter_mut().for_each(|observers| observers.on_tick(&mut ctx));
-                learner.on_tick(&mut ctx)
+                let next = learner.on_tick(&mut ctx);
+                if next != NextRole::Same && learner.is_active() && ctx.shared.failover.is_enabled() {
+                    self.silent_leader = Some(learner.source());
+                }
+                next
             }
             Role::Looking => {
                 if self.change_lists_due().is_some_and(|due| now >= due) {
@@ -617,9 +667,10 @@ impl Zab {
         }
         let is_new = self.waits_for_new_voters();
         let members = &self.shared.members;
-        let missing = match is_new {
-            true => self.election.voters_not_new(members),
-            false => self.election.missing_voters(members),
+        let missing = if is_new {
+            self.election.voters_not_new(members)
+        } else {
+            self.election.missing_voters(members)
         };
         let wait_ms = if missing.is_empty() { REPORT_MISSING_MS.0 } else { REPORT_MISSING_MS.1 };
         self.report_missing_at = now + wait_ms;
@@ -634,7 +685,7 @@ impl Zab {
             Role::Leading(leader) => Some(leader.next_deadline()),
             Role::Learning(learner) => {
                 let observers = learner.observers.iter().map(Learners::next_deadline);
-                observers.chain([learner.next_deadline()]).min()
+                observers.chain([learner.next_deadline(&self.shared)]).min()
             }
             Role::Looking => {
                 let own =
@@ -644,7 +695,8 @@ impl Zab {
             Role::WaitingForDisk => self.back_off_deadline(),
             Role::Standalone => None,
         };
-        role.into_iter().chain(self.disk_deadline()).chain(self.take_over_deadline()).min()
+        let deadlines = [role, self.disk_deadline(), self.take_over_deadline(), self.next_round_deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// The zxid for the next proposal; `None` when this server cannot propose now.
@@ -814,20 +866,11 @@ impl Zab {
         if self.shared.cfg.leader_silence_ms.is_some() {
             self.shared.forgive_disk(now);
             if let Role::Learning(learner) = &mut self.role {
-                learner.forgive(now + self.shared.cfg.tick_ms);
+                learner.on_pause(now, &mut self.shared);
             }
         }
         if let Role::Leading(leader) = &mut self.role {
             leader.learners.call_roll();
-        }
-    }
-
-    /// Bytes have arrived on a quorum link. A leader that is sending a long message is not silent.
-    pub(crate) fn on_bytes(&mut self, now: Millis, link: LinkId) {
-        if let Role::Learning(learner) = &mut self.role
-            && learner.has(link)
-        {
-            learner.on_bytes(now, &self.shared);
         }
     }
 

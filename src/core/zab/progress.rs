@@ -2,11 +2,12 @@
 
 use super::disk_space::DiskSpace;
 use super::divergence::CommonTxn;
-use super::features::Features;
 use super::history::Proposal;
 use super::message::Message;
 use super::quorum::Majority;
 use super::shared::Ctx;
+use crate::failover::{Features, LeaseGrant};
+use bytes::Bytes;
 use std::collections::VecDeque;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
@@ -87,10 +88,11 @@ pub(super) struct LearnerProgress {
     pub(super) logged_txn: Option<CommonTxn>,
     pub(super) gets_snap: bool,
     pub(super) acked: Zxid,
-    /// Its link is closed if nothing arrives until then.
+    /// Its link is closed at this time, unless it answers before.
     pub(super) deadline: Millis,
-    pub(super) pings: u64,
-    pub(super) pongs: u64,
+    /// It gets receipts, and only its answers to PINGs move its deadline.
+    pub(super) has_lease: bool,
+    pub(super) grant: LeaseGrant,
     /// With its answer to this PING, we know which clients it has heard from while this server was suspended.
     pub(super) roll_call: u64,
     pub(super) disk_space: Option<DiskSpace>,
@@ -122,8 +124,8 @@ impl LearnerProgress {
             gets_snap: false,
             acked: Zxid::ZERO,
             deadline,
-            pings: 0,
-            pongs: 0,
+            has_lease: false,
+            grant: LeaseGrant::default(),
             roll_call: 0,
             disk_space: None,
             new_leader_covers: Zxid::ZERO,
@@ -140,6 +142,34 @@ impl LearnerProgress {
         }
         self.last = last;
         self.history = current_epoch.zip(last);
+    }
+
+    /// Sends a PING, which is a receipt if this learner has a lease.
+    pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let receipt = self.has_lease.then(|| self.grant.receipt(&ctx.shared.failover.lease));
+        self.send_ping(ctx, link, receipt);
+    }
+
+    /// Sends a PING with a notice that only zkctl servers read.
+    pub(super) fn ping_with(&mut self, ctx: &mut Ctx<'_>, link: LinkId, notice: Bytes) {
+        self.send_ping(ctx, link, Some(notice));
+    }
+
+    fn send_ping(&mut self, ctx: &mut Ctx<'_>, link: LinkId, body: Option<Bytes>) {
+        // An Apache learner does not answer before UPTODATE.
+        if self.zkctl || self.stage == Stage::Active {
+            self.grant.on_ping(ctx.now);
+        }
+        ctx.shared.failover.on_renewal_sent(ctx.now);
+        let zxid = ctx.shared.history.last().wire();
+        ctx.send(link, Message::Ping { zxid, touched: body });
+    }
+
+    /// It has answered its oldest unanswered PING.
+    pub(super) fn on_pong(&mut self, ctx: &Ctx<'_>) {
+        if let Some(sent_at) = self.grant.on_pong(&ctx.shared.failover.lease) {
+            self.deadline = self.deadline.max(sent_at + ctx.shared.cfg.sync_ms());
+        }
     }
 
     pub(super) fn votes(&self, quorum: &Majority) -> bool {

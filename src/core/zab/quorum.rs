@@ -91,7 +91,7 @@ impl Majority {
         self.alone = me;
     }
 
-    pub(super) fn decides_alone(&self) -> bool {
+    pub(crate) fn decides_alone(&self) -> bool {
         self.alone.is_some()
     }
 

@@ -29,7 +29,7 @@ impl Ctx<'_> {
     fn store_members(&mut self) {
         if self.shared.members.has_reconfig() {
             // It may have removed a server that still runs.
-            self.expect_outsiders();
+            self.shared.failover.expect_outsiders(self.now);
         }
         let ticket = self.shared.begin_write(self.now, DiskWrite::Members);
         self.out.push(Action::WriteMembers { ticket, stored: self.shared.members.to_stored() });

@@ -3,11 +3,11 @@
 use super::action::{Action, Reloaded, Ticket};
 use super::disk_space::DiskSpace;
 use super::election::OwnState;
-use super::features::FailoverState;
 use super::history::{History, Proposal};
 use super::members::Members;
 use super::message::Message;
 use super::votes::Appointment;
+use crate::failover::{FailoverState, Limits};
 use std::collections::{BTreeMap, VecDeque};
 use zkctl_proto::config::SyncsMax;
 use zkctl_proto::ids::{LinkId, Sid};
@@ -69,22 +69,12 @@ impl Config {
         }
     }
 
-    /// How many learners can lie between a leader and a client.
-    pub(crate) fn depth(&self) -> u64 {
-        1 + u64::from(self.observer_master_port.is_some())
+    pub(crate) fn limits(&self) -> Limits {
+        let depth = if self.observer_master_port.is_some() { 2 } else { 1 };
+        Limits { tick_ms: self.tick_ms, sync_ms: self.sync_ms(), depth }
     }
 
-    /// For how long so many members can go on serving without a quorum, in milliseconds. A leader notices within `syncLimit` and a
-    /// tick. Its follower may lose it at the last moment, and that follower's observer likewise, even one that is no member.
-    pub(crate) fn longest_service_ms(&self, members: usize) -> u64 {
-        if members == 0 {
-            0
-        } else {
-            (members.min(2) as u64 + self.depth() - 1) * self.sync_ms() + self.tick_ms
-        }
-    }
-
-    pub(super) fn ping_ms(&self) -> u64 {
+    fn ping_ms(&self) -> u64 {
         (self.tick_ms / 2).min(self.leader_silence().1 / 4).max(1)
     }
 }
@@ -211,6 +201,7 @@ impl Shared {
         assert!(recovered.accepted_epoch >= recovered.current_epoch, "recovery settles the epochs");
         Shared {
             history: History::recovered(recovered.last, recovered.window).with_window(cfg.window),
+            failover: FailoverState::new(cfg.limits()),
             members,
             cfg,
             accepted_epoch: recovered.accepted_epoch,
@@ -229,11 +220,15 @@ impl Shared {
             masters_tried: 0,
             pending_writes: VecDeque::new(),
             disk_space: DiskSpace::Ample,
-            failover: FailoverState::default(),
             last_completion: Millis(0),
             forgiven_write: None,
             next_ticket: 1,
         }
+    }
+
+    /// The interval between PINGs to learners.
+    pub(super) fn ping_ms(&self) -> u64 {
+        self.failover.ping_ms().unwrap_or(self.cfg.ping_ms())
     }
 
     pub(super) fn is_voter(&self) -> bool {
@@ -279,7 +274,7 @@ impl Shared {
             DiskSpace::Low => limits::DISK_SPACE_YIELD_MS,
             DiskSpace::Full => 2 * limits::DISK_SPACE_YIELD_MS,
         };
-        let yields_ms = yields_ms.max(self.unreachable_yield_ms());
+        let yields_ms = yields_ms.max(self.failover.yield_ms());
         OwnState { epoch: epoch.0.into(), zxid, is_new, yields_ms }
     }
 

@@ -6,6 +6,7 @@ use mio::net::TcpStream;
 use std::io::{self, Read};
 use std::net::Shutdown;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 use zkctl_proto::limits;
 
 /// Sets TCP_NODELAY and keepalive: firewalls may forget an idle connection, and a host that loses power closes none. The
@@ -64,6 +65,8 @@ pub(crate) struct Stream {
     pub(crate) asks_for_much: bool,
     /// The socket takes no bytes. Do not write until it is reported as writable.
     pub(crate) blocked: bool,
+    /// When the server was last told that this client lives, although it is not read.
+    pub(crate) last_sign_of_life: Option<Instant>,
     _counted: OpenCount,
 }
 
@@ -83,6 +86,7 @@ impl Stream {
             comes_first: false,
             asks_for_much: false,
             blocked: false,
+            last_sign_of_life: None,
             _counted: OpenCount::new(),
         }
     }
@@ -95,6 +99,11 @@ impl Stream {
     /// pings of a client that takes long for them must keep its session alive.
     pub(crate) fn has_too_much_unread(&self) -> bool {
         self.backlog() - self.outbox.events() > limits::CLIENT_OUT_BYTES_MAX
+    }
+
+    /// Whether it is not read until the peer has read its answers.
+    pub(crate) fn waits_for_reader(&self) -> bool {
+        self.held || self.tell || self.has_too_much_unread()
     }
 
     /// Whether nothing is under way on it, so that another thread can take it over.

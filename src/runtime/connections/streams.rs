@@ -44,6 +44,8 @@ const PROBE_EVERY: Duration = Duration::from_millis(50);
 const PROBE_SHARE: Duration = Duration::from_micros(50);
 /// How long a client with many unsent watch events may read nothing.
 const EVENTS_STALL_MAX: Duration = Duration::from_secs(10);
+/// The shortest interval between two signs of life of one client.
+const SIGN_OF_LIFE_EVERY: Duration = Duration::from_millis(100);
 
 /// Result of reading a stream.
 #[derive(Debug)]
@@ -107,6 +109,8 @@ pub(crate) struct Streams<W> {
     next_token: usize,
     /// When closing streams are given up.
     ends: BTreeSet<(Instant, usize)>,
+    /// Clients that are not read at present, and have sent more bytes or read some of their answers.
+    signs_of_life: Vec<W>,
 }
 
 impl<W: Copy> Streams<W> {
@@ -126,6 +130,7 @@ impl<W: Copy> Streams<W> {
             markings: 0,
             next_token: FIRST_STREAM,
             ends: BTreeSet::new(),
+            signs_of_life: Vec::new(),
         }
     }
 
@@ -183,8 +188,29 @@ impl<W: Copy> Streams<W> {
     pub(crate) fn on_readable(&mut self, event: &Event) {
         if event.is_readable() || event.is_read_closed() || event.is_error() {
             let ended = event.is_read_closed() || event.is_error();
-            self.queue(event.token().0, ended, true);
+            let token = event.token().0;
+            let is_unread = |(_, stream): &(W, Stream)| stream.queued || stream.waits_for_reader();
+            if !ended && self.all.get(&token).is_some_and(is_unread) {
+                self.note_sign_of_life(token);
+            }
+            self.queue(token, ended, true);
         }
+    }
+
+    pub(crate) fn note_sign_of_life(&mut self, token: usize) {
+        let Some((owner, stream)) = self.all.get_mut(&token) else { return };
+        if stream.comes_first || stream.closing {
+            return;
+        }
+        let now = Instant::now();
+        if stream.last_sign_of_life.is_none_or(|last| now >= last + SIGN_OF_LIFE_EVERY) {
+            stream.last_sign_of_life = Some(now);
+            self.signs_of_life.push(*owner);
+        }
+    }
+
+    pub(crate) fn take_signs_of_life(&mut self) -> Vec<W> {
+        std::mem::take(&mut self.signs_of_life)
     }
 
     pub(crate) fn mark_readable(&mut self, token: usize, ended: bool) {
@@ -402,6 +428,10 @@ impl<W: Copy> Streams<W> {
         new_shared: Option<(u64, usize)>,
         yields: bool,
     ) -> Option<StreamChange<W>> {
+        let (_, stream) = self.all.get(&token)?;
+        if stream.outbox.was_taken && stream.waits_for_reader() {
+            self.note_sign_of_life(token);
+        }
         let (now, outbox) = (Instant::now(), &mut self.all.get_mut(&token)?.1.outbox);
         let behind = self.behind.entry(token).or_insert_with(|| SlowClient {
             account: self.budget.open(),

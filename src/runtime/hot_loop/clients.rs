@@ -229,6 +229,7 @@ impl Clients {
                     self.on_read(ctx, *conn, bytes);
                 }
                 ClientEvent::Drained => ctx.handle_drained(Event::ClientDrained(*conn)),
+                ClientEvent::SignOfLife => ctx.on_sign_of_life(*conn),
                 // What it has asked before is answered first.
                 ClientEvent::Finished if self.sockets.contains_key(conn) => {
                     self.hold(*conn).is_all = true;

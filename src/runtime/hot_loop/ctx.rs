@@ -7,7 +7,7 @@ use crate::failure::ServeFailure;
 use crate::tls::Session;
 use mio::net::TcpStream;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, Event, GssEvent, Server};
+use zkctl_core::server::{Action, Event, GssEvent, Server, on_sign_of_life};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::time::{Millis, Now};
 
@@ -70,6 +70,11 @@ impl Ctx {
     pub(super) fn handle_drained(&mut self, event: Event<'_>) {
         self.drained = true;
         self.handle(event);
+    }
+
+    pub(super) fn on_sign_of_life(&mut self, conn: ConnId) {
+        let now = self.now();
+        on_sign_of_life(&mut self.server, now, conn);
     }
 
     pub(super) fn handle_gss(&mut self, event: GssEvent) {

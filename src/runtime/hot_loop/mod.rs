@@ -250,6 +250,11 @@ impl HotLoop {
             self.read(token, now);
         }
         self.clients.take_reports(&mut self.ctx);
+        for owner in self.ctx.streams.take_signs_of_life() {
+            if let StreamOwner::Client(conn) = owner {
+                self.ctx.on_sign_of_life(conn);
+            }
+        }
         for port in self.acceptor.take_marked() {
             self.accept(port);
         }

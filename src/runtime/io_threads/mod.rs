@@ -79,6 +79,8 @@ pub(super) enum ClientEvent {
     Read(usize),
     /// Everything sent to the client is written to its socket.
     Drained,
+    /// The client is not read at present, and has sent more bytes or read some of its answers.
+    SignOfLife,
     /// The client sends nothing more, and may wait for an answer. The connection stays until `Order::Close`.
     Finished,
     /// The connection was closed for its unsent output. `Lost` follows.

@@ -96,6 +96,9 @@ impl Worker {
                 self.tell(Some(change));
             }
             self.read_all();
+            for conn in self.streams.take_signs_of_life() {
+                self.report.events.push((conn, ClientEvent::SignOfLife));
+            }
             self.report.workload = self.meter.take(Instant::now());
             self.pass_on();
         }
@@ -211,6 +214,9 @@ impl Worker {
             if !stream.closing && (waits || stream.has_too_much_unread()) {
                 // It is read again when everything is sent, or when it may go on.
                 stream.held = !waits;
+                if !stream.ended {
+                    self.streams.note_sign_of_life(token);
+                }
                 return;
             }
             let read = if has_more {

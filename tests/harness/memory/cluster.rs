@@ -3,8 +3,11 @@
 //!
 //! Links between servers on the stage are joined. The other end of any other link belongs to the test.
 
+mod disturbances;
+
 use super::disk::SimDisk;
 use super::settings::{ELECTION, member_list, settings};
+use disturbances::Disturbances;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use zkctl_core::server::{
@@ -63,6 +66,8 @@ pub struct MemoryCluster {
     pub exits: BTreeMap<i64, (u8, String)>,
     /// Whether batches of the bulk lane wait in `held` for `release_bulk`.
     pub holds_bulk: bool,
+    /// The server whose batches all wait there.
+    pub stalled_disk: Option<i64>,
     held: VecDeque<(i64, Batch)>,
     /// Clients that do not read what they are sent.
     pub not_reading: BTreeSet<(i64, u64)>,
@@ -70,6 +75,7 @@ pub struct MemoryCluster {
     pub log: Vec<String>,
     /// How often a client was sent shared events.
     pub shared_sends: usize,
+    disturbances: Disturbances,
 }
 
 impl MemoryCluster {
@@ -87,10 +93,12 @@ impl MemoryCluster {
             clients: BTreeMap::new(),
             exits: BTreeMap::new(),
             holds_bulk: false,
+            stalled_disk: None,
             held: VecDeque::new(),
             not_reading: BTreeSet::new(),
             log: Vec::new(),
             shared_sends: 0,
+            disturbances: Disturbances::default(),
         }
     }
 
@@ -213,6 +221,7 @@ impl MemoryCluster {
         while let Some((sid, due)) = self.due.pop_front() {
             steps += 1;
             assert!(steps < 200_000, "the servers never come to rest");
+            let Some(due) = self.disturbances.pass_server(sid, due) else { continue };
             match due {
                 Pending::Disk(done) => self.hand(sid, Event::Disk(done)),
                 Pending::Accepted(link, port) => {
@@ -252,7 +261,7 @@ impl MemoryCluster {
                 Action::PeerDial { link, places } => self.dial(sid, link, &places[0].host, places[0].port),
                 Action::PeerSend { link, bytes, tell } => {
                     match self.wires.get(&(sid, link)).copied() {
-                        Some((to, theirs)) => self.due.push_back((to, Pending::Bytes(theirs, bytes))),
+                        Some(end) => self.send(end, Pending::Bytes(end.1, bytes)),
                         None => self.outside.entry((sid, link)).or_default().bytes.extend(bytes),
                     }
                     if tell {
@@ -262,11 +271,11 @@ impl MemoryCluster {
                 Action::PeerClose(link) => match self.wires.remove(&(sid, link)) {
                     Some(end) => {
                         self.wires.remove(&end);
-                        self.due.push_back((end.0, Pending::Closed(end.1)));
+                        self.send(end, Pending::Closed(end.1));
                     }
                     None => self.outside.entry((sid, link)).or_default().closed = true,
                 },
-                Action::Disk(batch) if self.holds_bulk && batch.lane == Lane::Bulk => {
+                Action::Disk(batch) if self.is_held(sid, &batch) => {
                     self.held.push_back((sid, batch));
                 }
                 Action::Disk(batch) => self.execute(sid, batch),
@@ -277,6 +286,16 @@ impl MemoryCluster {
                 Action::StopListening => drop(self.listening.remove(&sid)),
                 Action::Log(_, text) => self.log.push(text),
             }
+        }
+    }
+
+    fn is_held(&self, sid: i64, batch: &Batch) -> bool {
+        self.stalled_disk == Some(sid) || (self.holds_bulk && batch.lane == Lane::Bulk)
+    }
+
+    fn send(&mut self, receiver: (i64, LinkId), sent: Pending) {
+        if let Some(arrived) = self.disturbances.pass_link(receiver, sent) {
+            self.due.push_back((receiver.0, arrived));
         }
     }
 
@@ -298,6 +317,9 @@ impl MemoryCluster {
         let kind = if port == ELECTION { PeerPort::Election } else { PeerPort::Quorum };
         let to = host.parse::<i64>().unwrap_or(-1);
         let open = kind == PeerPort::Election || self.listening.contains(&to);
+        if self.disturbances.is_cut(sid, to) {
+            return;
+        }
         if self.servers.contains_key(&to) && to != sid && open {
             let theirs = self.link();
             self.wires.insert((sid, link), (to, theirs));
@@ -324,7 +346,8 @@ impl MemoryCluster {
         loop {
             let due =
                 self.servers.iter().filter_map(|(s, (server, _))| Some((server.next_deadline()?.0, *s)));
-            let due = due.filter(|(at, sid)| *at <= until && !self.exits.contains_key(sid)).min();
+            let runs = |sid: &i64| !self.exits.contains_key(sid) && !self.disturbances.is_paused(*sid);
+            let due = due.filter(|(at, sid)| *at <= until && runs(sid)).min();
             let Some((at, sid)) = due else { break };
             at_once = if at > self.now { 0 } else { at_once + 1 };
             assert!(at_once < 10_000, "time stands still");

@@ -28,14 +28,20 @@ impl Leader {
 
     /// The learner, which looks for a leader, joins one that has the same history.
     pub fn admit(stage: &mut MemoryCluster, epoch: Epoch, zkctl: bool) -> Leader {
+        let leader = Leader::synchronize(stage, epoch, zkctl);
+        leader.say(stage, &[Message::UpToDate]);
+        assert!(matches!(stage.server(LEARNER).service(), Service::Following { .. }));
+        leader
+    }
+
+    /// As `admit`, until the learner waits for UPTODATE.
+    pub fn synchronize(stage: &mut MemoryCluster, epoch: Epoch, zkctl: bool) -> Leader {
         let (link, last) = (stage.follows_played(LEARNER), stage.server(LEARNER).zab().durable());
         let leader = Leader { link, last: last.max(epoch.first_zxid()) };
         leader.say(stage, &[Message::LeaderInfo { epoch, zkctl }]);
         let config = b"version=0".to_vec().into();
         let new_leader = Message::NewLeader { zxid: epoch.first_zxid(), config };
         leader.say(stage, &[Message::Diff(last), new_leader]);
-        leader.say(stage, &[Message::UpToDate]);
-        assert!(matches!(stage.server(LEARNER).service(), Service::Following { .. }));
         leader
     }
 

@@ -16,6 +16,8 @@ mod resource_limits;
 mod rust_client;
 mod sessions;
 mod shutdown;
+mod slow_readers;
 mod startup_errors;
 mod throttles;
 mod truncation;
+mod unequal_settings;

@@ -508,6 +508,12 @@ impl SimClient {
             history.arrived(self.id, Arrival::Event { kind, path, zxid: header.zxid });
             return Ok(());
         }
+        let first_ping = self.doing.iter().position(|place| matches!(history.records[*place].op, Op::Ping));
+        if let Some(at @ 1..) = first_ping.filter(|_| header.xid == xid::PING) {
+            // A server whose disk stalls answers pings first. Such an answer tells nothing about the tree.
+            self.doing.remove(at);
+            return Ok(());
+        }
         let place = self.doing.front().copied();
         let due = place.map(|p| &history.records[p]).map(|r| codec::answered_xid(&r.op, r.xid));
         client_fifo::check(self.id, &header, due, self.last_zxid)?;

@@ -100,6 +100,7 @@ impl World {
         let conn = self.new_id();
         let past = self.clients[&id].past_session();
         let may_return = past.is_some_and(|session| self.has_missed_the_end(node, session));
+        self.observe_use(id, node, self.clients[&id].session);
         let client = self.clients.get_mut(&id).unwrap();
         client.lost();
         let hello = client.hello(may_return);
@@ -144,6 +145,7 @@ impl World {
     }
 
     pub(crate) fn drop_conn(&mut self, conn: u64, by_client: bool) -> Check {
+        self.observe_connection(conn);
         let Some(c) = self.conns.get_mut(&conn) else { return Ok(()) };
         c.open = false;
         let (client, node, life) = (c.client, c.node, c.life);
@@ -172,6 +174,7 @@ impl World {
     }
 
     pub(crate) fn client_bytes(&mut self, id: u64, conn: u64, to_server: bool) -> Check {
+        self.observe_connection(conn);
         let Some(c) = self.conns.get_mut(&conn) else { return Ok(()) };
         if to_server {
             let (node, life, open) = (c.node, c.life, c.open);

@@ -5,6 +5,7 @@
 
 use crate::budget;
 use crate::invariants::Check;
+use crate::network::Throttle;
 use crate::votes;
 use crate::world::{Conn, Node, SimEvent, World};
 use harness::memory::disk::{DiskFault, Fuse, Kind, SimDisk};
@@ -53,6 +54,12 @@ impl World {
         }
         if self.chances.draw(if self.cuts.is_empty() { 0 } else { 300 }).is_some() {
             self.heal_cuts();
+        }
+        if let Some(mut prng) = self.chances.draw(options.throttle_every) {
+            self.throttle(&mut prng);
+        }
+        if let Some(mut prng) = self.chances.draw(options.flap_every) {
+            self.flap(&mut prng);
         }
         if let Some(mut prng) = self.chances.draw(options.reset_every) {
             self.reset_one(&mut prng)?;
@@ -216,6 +223,38 @@ impl World {
         Ok(())
     }
 
+    /// The links from a server, to it, or both, have a low rate for a while. At the lowest, PINGs alone build a backlog.
+    fn throttle(&mut self, prng: &mut Prng) {
+        let sid = self.any_or_leader(prng);
+        let throttle =
+            Throttle { bytes_per_step: 4 << prng.below(8), until: self.now + prng.between(200, 12_000) };
+        let direction = prng.below(3);
+        for other in self.nodes.keys() {
+            if direction != 0 {
+                self.throttles.insert((sid, *other), throttle);
+            }
+            if direction != 1 {
+                self.throttles.insert((*other, sid), throttle);
+            }
+        }
+        self.count("low rate");
+        self.note(format!("the links of {sid} are slow, in direction {direction}: {throttle:?}"));
+    }
+
+    /// A server is cut off again and again, each time briefly.
+    fn flap(&mut self, prng: &mut Prng) {
+        let sid = self.any_or_leader(prng);
+        let links: Vec<(u64, u64)> =
+            self.nodes.keys().flat_map(|other| [(sid, *other), (*other, sid)]).collect();
+        let (down_ms, up_ms) = (prng.between(50, 1200), prng.between(50, 800));
+        for round in 0..prng.between(3, 12) {
+            let from = round * (down_ms + up_ms);
+            self.after(from, SimEvent::Cut(links.clone()));
+            self.after(from + down_ms, SimEvent::HealCuts);
+        }
+        self.count("flapping");
+    }
+
     /// Servers are cut off for as long as the others need to follow another leader. With a slow clock the old one does not know
     /// yet that it is none any more.
     fn isolate(&mut self, these: &[u64]) {
@@ -302,9 +341,8 @@ impl World {
         let sid = self.any_or_leader(prng);
         let length = if prng.chance(1, 2) { prng.between(10, 300) } else { prng.between(300, 6000) };
         let until = self.now + length;
-        let node = self.nodes.get_mut(&sid).unwrap();
-        if node.server.is_some() {
-            node.paused_until = until;
+        if self.nodes[&sid].server.is_some() {
+            self.pause_until(sid, until);
             self.count("pause");
             self.note(format!("{sid} is paused for {length} ms"));
         }
@@ -315,7 +353,7 @@ impl World {
     pub(crate) fn pause_leader(&mut self) -> u64 {
         let length = self.options.limits.1 * TICK_MS / 2;
         let Some(leader) = self.leader().filter(|_| self.options.voters > 1) else { return 0 };
-        self.nodes.get_mut(&leader).unwrap().paused_until = self.now + length;
+        self.pause_until(leader, self.now + length);
         self.count("pause of a leader while clients are quiet");
         self.note(format!("{leader}, the leader, is paused for {length} ms"));
         length

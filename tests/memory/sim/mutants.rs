@@ -6,7 +6,7 @@
 
 use crate::options::{Newcomer, STEPS_MAX};
 use crate::world::World;
-use crate::{resumed_sessions as resumed, run_in, scripts};
+use crate::{hiccups, resumed_sessions as resumed, run_in, scripts};
 use harness::ledger;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,16 +55,17 @@ const OF_FRONTS: [Mutant; 10] = [
 ];
 
 /// Bugs that give a lock two holders.
-const OF_HOLDERS: [Mutant; 3] =
-    [Mutant::InheritedSessionsExpire, Mutant::SilentLearnersSessionsExpire, Mutant::OutsidersSessionsExpire];
-
-/// The same, behind a firewall that rejects packets.
-const OF_FIREWALLS: [Mutant; 2] = [Mutant::RefusingMembersAreDown, Mutant::CutOffLeaderKeepsClients];
+const OF_HOLDERS: [Mutant; 4] = [
+    Mutant::InheritedSessionsExpire,
+    Mutant::SilentLearnersSessionsExpire,
+    Mutant::OutsidersSessionsExpire,
+    Mutant::OldBytesRenewLease,
+];
 
 /// Bugs of `with_failover`.
 const OF_FAILOVER: [Mutant; 15] = [
-    Mutant::RefusingMembersAreDown,
-    Mutant::CutOffLeaderKeepsClients,
+    Mutant::OldBytesRenewLease,
+    Mutant::JoiningRenewsSessions,
     Mutant::HeldAfterSyncLimit,
     Mutant::OutsidersSessionsExpire,
     Mutant::InheritedSessionsExpire,
@@ -81,7 +82,13 @@ const OF_FAILOVER: [Mutant; 15] = [
 ];
 
 /// Bugs that a script shows, whatever the seed is.
-const SCRIPTS: [(Mutant, fn()); 16] = [
+const SCRIPTS: [(Mutant, fn()); 21] = [
+    (Mutant::CutOffLeaderKeepsClients, hiccups::old_bytes_from_its_followers_renew_no_leader),
+    (Mutant::LateReportCountsAsNew, hiccups::a_late_report_expires_no_session),
+    (Mutant::KeptClientsGetNewLease, hiccups::held_clients_get_no_new_lease_until_the_leader_knows_of_them),
+    (Mutant::AbandonedSessionsRenewed, hiccups::a_dead_clients_lock_is_freed_although_leaders_keep_changing),
+    (Mutant::LoneFollowerLeaves, hiccups::a_follower_that_alone_misses_its_leader_stays),
+    (Mutant::FreshAnswerIgnored, hiccups::a_leader_that_answers_fresh_connections_stays),
     (Mutant::PeersReadAheadOfDisk, scripts::a_leader_is_not_read_while_its_txns_wait_for_the_disk),
     (Mutant::LateCreationAnswersResume, resumed::a_late_create_session_does_not_answer_a_resumption),
     (Mutant::ExpiredResumeConfirmed, resumed::a_session_that_expires_during_its_resumption_is_not_confirmed),
@@ -93,7 +100,6 @@ const SCRIPTS: [(Mutant, fn()); 16] = [
         Mutant::AnnouncedMovesIgnored,
         resumed::clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept,
     ),
-    (Mutant::CutOffSessionNotRenewed, resumed::a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout),
     (
         Mutant::RefusedUpgradeStays,
         resumed::a_client_is_closed_if_the_leader_refuses_to_make_its_session_global,
@@ -101,8 +107,8 @@ const SCRIPTS: [(Mutant, fn()); 16] = [
     (Mutant::HeldWithoutAgreement, scripts::no_client_is_held_unless_the_leader_has_announced_it),
     (Mutant::HeldBytesUnbounded, scripts::held_requests_are_bounded_in_bytes),
     (Mutant::OvertakenWriteResubmitted, scripts::a_write_is_not_resubmitted_behind_a_later_one),
-    (Mutant::PausedFollowerLeaves, scripts::a_follower_that_was_paused_reads_before_it_gives_up_its_leader),
-    (Mutant::SlowMessageIsSilence, scripts::a_leader_whose_long_message_arrives_slowly_is_not_silent),
+    (Mutant::PausedFollowerLeaves, hiccups::followers_that_were_paused_wait_for_their_leader),
+    (Mutant::SlowMessageIsSilence, hiccups::a_leader_whose_long_message_arrives_slowly_is_not_silent),
     (
         Mutant::SilenceWithoutAgreement,
         scripts::a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_members_can_do_that,
@@ -222,21 +228,27 @@ fn world_for(mutant: Option<Mutant>, seed: u64) -> World {
             options.without_failover();
         } else if mutant.is_some() {
             options.unreachable = mutant == Some(Mutant::UnreachableCandidateStays);
-            options.rejects = is_among(&OF_FIREWALLS);
-            options.holders = is_among(&OF_HOLDERS) || options.rejects;
+            options.holders = is_among(&OF_HOLDERS);
             options.with_many_failovers();
             options.fill_every = 0;
             if mutant == Some(Mutant::OutsidersSessionsExpire) {
                 (options.voters, options.observers, options.crash_every, options.pause_every) = (3, 0, 0, 0);
                 options.newcomer = Some(Newcomer { sid: 9, votes: false });
             }
-            if mutant == Some(Mutant::RefusingMembersAreDown) {
-                options.voters = 5;
+            if mutant == Some(Mutant::OldBytesRenewLease) {
+                (options.throttle_every, options.limits.1, options.cut_every) = (300, 5, 0);
+            }
+            if mutant == Some(Mutant::JoiningRenewsSessions) {
+                (options.flap_every, options.reset_every, options.limits.1) = (1000, 100, 5);
+                (options.observers, options.naps, options.steps) = (2, true, STEPS_MAX);
+                (options.cut_every, options.crash_every, options.pause_every) = (0, 0, 0);
             }
             let of_sync_limit = [
                 Mutant::SilentLearnersSessionsExpire,
                 Mutant::OutsidersSessionsExpire,
                 Mutant::HeldAfterSyncLimit,
+                Mutant::HoldRestarts,
+                Mutant::HoldIgnoresTimeout,
             ];
             if is_among(&of_sync_limit) {
                 options.impatient = false;

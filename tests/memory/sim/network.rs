@@ -1,4 +1,6 @@
-//! Links between servers: bytes in order, in whatever pieces, late, cut one way or both, half-open, reset.
+//! Links between servers: bytes in order, in whatever pieces, late, slow, cut one way or both, half-open, reset.
+//!
+//! What was sent before a close arrives before it, however long its backlog takes.
 
 use crate::invariants::Check;
 use crate::world::{SimEvent, World};
@@ -9,14 +11,36 @@ use zkctl_proto::ids::LinkId;
 use zkctl_proto::prng::Prng;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
 
+/// A slow link delivers some bytes at this interval.
+const THROTTLE_STEP_MS: u64 = 50;
+/// The first interval between retransmissions. It is a tenth of Linux's, as a tick is a tenth of the usual one.
+const RETRANSMIT_MS: u64 = 20;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Throttle {
+    pub(crate) bytes_per_step: usize,
+    pub(crate) until: u64,
+}
+
 /// One direction of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Pipe {
     bytes: VecDeque<Vec<u8>>,
     closed: bool,
+    /// When a cut first held something back.
+    lost_at: Option<u64>,
+    /// Nothing arrives before this time, for which an event is due.
+    busy_until: u64,
 }
 
 impl Pipe {
+    /// When the sender next repeats what a cut has held back, with an interval that doubles each time.
+    fn next_retransmission(&mut self, now: u64) -> Option<u64> {
+        let lost_at = self.lost_at.take()?;
+        let intervals = (now - lost_at).div_ceil(RETRANSMIT_MS) + 1;
+        Some(lost_at + (intervals.next_power_of_two() - 1) * RETRANSMIT_MS)
+    }
+
     /// Only a part of what is under way arrives, up to any byte.
     fn cut_short(&mut self, prng: &mut Prng) {
         self.bytes.truncate(prng.below(self.bytes.len() as u64 + 1) as usize);
@@ -141,8 +165,22 @@ impl World {
         for side in 0..2 {
             while let Some(wire) = self.wires.get_mut(&id) {
                 let (from, to) = (wire.ends[side], wire.ends[1 - side]);
+                let pipe = &mut wire.pipes[side];
                 if self.cuts.contains(&(from.0, to.0)) {
+                    if self.options.backs_off && (pipe.closed || !pipe.bytes.is_empty()) {
+                        pipe.lost_at.get_or_insert(self.now);
+                    }
                     break;
+                }
+                if !self.healed {
+                    if let Some(at) = pipe.next_retransmission(self.now) {
+                        pipe.busy_until = at;
+                        self.at(at, SimEvent::Bytes(id));
+                        break;
+                    }
+                    if self.now < pipe.busy_until {
+                        break;
+                    }
                 }
                 let asleep = self.nodes[&to.0].paused_until;
                 if asleep > self.now {
@@ -167,12 +205,30 @@ impl World {
                     self.sent_to_the_dead(id, from, to)?;
                     break;
                 }
+                let bytes = self.limit_rate(id, side, bytes);
                 if self.hand_over(id, side, to, bytes)? {
                     break;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Returns those of these bytes that a slow link delivers in one step, and puts the rest back.
+    fn limit_rate(&mut self, id: u64, side: usize, mut bytes: Vec<u8>) -> Vec<u8> {
+        let wire = self.wires.get_mut(&id).unwrap();
+        let throttle = self.throttles.get(&(wire.ends[side].0, wire.ends[1 - side].0));
+        let Some(throttle) = throttle.filter(|throttle| self.now < throttle.until && !self.healed) else {
+            return bytes;
+        };
+        let pipe = &mut wire.pipes[side];
+        if bytes.len() > throttle.bytes_per_step {
+            pipe.bytes.push_front(bytes.split_off(throttle.bytes_per_step));
+        }
+        let busy_ms = (THROTTLE_STEP_MS * bytes.len() as u64).div_ceil(throttle.bytes_per_step as u64);
+        pipe.busy_until = self.now + busy_ms;
+        self.after(busy_ms, SimEvent::Bytes(id));
+        bytes
     }
 
     /// Where a link ends within these bytes, if it does.

@@ -79,6 +79,11 @@ pub(crate) struct Options {
     pub(crate) holders: bool,
     /// Holders are cut off by a firewall that refuses connections, and resets those of the other servers.
     pub(crate) rejects: bool,
+    /// Events between two times at which a server's links get a low rate, and between two series of short outages; 0 is none.
+    pub(crate) throttle_every: u64,
+    pub(crate) flap_every: u64,
+    /// After an outage, a connection delivers nothing until its sender's next retransmission.
+    pub(crate) backs_off: bool,
     /// No learner ever reaches the quorum port of the last voter.
     pub(crate) unreachable: bool,
     /// How much clients may cost in one turn of a server: as usual, or two requests.
@@ -228,6 +233,9 @@ impl Options {
             unreachable: failovers.chance(1, 8),
             holders: failovers.chance(1, 4),
             rejects: failovers.chance(1, 2),
+            throttle_every: one_of(&mut failovers, &[0, 0, 500, 2000]),
+            flap_every: one_of(&mut failovers, &[0, 0, 0, 2000]),
+            backs_off: failovers.chance(1, 2),
             fronts: one_of(&mut fronts, &[0, 1, 4]),
             turn_work: if turns.chance(1, 4) { 2 << 10 } else { limits::TURN_WORK },
             // Of its own, so that the seeds without go on as they did before.
@@ -255,6 +263,7 @@ impl Options {
     /// Turns off what `zkctl_core::server::with_failover` adds, and the faults that test it.
     pub(crate) fn without_failover(&mut self) {
         (self.failover, self.lingering, self.unreachable, self.holders) = (None, false, false, false);
+        (self.throttle_every, self.flap_every, self.backs_off) = (0, 0, false);
     }
 
     /// Makes held clients common: leaders are lost often, and the others can elect the next one at once.

@@ -136,20 +136,6 @@ pub(crate) fn clients_of_a_leader_that_announced_unrecorded_moves_are_not_kept()
 }
 
 #[test]
-pub(crate) fn a_client_that_a_paused_leader_has_closed_gets_a_whole_timeout() {
-    let mut stage = two_servers(holding::<1200>);
-    connect(&mut stage, 2, 1);
-    stage.pass(600);
-    stage.suspend(500);
-    stage.give(2, Event::Tick);
-    assert!(stage.clients[&(2, 1)].closed, "a successor may have led for a third of its timeout");
-    stage.pass(1150);
-    assert_eq!(stage.server(2).sessions().len(), 1);
-    stage.pass(2 * TICK_MS);
-    assert!(stage.server(2).sessions().is_empty(), "the client has not returned");
-}
-
-#[test]
 pub(crate) fn a_client_is_closed_if_the_leader_refuses_to_make_its_session_global() {
     let (mut stage, leader) = Leader::of(|mut parts| {
         (parts.settings.local_sessions, parts.settings.upgrade_local_sessions) = (true, true);

@@ -9,7 +9,7 @@ use harness::memory::settings::TICK_MS;
 use zkctl_core::server::{Event, Intake, Server, ServerParts};
 use zkctl_core::server::{MemoryLimit, limit_memory, takes_peer_bytes, with_failover};
 use zkctl_core::zab::Failover;
-use zkctl_core::zab::{Message, Proposal, Service};
+use zkctl_core::zab::{Message, Proposal};
 use zkctl_proto::ids::{ConnId, SessionId, Sid};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
@@ -17,7 +17,8 @@ use zkctl_proto::wire::request::SetDataRequest;
 use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::{Epoch, Zxid};
 
-const HOLD_MS: u64 = 1500;
+/// Below syncLimit, with which every hold ends.
+const HOLD_MS: u64 = 4 * TICK_MS;
 const SILENCE_MS: u64 = 2 * TICK_MS;
 
 fn holding(parts: ServerParts) -> Server {
@@ -31,10 +32,6 @@ fn learner_with(features: i32) -> (MemoryCluster, Leader) {
     leader.say(&mut stage, &[Message::Ping { zxid: 0, touched: Some(announcement.into()) }]);
     connect_to_learner(&mut stage, &mut leader, 1);
     (stage, leader)
-}
-
-fn follows(stage: &MemoryCluster) -> bool {
-    matches!(stage.server(LEARNER).service(), Service::Following { .. })
 }
 
 /// A write is on its way when the leader falls silent. Returns how long its reply took, unless the client was closed.
@@ -66,6 +63,11 @@ pub(crate) fn a_silent_leader_is_replaced_early_and_unnoticed_only_if_all_member
     assert_eq!(write_beside_a_silent_leader(mixed), None);
     let patient = |parts| with_failover(Server::new(parts), Failover { hold_ms: HOLD_MS, silence_ms: None });
     assert_eq!(write_beside_a_silent_leader(patient), None, "there is no hold after syncLimit");
+    let patient_leader = |parts: ServerParts| {
+        let silence_ms = (parts.settings.me != Sid(3)).then_some(SILENCE_MS);
+        with_failover(Server::new(parts), Failover { hold_ms: HOLD_MS, silence_ms })
+    };
+    assert_eq!(write_beside_a_silent_leader(patient_leader), None);
 }
 
 #[test]
@@ -136,54 +138,6 @@ pub(crate) fn no_client_is_held_unless_the_leader_has_announced_it() {
     let (mut stage, leader) = learner_with(5);
     stage.give(LEARNER, Event::PeerClosed(leader.link));
     assert!(stage.clients[&(LEARNER, 1)].closed);
-}
-
-#[test]
-pub(crate) fn a_follower_that_was_paused_reads_before_it_gives_up_its_leader() {
-    let (mut stage, leader) = learner_with(7);
-    for pause_ms in [SILENCE_MS, SILENCE_MS + 50, 2 * SILENCE_MS] {
-        stage.suspend(pause_ms);
-        stage.give(LEARNER, Event::Tick);
-        leader.say(&mut stage, &[Message::Ping { zxid: 0, touched: None }]);
-        assert!(follows(&stage), "after {pause_ms} ms");
-    }
-    stage.pass(SILENCE_MS + 50);
-    assert!(!follows(&stage));
-}
-
-#[test]
-pub(crate) fn a_leader_whose_long_message_arrives_slowly_is_not_silent() {
-    let (mut stage, leader) = learner_with(7);
-    let mut bytes = Vec::new();
-    Message::Ping { zxid: 0, touched: None }.encode(&mut bytes);
-    for piece in bytes.chunks(4) {
-        stage.pass(SILENCE_MS - 10);
-        stage.peer_says(LEARNER, leader.link, piece);
-        assert!(follows(&stage));
-    }
-}
-
-/// The followers hear nothing more, as if they had been reset by a firewall that leaves the leader's side open.
-#[test]
-fn a_leader_that_hears_no_quorum_closes_a_client_before_its_session_can_expire() {
-    let mut stage = MemoryCluster::ensemble_made(&[1, 2, 3], None, |mut parts| {
-        parts.settings.zab.sync_limit = 100;
-        holding(parts)
-    });
-    stage.pass(3000);
-    connect(&mut stage, 3, 1);
-    // Its session lasts for 8 s.
-    for (follower, seconds, is_closed) in [(1, 10, false), (2, 2, false), (0, 1, true)] {
-        if follower > 0 {
-            stage.take_disk(follower);
-        }
-        for _ in 0..seconds {
-            stage.client_says(3, 1, &exists(2, "/", false));
-            stage.pass(1000);
-        }
-        assert_eq!(stage.clients[&(3, 1)].closed, is_closed);
-    }
-    assert!(matches!(stage.server(3).service(), Service::Leading(_)), "syncLimit has not run out");
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod budget;
 mod client;
 mod connections;
 mod faults;
+mod hiccups;
 mod invariants;
 mod io_threads;
 mod kerberos;

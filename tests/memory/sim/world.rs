@@ -2,11 +2,12 @@
 
 use crate::client::SimClient;
 use crate::faults::Faults;
+use crate::invariants::dead_clients::SessionUse;
 use crate::invariants::failover::Observed;
 use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
 use crate::io_threads::AtFront;
 use crate::kerberos::{self, Gss};
-use crate::network::Wire;
+use crate::network::{Throttle, Wire};
 use crate::options::{Newcomer, Options};
 use crate::votes;
 use foldhash::fast::FixedState;
@@ -178,6 +179,8 @@ pub(crate) struct World {
     pub(crate) cuts: BTreeSet<(u64, u64)>,
     /// They do not heal before then.
     pub(crate) cut_until: u64,
+    /// By sender and receiver.
+    pub(crate) throttles: BTreeMap<(u64, u64), Throttle>,
     /// What goes wrong, and when.
     pub(crate) chances: Faults,
     /// Who is still to be restarted, one by one.
@@ -196,6 +199,7 @@ pub(crate) struct World {
     pub(crate) healed: bool,
     pub(crate) invariants: Invariants,
     pub(crate) observed: Observed,
+    pub(crate) session_use: SessionUse,
     pub(crate) history: History,
     /// The last zxid of a write that any client was told of.
     pub(crate) acknowledged: i64,
@@ -272,6 +276,7 @@ impl World {
             next_id: 1000,
             cuts: BTreeSet::new(),
             cut_until: 0,
+            throttles: BTreeMap::new(),
             chances,
             rolling: VecDeque::new(),
             gone: false,
@@ -284,6 +289,7 @@ impl World {
             healed: false,
             invariants: Invariants::new(),
             observed: Observed::default(),
+            session_use: SessionUse::default(),
             history: History::new(options.local_sessions),
             acknowledged: 0,
             rejected: Vec::new(),
@@ -640,7 +646,8 @@ impl World {
             self.give(sid, Event::Oracle(sid == favored))?;
         }
         self.give(sid, Event::Tick)?;
-        self.check_hold_ends(sid)
+        self.check_hold_ends(sid)?;
+        self.check_dead_clients(sid)
     }
 
     fn carry_out(&mut self, sid: u64, actions: Vec<Action>) -> Check {

@@ -1,5 +1,5 @@
 //! Servers as on machines of their own: a network namespace each, on one bridge, without a way out. What is
-//! dropped there is dropped by the kernel (iptables): packets are gone, TCP tries again ever more slowly, and
+//! dropped there is dropped by the kernel (iptables or nftables): packets are gone, TCP tries again ever more slowly, and
 //! neither side learns of it.
 //!
 //! Place 0 is the clients', and the calling thread's; place N is server N's. Named after this process, so that a
@@ -99,7 +99,65 @@ impl Lan {
         (1..self.places).for_each(|place| self.filter(place, &rule));
     }
 
-    /// Everything arrives again.
+    /// Gives each pair of servers a link of its own, whose rate can be limited. Clients stay on the bridge.
+    pub(crate) fn link_servers_directly(&self) {
+        for one in 1..self.places {
+            for other in one + 1..self.places {
+                let (here, there) = (self.host(one), self.host(other));
+                ip(&format!("-n {here} link add to{other} type veth peer name to{one} netns {there}"));
+                for (from, to) in [(one, other), (other, one)] {
+                    let host = self.host(from);
+                    ip(&format!("-n {host} link set to{to} up"));
+                    ip(&format!("-n {host} route add {} dev to{to} src {}", address(to), address(from)));
+                }
+            }
+        }
+    }
+
+    /// Drops this share of the packets on each of these links, which are pairs of sender and receiver.
+    pub(crate) fn drop_packets(&self, links: &[(usize, usize)], percent: u8) {
+        self.run_nft(|place| {
+            let senders = links.iter().filter(|(_, to)| *to == place).map(|(from, _)| address(*from));
+            let share =
+                if percent < 100 { format!("numgen random mod 100 < {percent}") } else { String::new() };
+            let rules: String = senders.map(|sender| format!("ip saddr {sender} {share} drop; ")).collect();
+            format!("table ip loss {{ chain input {{ type filter hook input priority 0; {rules}}}; }}")
+        });
+    }
+
+    /// Ends `drop_packets`.
+    pub(crate) fn pass_packets(&self) {
+        self.run_nft(|_| "delete table ip loss".to_owned());
+    }
+
+    /// Runs a command of nft at all servers at once.
+    fn run_nft(&self, command: impl Fn(usize) -> String) {
+        let start = |place: usize| {
+            let mut nft = Command::new("ip");
+            nft.args(["netns", "exec", &self.host(place), "nft", &command(place)]).spawn().unwrap()
+        };
+        for mut child in (1..self.places).map(start).collect::<Vec<_>>() {
+            assert!(child.wait().unwrap().success(), "nft has failed (run tests/install-deps)");
+        }
+    }
+
+    /// Needs `link_servers_directly`. `rate` is as tc writes it.
+    pub(crate) fn limit_rate(&self, links: &[(usize, usize)], rate: &str) {
+        for (from, to) in links {
+            let host = self.host(*from);
+            ip(&format!(
+                "netns exec {host} tc qdisc add dev to{to} root tbf rate {rate} burst 4k latency 400ms"
+            ));
+        }
+    }
+
+    pub(crate) fn lift_rate_limit(&self, links: &[(usize, usize)]) {
+        for (from, to) in links {
+            ip(&format!("netns exec {} tc qdisc del dev to{to} root", self.host(*from)));
+        }
+    }
+
+    /// Everything that `hold` has held arrives again.
     pub(crate) fn heal(&self) {
         (0..self.places).for_each(|place| self.filter(place, "-F INPUT"));
     }

@@ -50,6 +50,15 @@ pub(super) fn go_program(name: &str) -> PathBuf {
     binary
 }
 
+/// Runs a Java program of `tests/processes/clients`, with Curator and the Java client.
+pub(super) fn java_program(name: &str) -> Command {
+    let mut java = Command::new("java");
+    java.args(["-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]);
+    java.arg("-cp").arg(installed(root().join("target/originals/curator-5.9")).join("*"));
+    java.arg(root().join(format!("tests/processes/clients/{name}.java")));
+    java
+}
+
 /// A program that answers each line of input with one of output. It is killed when this is dropped.
 pub(super) struct Dialogue {
     child: Child,
@@ -91,17 +100,7 @@ impl Language {
     fn command(self) -> Command {
         let sources = root().join("tests/processes/clients");
         match self {
-            Language::Java => {
-                let mut java = Command::new("java");
-                java.args([
-                    "-Xmx128m",
-                    "-XX:TieredStopAtLevel=1",
-                    "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-                ]);
-                java.arg("-cp").arg(installed(root().join("target/originals/curator-5.9")).join("*"));
-                java.arg(sources.join("FailoverProbe.java"));
-                java
-            }
+            Language::Java => java_program("FailoverProbe"),
             Language::Go => Command::new(&*GO_PROBE),
             Language::Kazoo => {
                 let mut python = Command::new(installed(root().join("target/test-venv/bin/python")));

@@ -8,6 +8,7 @@
 mod byte_flips;
 mod corruption;
 mod disk_faults;
+mod disturbances;
 mod dns;
 mod failover;
 mod file_systems;

@@ -23,7 +23,7 @@ use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::{self, AuthInfo};
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
-use zkctl_proto::wire::request::path_of;
+use zkctl_proto::wire::request::{RequestHeader, path_of};
 use zkctl_proto::wire::words::{ClientLine, SessionPart};
 use zkctl_proto::zxid::Zxid;
 
@@ -73,7 +73,7 @@ pub(super) struct PendingRequest {
     /// Its size, if it is a large one (`largeRequestThreshold`).
     pub(super) large: usize,
     pub(super) bytes: usize,
-    /// The request's body, kept for syncs, for multis, and for writes that a learner has forwarded.
+    /// The request's body, kept for syncs, for multis, and for writes that may have to be submitted again.
     pub(super) body: Bytes,
 }
 
@@ -312,8 +312,26 @@ impl Client {
 
     /// The cxid of a closeSession that is not decided yet, and whether it was submitted.
     pub(super) fn undecided_close(&self) -> Option<(i32, bool)> {
-        let close = self.pending.iter().find(|request| request.op == OpCode::CloseSession)?;
-        (close.is_undecided() && !self.has_moved).then(|| (self.cxid_of(close.xid), close.is_submitted()))
+        if self.has_moved {
+            return None;
+        }
+        match self.pending.iter().find(|request| request.op == OpCode::CloseSession) {
+            Some(close) => close.is_undecided().then(|| (self.cxid_of(close.xid), close.is_submitted())),
+            None => self.unhandled_close().map(|xid| (self.cxid_of(xid), false)),
+        }
+    }
+
+    /// The xid of a closeSession among the requests that have arrived and are not handled yet, as during a hold.
+    fn unhandled_close(&self) -> Option<i32> {
+        let mut rest = if self.stage == ClientStage::Open { &self.inbound[..] } else { &[] };
+        while let Ok((payload, len)) = frame::next(rest, rest.len()) {
+            let (header, _) = RequestHeader::split(payload).ok()?;
+            if header.op == OpCode::CloseSession.wire() {
+                return Some(header.xid);
+            }
+            rest = &rest[len..];
+        }
+        None
     }
 
     /// Prepares `out` for as many bytes as last time. A buffer that grows copies its bytes each time, and an idle client

@@ -5,7 +5,6 @@
 
 use super::Connections;
 use super::client::{Client, ClientStage};
-use super::hold::endangered_timeout_ms;
 use crate::server::common::{AfterFrame, Level, SessionScope};
 use crate::server::metrics::Counter;
 use crate::server::sessions::{SESSION_BEGINS, Sessions};
@@ -118,6 +117,7 @@ impl Connections {
                 return self.finish_handshake(ctx, conn, false);
             }
             self.close_session(ctx, session);
+            ctx.sessions.departed().remove(session);
             is_local = ctx.sessions.local().is_alive(session);
             if is_read_only && !is_local {
                 let refusal = SessionRefusal::Other("there is no quorum to revalidate its session");
@@ -140,7 +140,7 @@ impl Connections {
         conn: ConnId,
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
-        let needs_txn = !client.resumes || ctx.replica.zab().failover().is_some();
+        let needs_txn = !client.resumes || ctx.replica.zab().failover().is_enabled();
         client.waits_for_leader =
             if needs_txn { ctx.replica.holds_writes() } else { ctx.replica.service() == Service::Changing };
         if client.waits_for_leader {
@@ -159,13 +159,6 @@ impl Connections {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
         if client.stage != ClientStage::OpeningSession {
             return AfterFrame::KeepOpen;
-        }
-        if valid
-            && client.resumes
-            && endangered_timeout_ms(ctx).is_some_and(|ms| (client.timeout_ms as u64) < ms)
-        {
-            client.stage = ClientStage::Closing;
-            return AfterFrame::Close("no quorum has answered for a third of its timeout");
         }
         let response = if valid {
             ConnectResponse {

@@ -29,7 +29,7 @@ use crate::tree::WatchTable;
 use crate::zab::TxnBlocks;
 use audit::Audit;
 use client::ClientStage;
-use hold::{Hold, LastService};
+use hold::Hold;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeBounds;
@@ -64,8 +64,8 @@ pub(crate) struct Connections {
     large_bytes: usize,
     /// The connections that have sent more than `LARGE_FRAME_BYTES` of their next request, and its length.
     large_senders: BTreeMap<ConnId, usize>,
-    /// Holds the bodies of writes that were forwarded to the leader.
-    forwarded: TxnBlocks,
+    /// Holds the bodies of unanswered writes.
+    bodies: TxnBlocks,
     watches: WatchTable,
     /// False while the notes of fronts may hold watches that are not in `watches`.
     has_all_watches: bool,
@@ -77,7 +77,6 @@ pub(crate) struct Connections {
     kerberos: Option<Box<kerberos::ClientKerberos>>,
     /// `Some` while clients wait for the next leader.
     hold: Option<Hold>,
-    last_service: LastService,
 }
 
 pub(crate) struct Counts {
@@ -104,7 +103,7 @@ impl Connections {
             outstanding_bytes: 0,
             large_bytes: 0,
             large_senders: BTreeMap::new(),
-            forwarded: TxnBlocks::default(),
+            bodies: TxnBlocks::default(),
             watches: WatchTable::new(seed),
             has_all_watches: true,
             next_watch_check: Millis(0),
@@ -114,7 +113,6 @@ impl Connections {
             sharing: EventSharing::default(),
             kerberos: None,
             hold: None,
-            last_service: LastService::default(),
         }
     }
 
@@ -228,6 +226,7 @@ impl Connections {
         if let Some((cxid, is_submitted)) = client.undecided_close() {
             ctx.sessions.keep_close(client.session, cxid, is_submitted && ctx.replica.has_leader());
         }
+        client.note_departure(ctx);
         self.outstanding -= client.counted;
         self.outstanding_bytes -= client.counted_bytes();
         self.large_senders.remove(&conn);
@@ -293,9 +292,6 @@ impl Connections {
     /// lost.
     pub(crate) fn close_idle(&mut self, ctx: &mut Ctx<'_>) {
         let (now, limit) = (ctx.now, ctx.settings.sessionless_ms);
-        if self.hold.is_none() {
-            self.close_without_quorum(ctx);
-        }
         if now.mono < self.next_idle_check {
             return;
         }
@@ -342,6 +338,12 @@ impl Connections {
 
     /// Ends a turn: hands out replies, events, permits and audit lines.
     pub(crate) fn flush(&mut self, ctx: &mut Ctx<'_>) {
+        assert!(self.by_session.len() <= self.clients.len(), "each session here has a connection");
+        assert!(self.front_clients <= self.clients.len(), "only open connections are at fronts");
+        if self.clients.is_empty() {
+            assert_eq!(self.outstanding, 0, "requests in flight belong to connections");
+            assert_eq!(self.outstanding_bytes, 0, "so do their bytes");
+        }
         let withholds = self.withholds_output(ctx);
         for conn in self.dirty.drain(..) {
             let Some(client) = self.clients.get_mut(&conn) else { continue };

@@ -33,7 +33,7 @@ impl Connections {
     ) {
         let session = record.header.session;
         if let Some(to) = SessionMove::of(record, ctx.settings.me) {
-            return self.on_session_move(ctx, (session, record.header.zxid.epoch()), to);
+            return self.on_session_move(ctx, &record.header, to);
         }
         let Some(conn) = self.by_session.get(&session).copied() else { return };
         match record.txn {

@@ -20,6 +20,9 @@ use zkctl_proto::wire::request::RequestHeader;
 use zkctl_proto::wire::words::{self, Word};
 use zkctl_proto::{limits, mutant};
 
+/// After the disk has stalled for so many milliseconds, pings are answered ahead of the requests that wait for it.
+const STALLED_DISK_MS: u64 = 1000;
+
 /// A four-letter word that a client has sent instead of a ConnectRequest.
 pub(crate) struct WordRequest {
     pub(crate) word: Word,
@@ -38,6 +41,12 @@ impl WordRequest {
         let mask = bytes[used..].first_chunk().filter(|_| word == Word::Stmk);
         Some(WordRequest { word, trace_mask: mask.copied().map(i64::from_be_bytes) })
     }
+}
+
+/// Whether a read is answered ahead of the pending requests. A server applies a write only when its own disk has it, and Apache's
+/// does not wait for that. Without answers to its pings, the writer would give up a connection that it keeps with Apache.
+fn may_overtake(ctx: &Ctx<'_>, op: OpCode) -> bool {
+    op == OpCode::Ping && ctx.replica.zab().has_disk_stalled_for(STALLED_DISK_MS, ctx.now.mono)
 }
 
 impl Connections {
@@ -121,6 +130,16 @@ impl Connections {
             }
         }
         None
+    }
+
+    /// A client whose connection is not read at present has sent more bytes, or has read some of its answers.
+    pub(crate) fn on_sign_of_life(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
+        if let Some(client) = self.clients.get_mut(&conn)
+            && client.stage == ClientStage::Open
+        {
+            client.last_active = ctx.now.mono;
+            ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
+        }
     }
 
     /// Logs why the frame at the start of `bytes` is refused.
@@ -234,7 +253,7 @@ impl Connections {
             _ => {}
         }
         // Everything else is a read, and is answered when the requests before it are.
-        if mutant!(!client.pending.is_empty(), ReadOvertakesWrite => false) {
+        if mutant!(!client.pending.is_empty(), ReadOvertakesWrite => false) && !may_overtake(ctx, op) {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
             return AfterFrame::KeepOpen;
         }
@@ -338,12 +357,13 @@ impl Connections {
             self.budget.add_close(ctx.db.tree().ephemeral_count_of(session));
         }
         if !ctx.replica.leads() {
-            let body = self.forwarded.store(body);
+            let body = self.bodies.store(body);
             client.keep_body(xid, body.clone());
             return writes.submit(ctx, (session, cxid, op), body, client.identities_wire.clone());
         }
-        if op == OpCode::Multi || self.audit.is_on() {
-            client.keep_body(xid, Bytes::copy_from_slice(body));
+        // If this leader is replaced, the write may have to be submitted to the next one.
+        if op == OpCode::Multi || self.audit.is_on() || ctx.replica.zab().failover().may_hold() {
+            client.keep_body(xid, self.bodies.store(body));
         }
         let (identities, owner) = (&client.identities, ctx.settings.me);
         let after = writes.propose(ctx, &WriteRequest { session, cxid, op, body, identities, owner });

@@ -50,12 +50,18 @@ pub(crate) struct Peers {
     links: Links,
     /// About quorum links closed because of what arrived on them.
     quorum_warning: RareWarning,
+    /// About txns that are larger than this server's `jute.maxbuffer` allows.
+    size_warning: RareWarning,
 }
 
 impl Peers {
     pub(crate) fn new(settings: &Settings) -> Peers {
         let links = Links::new(settings.me, settings.peer_logins.clone());
-        Peers { links, quorum_warning: RareWarning::new(limits::LINK_WARNING_MS) }
+        Peers {
+            links,
+            quorum_warning: RareWarning::new(limits::LINK_WARNING_MS),
+            size_warning: RareWarning::new(limits::LINK_WARNING_MS),
+        }
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
@@ -114,18 +120,10 @@ impl Peers {
         ctx.input(input);
     }
 
-    /// Returns the member whose election port has refused the connection, if that was the failure.
-    pub(crate) fn on_dial_failed(
-        &mut self,
-        ctx: &mut PeerCtx<'_>,
-        link: LinkId,
-        refused: bool,
-    ) -> Option<Sid> {
+    pub(crate) fn on_dial_failed(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId, refused: bool) {
         self.debug(ctx, link, if refused { "was refused" } else { "failed" });
         let input = self.links.on_dial_failed(link, refused);
-        let down = if let Some(Input::ElectionUnreachable(member)) = input { Some(member) } else { None };
         ctx.input(input);
-        down
     }
 
     pub(crate) fn on_closed(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId) {
@@ -214,10 +212,16 @@ impl Peers {
                 }
             }
         }
-        let body_max = ctx.settings.txn_max.max(limits::PEER_MESSAGE_BYTES_MIN);
+        let own_max = ctx.settings.txn_max.max(limits::PEER_MESSAGE_BYTES_MIN);
+        // A leader with a higher `jute.maxbuffer` has the txn in its history. A learner that refused it could never join again.
+        let is_from_leader = entry.from.is_none();
+        let body_max = if is_from_leader { limits::RECORD_BYTES_MAX } else { own_max };
         match Message::decode_into(&bytes[*used..], body_max, ctx.replica.txn_blocks()) {
             Ok((message, n)) => {
                 *used += n;
+                if n > own_max && is_from_leader {
+                    self.warn_of_size(ctx, n);
+                }
                 if ctx.replica.leader_link() == Some(link) {
                     ctx.metrics.on_leader_message(ctx.now, ctx.replica.zab(), &message);
                 }
@@ -225,7 +229,21 @@ impl Peers {
                 Ok(true)
             }
             Err(Error::Short(_)) => Ok(false),
+            Err(Error::Length(len)) if len > 0 && !is_from_leader => Err(format!(
+                "unreasonable length {len}; if it is a server that forwards a large write, set the same jute.maxbuffer on all servers"
+            )),
             Err(e) => Err(e.to_string()),
+        }
+    }
+
+    fn warn_of_size(&mut self, ctx: &mut PeerCtx<'_>, bytes: usize) {
+        if self.size_warning.admit(ctx.now.mono).is_some() {
+            let text = format!(
+                "the leader has sent a transaction of {bytes} bytes, which is too large for this server's jute.maxbuffer={}. It is \
+                 accepted, but this server refuses such writes from its own clients. Set the same jute.maxbuffer on all servers",
+                ctx.settings.frame_max
+            );
+            ctx.out.push(Action::Log(Level::Warn, text));
         }
     }
 

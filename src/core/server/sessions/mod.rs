@@ -7,23 +7,24 @@
 
 mod log;
 mod pending_closes;
+mod reports;
 mod throttle;
-mod unreported;
 
+use crate::failover::{DepartedClients, ExpiryDelay};
 use crate::server::common::{Action, Level, SessionScope, Settings};
 use crate::server::metrics::{Metrics, Sample, Stats};
 use crate::server::replica::Replica;
 use crate::session::password::SessionIds;
 use crate::session::{SessionTable, SessionTracker, Touches};
 use crate::tree::Tree;
-use crate::zab::{Service, Zab};
+use crate::zab::Service;
 use log::ClientLog;
 pub(crate) use log::SESSION_BEGINS;
 use pending_closes::PendingClose;
+pub(crate) use reports::ABANDONED;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use throttle::Throttle;
-use unreported::Unreported;
 use zkctl_proto::ids::{SessionId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
@@ -33,6 +34,8 @@ use zkctl_proto::wire::txn::{Txn, TxnRecord};
 const EXPIRIES_PER_TURN: usize = 200;
 /// No further session expires in a tick when those before it have so many ephemerals.
 const EPHEMERALS_PER_TURN: usize = 5000;
+/// How many sessions whose timeouts are over are looked at in one tick. The expiry of most may be delayed.
+const DUE_PER_TURN: usize = 5000;
 /// Like `EXPIRIES_PER_TURN` for local sessions, which need no txn.
 const LOCAL_EXPIRIES_PER_TURN: usize = 1000;
 
@@ -44,7 +47,10 @@ pub(crate) struct Sessions {
     global: Option<SessionTracker>,
     /// On a learner: the sessions that were active since the last PING.
     touches: Touches,
-    unreported: Unreported,
+    expiry_delay: ExpiryDelay,
+    departed: DepartedClients,
+    /// How often a session whose expiry is delayed is looked at again, in milliseconds.
+    recheck_ms: u64,
     pending_closes: BTreeMap<SessionId, PendingClose>,
     /// No session expires, and no idle client is closed, before this time. It is set after this server was suspended,
     /// when bytes from clients are still unread.
@@ -64,7 +70,9 @@ impl Sessions {
             local: empty_tracker(settings),
             global: None,
             touches: Touches::default(),
-            unreported: Unreported::new(settings),
+            expiry_delay: ExpiryDelay::new(settings.zab.limits()),
+            departed: DepartedClients::default(),
+            recheck_ms: (settings.tick_ms / 8).max(1),
             pending_closes: BTreeMap::new(),
             expire_from: Millis(0),
             log: ClientLog::default(),
@@ -143,40 +151,8 @@ impl Sessions {
         let tracker = if scope == SessionScope::Local { Some(&mut self.local) } else { self.global.as_mut() };
         match tracker {
             Some(tracker) => _ = tracker.touch(session, timeout_ms, at),
-            None => self.touches.touch(session, timeout_ms),
+            None => self.touches.touch_at_least(session, timeout_ms),
         }
-    }
-
-    pub(crate) fn unreported(&mut self) -> &mut Unreported {
-        &mut self.unreported
-    }
-
-    /// A client has stayed connected to this server through a change of the leader.
-    pub(crate) fn keep_connected(
-        &mut self,
-        now: Now,
-        session: SessionId,
-        scope: SessionScope,
-        timeout_ms: i32,
-    ) {
-        self.unreported.on_heard(now.mono, None, session, timeout_ms);
-        self.touch(session, scope, timeout_ms, now.mono);
-    }
-
-    /// Renews the sessions that may be in use at a server that does not report them. Must be called before sessions expire or
-    /// are reported. False if that was not due.
-    pub(crate) fn renew_unreported(&mut self, now: Now, zab: &Zab, table: &SessionTable) -> bool {
-        let renewed = zab.failover().and_then(|_| self.unreported.review(now.mono, zab, table));
-        for (session, timeout_ms, from) in renewed.iter().flatten() {
-            self.touch(*session, SessionScope::Global, *timeout_ms, *from);
-        }
-        renewed.is_some()
-    }
-
-    /// The sessions to report to the leader, with their timeouts.
-    pub(crate) fn take_touches(&mut self) -> BTreeMap<SessionId, i32> {
-        let touched = self.touches.take();
-        mutant!(touched, TouchesNotRelayed => BTreeMap::new())
     }
 
     pub(crate) fn forget_touch(&mut self, session: SessionId) {
@@ -196,19 +172,14 @@ impl Sessions {
 
     pub(crate) fn on_leader_changed(&mut self) {
         (self.global, self.touches) = (None, Touches::default());
-        self.unreported.clear();
+        self.expiry_delay.clear();
         self.pending_closes.values_mut().for_each(|close| close.is_submitted = false);
     }
 
     /// Begins to track all sessions of `table`, each with a whole timeout.
     pub(crate) fn lead(&mut self, now: Now, settings: &Settings, table: &SessionTable, replica: &Replica) {
-        if replica.zab().failover().is_some() && !table.is_empty() {
-            let members = replica.zab().members();
-            let listed =
-                [members.list()].into_iter().chain(members.proposed()).flat_map(|list| &list.members);
-            let others = listed.map(|member| member.sid).filter(|sid| *sid != settings.me);
-            self.unreported.inherit(now.mono, table, others.collect(), replica.zab());
-        }
+        assert!(self.global.is_none(), "the last leader's deadlines are dropped before this server leads");
+        self.inherit(now, settings.me, table, replica.zab());
         let tracker = SessionTracker::new(settings.tick_ms, settings.seed, table, now.mono);
         // Other servers may have local sessions although this one has none: the setting is changed server by server. A closed
         // session is remembered for longer than a learner may lag behind.
@@ -224,6 +195,10 @@ impl Sessions {
             (Some(global), Txn::CreateSession { timeout_ms }) => global.track(session, *timeout_ms, now.mono),
             (Some(global), Txn::CloseSession { .. }) => global.remove(session, now.mono),
             _ => {}
+        }
+        if let Txn::CloseSession { .. } = record.txn {
+            self.expiry_delay.forget(session);
+            self.departed.remove(session);
         }
         self.forget_decided_close(&record.header);
     }
@@ -258,15 +233,28 @@ impl Sessions {
         metrics: &mut Metrics,
         out: &mut Vec<Action>,
     ) -> Vec<SessionId> {
-        let may_expire = replica.may_expire_sessions() && !self.is_expiry_postponed(now);
-        let Some(global) = self.global.as_mut().filter(|_| may_expire) else { return Vec::new() };
-        let (mut expired, mut ephemerals) = (Vec::new(), 0);
-        while expired.len() < EXPIRIES_PER_TURN
-            && ephemerals < EPHEMERALS_PER_TURN
-            && let Some(session) = global.expired(now.mono, 1).pop()
-        {
-            ephemerals += tree.ephemeral_count_of(session);
-            expired.push(session);
+        if !replica.may_expire_sessions() || self.is_expiry_postponed(now) {
+            return Vec::new();
+        }
+        let Some(global) = &mut self.global else { return Vec::new() };
+        let mut expired = Vec::new();
+        let mut ephemerals = 0;
+        for _ in 0..DUE_PER_TURN {
+            let Some(due) = global.next_due(now.mono) else { break };
+            let protected_until = self.expiry_delay.protects_until(due, global.timeout_ms(due).unwrap_or(0));
+            if !global.is_alive(due) {
+                global.unschedule(due);
+            } else if let Some(until) = protected_until.filter(|until| *until > now.mono) {
+                global.move_to(due, until.min(now.mono + self.recheck_ms));
+            } else {
+                global.unschedule(due);
+                global.set_closing(due);
+                ephemerals += tree.ephemeral_count_of(due);
+                expired.push(due);
+            }
+            if expired.len() >= EXPIRIES_PER_TURN || ephemerals >= EPHEMERALS_PER_TURN {
+                break;
+            }
         }
         report_expired(now, &expired, global, &mut self.log, metrics, out);
         expired

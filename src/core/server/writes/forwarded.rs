@@ -3,26 +3,32 @@
 //!
 //! A write is answered by its txn, unless it is refused because disks are full. zkctl servers use the (session, number)
 //! pairs in PINGs, which normally list touched sessions, for more: a learner reports its disk space, the limit of its tree
-//! and its patience under session ids that cannot exist, and a leader lists the writes that it has refused.
+//! and the times of its lease under session ids that cannot exist, and a leader lists the writes that it has refused.
 
 use super::{Answer, Ctx, PendingReply, Requester, WritePath};
+use crate::failover::{Features, Report};
 use crate::pipeline::WriteRequest;
 use crate::server::common::{Action, Level, SessionScope, encode_session_pairs, session_pairs};
 use crate::server::metrics::Counter;
+use crate::server::sessions::ABANDONED;
 use crate::zab::{DiskSpace, Input, Message, Service};
+use std::collections::BTreeSet;
 use zkctl_proto::ids::{LinkId, SessionId, Sid};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::time::Millis;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum;
 
 /// Stands for the sender's disk space in place of a session id. No session has this id; a leader that does not know its
 /// meaning ignores it.
 const DISK_SPACE_KEY: SessionId = SessionId(i64::MIN);
+/// Likewise for the milliseconds since the sender last renewed a lease under an earlier leader.
+const EARLIER_RENEWAL_KEY: SessionId = SessionId(i64::MIN + 14);
 /// Likewise for the limit of a follower's tree, in kilobytes.
 const TREE_LIMIT_KEY: SessionId = SessionId(i64::MIN + 15);
-/// Likewise for the milliseconds for which the sender, and its observers, serve without a message from their leader.
-const PATIENCE_KEY: SessionId = SessionId(i64::MIN + 16);
+/// Likewise for the milliseconds for which the sender, and its observers, serve unheard.
+const SERVICE_KEY: SessionId = SessionId(i64::MIN + 16);
 /// Owns no session, so its writes fail with SESSIONMOVED.
 const NO_SERVER: Sid = Sid(i64::MIN);
 
@@ -30,17 +36,26 @@ impl WritePath {
     /// On a learner: answers the leader's PING with this server's disk space and the sessions that were active.
     pub(crate) fn pong(&mut self, ctx: &mut Ctx<'_>, link: LinkId, zxid: i64) {
         let zab = ctx.replica.zab();
-        let reports_space = ctx.db.storage().watches_disk_space() && zab.leader_is_zkctl();
-        let space = reports_space.then(|| (DISK_SPACE_KEY, zab.disk_space().wire()));
+        let failover = zab.failover();
+        let sessions = ctx.sessions.take_report(ctx.now, zab, ctx.settings.tick_ms);
+        let capped = |number: u64| i32::try_from(number).unwrap_or(i32::MAX);
+        let mut notices = Vec::new();
+        if zab.leader_is_zkctl() && ctx.db.storage().watches_disk_space() {
+            notices.push((DISK_SPACE_KEY, zab.disk_space().wire()));
+        }
         // An observer master of an earlier release would pass an observer's limit on as its own.
         let follows = zab.leader_is_zkctl() && matches!(ctx.replica.service(), Service::Following { .. });
-        let limit = ctx.db.own_tree_limit().filter(|_| follows);
-        let limit = limit.map(|bytes| (TREE_LIMIT_KEY, i32::try_from(bytes >> 10).unwrap_or(i32::MAX)));
-        ctx.sessions.renew_unreported(ctx.now, zab, ctx.db.sessions());
-        let patience_ms = zab.patience_ms().map(|ms| ms + ctx.sessions.unreported().observers_patience_ms());
-        let patience = patience_ms.map(|ms| (PATIENCE_KEY, i32::try_from(ms).unwrap_or(i32::MAX)));
-        let notices = space.into_iter().chain(limit).chain(patience);
-        let touched = Some(encode_session_pairs(notices.chain(ctx.sessions.take_touches())));
+        if follows && let Some(bytes) = ctx.db.own_tree_limit() {
+            notices.push((TREE_LIMIT_KEY, capped(bytes >> 10)));
+        }
+        if failover.agreed().has(Features::ANNOUNCES) {
+            let service_ms = ctx.settings.zab.sync_ms() + ctx.sessions.expiry_delay().observers_service_ms();
+            notices.push((SERVICE_KEY, capped(service_ms)));
+        }
+        if failover.lease.has_receipts() {
+            notices.push((EARLIER_RENEWAL_KEY, capped(ctx.now.mono - failover.earlier_renewal())));
+        }
+        let touched = Some(encode_session_pairs(notices.into_iter().chain(sessions)));
         ctx.peers.send(link, &Message::Ping { zxid, touched });
     }
 
@@ -67,7 +82,7 @@ impl WritePath {
 
     /// On a leader or an observer master: handles a message from the learner `sid`.
     pub(crate) fn on_learner_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: Message) {
-        let has_failover = ctx.replica.zab().failover().is_some();
+        let has_failover = ctx.replica.zab().failover().is_enabled();
         if has_failover {
             note_sessions(ctx, link, sid, &message);
         }
@@ -179,32 +194,70 @@ impl WritePath {
 
 /// The sessions among the pairs of a PING or a REVALIDATE.
 fn sessions_in(body: &[u8]) -> impl Iterator<Item = (SessionId, i32)> {
-    session_pairs(body).filter(|(session, _)| !(DISK_SPACE_KEY..=PATIENCE_KEY).contains(session))
+    session_pairs(body).filter(|(session, _)| !(DISK_SPACE_KEY..=SERVICE_KEY).contains(session))
+}
+
+/// The milliseconds that a learner has reported under this key.
+fn reported_ms(body: &[u8], key: SessionId) -> Option<u64> {
+    let (_, ms) = session_pairs(body).find(|(session, _)| *session == key)?;
+    u64::try_from(ms).ok()
 }
 
 /// Notes which sessions a learner serves, in case it falls silent.
 fn note_sessions(ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: &Message) {
-    let (now, unreported) = (ctx.now.mono, ctx.sessions.unreported());
-    let body = match message {
-        Message::Ping { touched: Some(touched), .. } => {
-            let patience = session_pairs(touched).find(|(session, _)| *session == PATIENCE_KEY);
-            unreported.on_report(now, link, sid, patience.map(|(_, ms)| ms.max(0) as u64));
-            touched
+    let now = ctx.now.mono;
+    let (named, observer): (Vec<(SessionId, i32)>, _) = match message {
+        Message::Ping { touched: Some(body), .. } => {
+            note_report(ctx, link, sid, body);
+            (sessions_in(body).filter(|(_, timeout_ms)| *timeout_ms != ABANDONED).collect(), None)
         }
-        Message::Revalidate { body, .. } => body,
-        Message::Request { session, opcode, body, .. } if *opcode == OpCode::CreateSession.wire() => {
-            let timeout_ms = Reader::new(body).i32().unwrap_or_default();
-            return unreported.on_heard(now, Some(link), *session, timeout_ms);
+        Message::Revalidate { body, observer } => (sessions_in(body).collect(), *observer),
+        Message::Request { session, opcode, body, observer, .. }
+            if *opcode == OpCode::CreateSession.wire() =>
+        {
+            (vec![(*session, Reader::new(body).i32().unwrap_or_default())], *observer)
         }
         _ => return,
     };
-    sessions_in(body)
-        .for_each(|(session, timeout_ms)| unreported.on_heard(now, Some(link), session, timeout_ms));
+    let expiry_delay = ctx.sessions.expiry_delay();
+    if observer.is_some() {
+        expiry_delay.on_observer_request(now, link);
+    }
+    for (session, timeout_ms) in named {
+        expiry_delay.on_named(now, link, session, timeout_ms);
+    }
+}
+
+fn note_report(ctx: &mut Ctx<'_>, link: LinkId, learner: Sid, body: &[u8]) {
+    let now = ctx.now.mono;
+    let zab = ctx.replica.zab();
+    let Some(last) = zab.last_report(link) else {
+        if mutants::on(Mutant::JoiningRenewsSessions) {
+            ctx.sessions.renew_global(ctx.now);
+        }
+        return;
+    };
+    let since_renewal_ms = reported_ms(body, EARLIER_RENEWAL_KEY).unwrap_or(0);
+    let report = Report {
+        learner,
+        asked_at: last.asked_at,
+        has_lease: last.has_lease,
+        service_ms: reported_ms(body, SERVICE_KEY),
+        earlier_renewal: Millis(now.0.saturating_sub(since_renewal_ms)),
+    };
+    let quorum = zab.members().quorum();
+    let is_majority =
+        |members: &BTreeSet<Sid>| !quorum.decides_alone() && quorum.is_quorum(members.iter().copied());
+    ctx.sessions.expiry_delay().on_report(now, link, &report, is_majority);
 }
 
 fn touch_all(ctx: &mut Ctx<'_>, touched: &[u8]) {
     for (session, timeout_ms) in sessions_in(touched) {
-        ctx.sessions.touch(session, SessionScope::Global, timeout_ms, ctx.now.mono);
+        if timeout_ms == ABANDONED {
+            ctx.sessions.on_abandoned(ctx.now, session);
+        } else {
+            ctx.sessions.touch(session, SessionScope::Global, timeout_ms, ctx.now.mono);
+        }
     }
 }
 

@@ -143,6 +143,7 @@ pub(crate) struct WritePath {
 impl WritePath {
     /// This server has become the leader, or serves standalone.
     pub(crate) fn lead(&mut self, now: Now, settings: &Settings, db: &Database) {
+        assert_eq!(self.waiting(), [0; 3], "no request waits for an earlier leader");
         self.leader = Some(Leader {
             prepare: Prepare::new(settings.rules.clone(), settings.seed, db.tree())
                 .with_txn_max(settings.txn_max)
@@ -267,8 +268,8 @@ impl WritePath {
             let body = encode_session_pairs([(session, timeout_ms)]);
             ctx.peers.send(link, &Message::Revalidate { body, observer: None });
             Err(AfterFrame::KeepOpen)
-        } else if ctx.replica.zab().failover().is_some() {
-            ctx.sessions.unreported().on_heard(ctx.now.mono, None, session, timeout_ms);
+        } else if ctx.replica.zab().failover().is_enabled() {
+            ctx.sessions.expiry_delay().on_own_session(session);
             Err(self.resume(ctx, requester, owner, (session, timeout_ms)))
         } else if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
             Ok(true)

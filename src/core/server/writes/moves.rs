@@ -56,11 +56,12 @@ impl WritePath {
             return self
                 .check_leadership(ctx, PendingReply::Session { requester, owner, session, timeout_ms });
         }
-        if before != Some(owner) && mutant!(ctx.replica.zab().records_moves(), MovesNotRecorded => false) {
+        let records_moves = mutant!(ctx.replica.zab().failover().records_moves(), MovesNotRecorded => false);
+        if before != Some(owner) && records_moves {
             let Some(zxid) = ctx.next_zxid() else { return AfterFrame::Close("this server no longer leads") };
             let mut cxid = cxid_of_move(owner);
             if ctx.refuses_writes() {
-                ctx.replica.drive(|zab, _| zab.stop_recording_moves());
+                ctx.replica.drive(|zab, _| zab.on_unrecorded_moves(zxid.epoch()));
                 cxid = LAST_MOVE_CXID;
             }
             let mut bytes = Vec::new();

@@ -23,13 +23,18 @@ pub(super) struct Successor {
 /// The learner that could lead, if it may: a zkctl voter in broadcast with enough space on its disk.
 fn candidate(shared: &Shared, learner: &LearnerProgress) -> Result<(), &'static str> {
     let has_room = learner.disk_space.is_none_or(|space| space >= shared.disk_space);
-    match () {
-        () if learner.stage != Stage::Active => Err("it has not joined the leader yet"),
-        () if !learner.votes(shared.members.quorum()) => Err("it has no vote"),
-        () if !shared.members.quorum().may_lead(learner.sid) => Err("its vote has no weight"),
-        () if !learner.zkctl => Err("it does not run zkctl"),
-        () if !has_room => Err("its disk has less space than the leader's"),
-        () => Ok(()),
+    if learner.stage != Stage::Active {
+        Err("it has not joined the leader yet")
+    } else if !learner.votes(shared.members.quorum()) {
+        Err("it has no vote")
+    } else if !shared.members.quorum().may_lead(learner.sid) {
+        Err("its vote has no weight")
+    } else if !learner.zkctl {
+        Err("it does not run zkctl")
+    } else if !has_room {
+        Err("its disk has less space than the leader's")
+    } else {
+        Ok(())
     }
 }
 
@@ -90,10 +95,10 @@ impl Leader {
             return self.stay(ctx, format!("server {sid} cannot lead any more"));
         };
         if last != self.learners.committed || learner.acked.max(learner.new_leader_covers) < last {
-            return match ctx.now >= until {
-                true => self.stay(ctx, format!("server {sid} did not have all txns on disk in time")),
-                false => NextRole::Same,
-            };
+            if ctx.now < until {
+                return NextRole::Same;
+            }
+            return self.stay(ctx, format!("server {sid} did not have all txns on disk in time"));
         }
         let appointment = Appointment { leader: sid, round, last, epoch: self.epoch().0.into() };
         let told = self.learners.by_link.iter().filter(|(_, l)| l.zkctl && l.stage == Stage::Active);

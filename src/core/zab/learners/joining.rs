@@ -5,9 +5,8 @@
 //! the next epoch by at most `EPOCH_CLAIM_MAX`. An attacker that speaks the whole protocol is not held back here.
 
 use super::Learners;
+use crate::failover::Features;
 use crate::zab::action::Action;
-use crate::zab::features::Features;
-use crate::zab::message::Message;
 use crate::zab::progress::{Kind, LearnerProgress, SidConflict, Stage};
 use crate::zab::shared::Ctx;
 use zkctl_proto::config::MemberList;
@@ -60,10 +59,8 @@ impl Learners {
         let active = self.by_link.iter_mut().find(|(_, l)| l.sid == info.sid && l.stage == Stage::Active);
         let conflict = active.map(|(older, l)| {
             // If it answers this PING, it is alive.
-            l.pings += 1;
-            let zxid = ctx.shared.history.last().wire();
-            ctx.send(*older, Message::Ping { zxid, touched: None });
-            SidConflict { link: *older, ping: l.pings }
+            l.ping(ctx, *older);
+            SidConflict { link: *older, ping: l.grant.pings() }
         });
         let Some(learner) = self.by_link.get_mut(&link) else { return false };
         learner.sid = info.sid;
@@ -73,13 +70,14 @@ impl Learners {
         learner.kind = if observer && !votes_by_our_list { Kind::Observer } else { Kind::Follower };
         learner.zkctl = info.zkctl;
         learner.features = Features::of(info);
+        learner.has_lease = learner.features.has(Features::LEASES) && ctx.shared.failover.is_enabled();
         learner.accepted_epoch = accepted_epoch;
         learner.members_version = last_reconfig;
         learner.stage = Stage::Waiting;
         learner.deadline = ctx.now + limit;
         learner.conflict = conflict;
         if learner.features.has(Features::OUTSIDERS) {
-            ctx.expect_outsiders();
+            ctx.shared.failover.expect_outsiders(ctx.now);
         }
         true
     }
@@ -108,7 +106,7 @@ impl Learners {
 
     /// A learner has answered a PING: closes the links on which others have claimed its id since.
     pub(crate) fn refuse_conflicting(&mut self, ctx: &mut Ctx<'_>, answered: LinkId) {
-        let Some(pongs) = self.by_link.get(&answered).map(|l| l.pongs) else { return };
+        let Some(pongs) = self.by_link.get(&answered).map(|l| l.grant.pongs()) else { return };
         let refuted = |l: &LearnerProgress| l.conflict.is_some_and(|c| c.link == answered && pongs >= c.ping);
         let refuted: Vec<LinkId> = self.by_link.iter().filter(|(_, l)| refuted(l)).map(|(l, _)| *l).collect();
         for link in refuted {

@@ -1,7 +1,8 @@
 //! What clients may notice of a failover.
 //!
 //! OneHolder: no server answers a client whose session has expired, unless the client has given up on its connection.
-//! Hold: a server without a leader sends its clients nothing, and closes them in time: at once if it has waited for syncLimit.
+//! Hold: a server without a leader sends its clients nothing, and closes them in time: at once if it has waited for syncLimit. After
+//! the early replacement of a silent leader, they may wait for as long as their server's lease and their own patience last.
 //! Moved: a client's writes take effect in order, and none of an earlier connection after it has gone to another server.
 
 use super::Check;
@@ -50,6 +51,9 @@ impl World {
             observed.down_since.entry(sid).or_insert(self.now);
         }
         for witness in self.invariants.sequence.fresh() {
+            if witness.kind == CLOSE_SESSION {
+                self.session_use.closing.insert(witness.session);
+            }
             if witness.kind == CLOSE_SESSION && witness.cxid == 0 {
                 let members = observed.members.get(&sid).cloned().unwrap_or_default();
                 observed
@@ -144,8 +148,15 @@ impl World {
         let (Some(server), Some(hold_ms)) = (server, self.hold_ms()) else { return Ok(()) };
         let held_ms = self.observed.down_since.get(&sid).map_or(0, |since| self.now - since);
         for (id, conn) in self.conns.iter().filter(|(_, conn)| conn.node == sid) {
+            let (sync_ms, timeout_ms) =
+                (self.options.limits.1 * TICK_MS, self.clients[&conn.client].timeout_ms());
+            let limit_ms = if hold_ms > 0 && self.options.replaces_silent_leaders() {
+                sync_ms.min(timeout_ms * 2 / 3)
+            } else {
+                sync_ms.min(hold_ms).min(timeout_ms / 3)
+            };
             // Its clock may be a tenth too slow.
-            let limit_ms = hold_ms.min(self.clients[&conn.client].timeout_ms() / 3) * 9 / 8 + 2;
+            let limit_ms = limit_ms * 9 / 8 + 2;
             if held_ms > limit_ms && server.session_of(ConnId(*id)).is_some() {
                 return Err(format!(
                     "Hold: {sid} has had no leader for {held_ms} ms, and holds client {}",

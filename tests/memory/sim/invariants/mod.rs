@@ -9,6 +9,7 @@ mod agreement;
 mod applied_is_durable;
 pub(crate) mod client_fifo;
 pub(crate) mod convergence;
+pub(crate) mod dead_clients;
 mod digests;
 mod durable_memory;
 mod ephemerals;

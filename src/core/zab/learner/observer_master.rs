@@ -3,14 +3,14 @@
 //! An observer master sends its observers what it has applied itself. So an observer is never ahead of its master, but it can be
 //! ahead of the next one. Deliberately absent: the requests of clients, which the server passes on to the leader.
 
-use super::action::{Action, LearnerPort};
-use super::learner::Learner;
-use super::learners::Learners;
-use super::message::Message;
-use super::progress::{Kind, LearnerProgress, Stage};
-use super::reconfig::reconfigured;
-use super::shared::{Ctx, Shared};
-use super::votes::Appointment;
+use super::Learner;
+use crate::zab::action::{Action, LearnerPort};
+use crate::zab::learners::Learners;
+use crate::zab::message::Message;
+use crate::zab::progress::{Kind, LearnerProgress, Stage};
+use crate::zab::reconfig::reconfigured;
+use crate::zab::shared::{Ctx, Shared};
+use crate::zab::votes::Appointment;
 use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
@@ -18,7 +18,10 @@ use zkctl_proto::zxid::Zxid;
 /// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
 /// begin with different ones.
 pub(super) fn next_master(shared: &mut Shared, leader: Sid) -> Option<(Sid, LearnerPort)> {
-    let port = shared.cfg.observer_master_port.filter(|_| !shared.is_follower())?;
+    if shared.is_follower() {
+        return None;
+    }
+    let port = shared.cfg.observer_master_port?;
     let voters = shared.members.quorum().voters().iter();
     let masters: Vec<Sid> = voters.filter(|sid| **sid != leader).copied().collect();
     shared.masters_tried += 1;
@@ -40,7 +43,7 @@ impl Learners {
 impl Learner {
     /// Begins or ceases to serve observers: only a follower in broadcast does.
     pub(super) fn review_observers(&mut self, ctx: &mut Ctx<'_>) {
-        let port = ctx.shared.cfg.observer_master_port.filter(|_| self.is_active() && self.votes());
+        let port = if self.is_active() && self.votes() { ctx.shared.cfg.observer_master_port } else { None };
         match (port, &self.observers) {
             (Some(port), None) => {
                 ctx.out.push(Action::Listen(LearnerPort::Observers(port)));
@@ -60,7 +63,7 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_observer_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: Message) {
+    pub(crate) fn on_observer_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: Message) {
         let leader_is_zkctl = self.leader_is_zkctl();
         let Some(observers) = &mut self.observers else { return };
         let epoch = observers.epoch;

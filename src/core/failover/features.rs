@@ -1,0 +1,91 @@
+//! The features that members announce to each other.
+//!
+//! A learner names its features in the protocol version of its FOLLOWERINFO, which other leaders only compare with the
+//! lowest one. The leader announces those that all members have in a PING, which an observer master passes on.
+
+use bytes::Bytes;
+use std::ops::{BitAnd, BitOr};
+use zkctl_proto::jute::Reader;
+use zkctl_proto::wire::quorum::{LearnerInfo, PROTOCOL_VERSION};
+
+/// Stands for an announcement among the (session, number) pairs of a leader's PING. No session has this id.
+const ANNOUNCEMENT_KEY: i64 = i64::MIN + 16;
+
+/// The body of a leader's PING that has this key in place of a session.
+pub(crate) fn notice(key: i64, value: i32) -> Bytes {
+    [&key.to_be_bytes()[..], &value.to_be_bytes()].concat().into()
+}
+
+pub(crate) fn read_notice(key: i64, body: &[u8]) -> Option<i32> {
+    let mut reader = Reader::new(body);
+    if reader.i64().ok()? != key {
+        return None;
+    }
+    reader.i32().ok()
+}
+
+/// A set of flags, as it is sent. Flag 4 is never set: it makes a follower of release 0.3.0 leave a silent leader on its own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Features(i32);
+
+impl Features {
+    pub(crate) const NONE: Features = Features(0);
+    /// The server reads announcements. As leader it lets no session expire that another server may still serve.
+    pub(crate) const ANNOUNCES: Features = Features(1);
+    /// It holds clients. As leader it records which sessions move.
+    pub(crate) const HOLDS: Features = Features(2);
+    /// No feature, and in FOLLOWERINFO only. It makes a leader of release 0.3.0 wait for a predecessor whose host refuses
+    /// connections, which may still serve behind a firewall.
+    const PREDECESSOR_MAY_RUN: Features = Features(8);
+    /// No feature: a server that is not in the member list may serve clients.
+    pub(crate) const OUTSIDERS: Features = Features(16);
+    /// No feature: the leader no longer records every move of a session.
+    pub(crate) const MISSES_MOVES: Features = Features(32);
+    /// It serves only under a lease, and grants leases to its learners.
+    pub(crate) const LEASES: Features = Features(64);
+    /// It agrees with the other voters before it leaves a silent leader. As leader it answers fresh connections.
+    pub(crate) const PRE_VOTES: Features = Features(128);
+
+    pub(crate) fn of(info: &LearnerInfo) -> Features {
+        Features(info.protocol & 0xffff).only_if(info.zkctl)
+    }
+
+    /// The protocol version for FOLLOWERINFO and OBSERVERINFO.
+    pub(super) fn protocol(self) -> i32 {
+        let predecessor = Features::PREDECESSOR_MAY_RUN.only_if(self.has(Features::ANNOUNCES));
+        PROTOCOL_VERSION | (self | predecessor).0
+    }
+
+    pub(crate) fn has(self, other: Features) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    pub(super) fn only_if(self, condition: bool) -> Features {
+        if condition { self } else { Features::NONE }
+    }
+
+    /// The features that the body of a leader's PING announces, if it is an announcement.
+    pub(crate) fn announced_in(body: &[u8]) -> Option<Features> {
+        read_notice(ANNOUNCEMENT_KEY, body).map(Features)
+    }
+
+    pub(crate) fn announcement(self) -> Bytes {
+        notice(ANNOUNCEMENT_KEY, self.0)
+    }
+}
+
+impl BitOr for Features {
+    type Output = Features;
+
+    fn bitor(self, other: Features) -> Features {
+        Features(self.0 | other.0)
+    }
+}
+
+impl BitAnd for Features {
+    type Output = Features;
+
+    fn bitand(self, other: Features) -> Features {
+        Features(self.0 & other.0)
+    }
+}

@@ -1,0 +1,48 @@
+//! The settings from which all timers of a failover follow.
+
+/// The settings `zkctl.election.holdMs` and `zkctl.leader.silenceMs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Failover {
+    /// How long a server keeps its clients after its leader's connection has ended, in milliseconds; 0: not at all.
+    pub hold_ms: u64,
+    /// How long a leader may be silent before the voters replace it, in milliseconds; `None`: for `syncLimit`.
+    pub silence_ms: Option<u64>,
+}
+
+impl Failover {
+    pub fn by_default(tick_ms: u64) -> Failover {
+        Failover { hold_ms: tick_ms, silence_ms: Some((tick_ms / 2).max(1000)) }
+    }
+}
+
+/// The ensemble's time limits. They must be equal on all servers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) tick_ms: u64,
+    /// `syncLimit` in milliseconds, which is the length of a lease.
+    pub(crate) sync_ms: u64,
+    /// How many learners can lie between a leader and a client: two with observer masters, else one.
+    pub(crate) depth: u64,
+}
+
+impl Limits {
+    /// How long a learner and its observers can serve after its leader last heard from it, in milliseconds.
+    pub(crate) fn learner_service_ms(self) -> u64 {
+        self.depth * self.sync_ms
+    }
+
+    /// How long this many members can serve without a quorum, in milliseconds. A leader's lease ends after `syncLimit`, or a tick
+    /// later in earlier releases. It may renew its follower's lease at the last moment, and that follower its observer's.
+    pub(crate) fn longest_service_ms(self, members: usize) -> u64 {
+        if members == 0 {
+            return 0;
+        }
+        let leases = members.min(2) as u64 + self.depth - 1;
+        leases * self.sync_ms + self.tick_ms
+    }
+}
+
+/// How long a client relies on its connection after the last answer, in milliseconds. Then it suspends its locks.
+pub(super) fn reliance_ms(timeout_ms: i32) -> u64 {
+    timeout_ms.max(0) as u64 * 2 / 3
+}
