@@ -213,7 +213,7 @@ impl Peers {
             }
             Err(failure) => {
                 encryption.warn_of_failure(ctx, None, address, &failure);
-                self.dial_next(ctx, link, false);
+                self.dial_next(ctx, link, failure.is_reset);
             }
         }
     }

@@ -63,11 +63,13 @@ pub(crate) struct HandshakeFailure {
     pub(crate) why: String,
     /// One side has refused the other, mostly for its certificate. Port scans and health checks fail in other ways.
     pub(crate) is_refusal: bool,
+    /// The connection was reset, as when the other process ends before it has accepted the connection.
+    pub(crate) is_reset: bool,
 }
 
 impl From<String> for HandshakeFailure {
     fn from(why: String) -> HandshakeFailure {
-        HandshakeFailure { why, is_refusal: false }
+        HandshakeFailure { why, is_refusal: false, is_reset: false }
     }
 }
 
@@ -79,7 +81,8 @@ impl From<&str> for HandshakeFailure {
 
 impl From<io::Error> for HandshakeFailure {
     fn from(error: io::Error) -> HandshakeFailure {
-        error.to_string().into()
+        let is_reset = matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
+        HandshakeFailure { is_reset, ..error.to_string().into() }
     }
 }
 
@@ -87,7 +90,7 @@ impl From<rustls::Error> for HandshakeFailure {
     fn from(error: rustls::Error) -> HandshakeFailure {
         use rustls::Error::{AlertReceived, InvalidCertificate, NoCertificatesPresented};
         let is_refusal = matches!(error, InvalidCertificate(_) | NoCertificatesPresented | AlertReceived(_));
-        HandshakeFailure { why: explain(&error), is_refusal }
+        HandshakeFailure { why: explain(&error), is_refusal, is_reset: false }
     }
 }
 
@@ -323,7 +326,11 @@ impl<T> Handshake<T> {
         if !exchange(connection, &mut self.task.tcp)? {
             return Ok(Step::Waits);
         }
-        self.check_name().map(|()| Step::Done).map_err(|why| HandshakeFailure { why, is_refusal: true })
+        self.check_name().map(|()| Step::Done).map_err(|why| HandshakeFailure {
+            why,
+            is_refusal: true,
+            is_reset: false,
+        })
     }
 
     fn dial(&self, hosts: &[String]) -> Result<Connection, HandshakeFailure> {
