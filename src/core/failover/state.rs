@@ -215,6 +215,11 @@ impl FailoverState {
         self.hold_clients(now, after_silence);
     }
 
+    /// This observer has lost its observer master, which may have left a silent leader.
+    pub(crate) fn on_master_lost(&mut self, now: Millis) {
+        self.hold_clients(now, self.silence_timers().is_some());
+    }
+
     /// This server is about to leave a leader that is replaced for its silence.
     pub(crate) fn on_leader_replaced(&mut self, now: Millis) {
         self.hold_clients(now, true);

@@ -164,7 +164,8 @@ impl Learner {
     fn dial(&mut self, ctx: &mut Ctx<'_>) {
         let (tick_ms, init_ms) = (ctx.shared.cfg.tick_ms, ctx.shared.cfg.init_ms());
         let is_late = ctx.now + init_ms >= self.join_deadline + MASTER_SEARCH_TICKS * tick_ms;
-        let master = if is_late { None } else { next_master(ctx.shared, self.leader) };
+        let master =
+            if is_late { None } else { next_master(ctx.shared, self.leader, ctx.now - self.dialling_since) };
         let (to, port) = master.unwrap_or((self.leader, LearnerPort::Quorum));
         self.source = to;
         ctx.out.push(Action::Dial { to, port });
@@ -193,6 +194,9 @@ impl Learner {
 
     pub(super) fn end(&mut self, ctx: &mut Ctx<'_>, reason: &str) {
         self.end_observers(ctx, reason);
+        if self.is_active() {
+            ctx.shared.last_leader = Some(self.leader);
+        }
         if std::mem::take(&mut ctx.shared.lacks_tree) {
             let to = ctx.shared.history.last();
             let ticket = ctx.shared.begin_write(ctx.now, DiskWrite::Truncate { to, reload: true });

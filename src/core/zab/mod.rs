@@ -345,7 +345,12 @@ impl Zab {
         if !self.stopped {
             out.push(Action::Note(format!("looking for a leader: {reason}")));
         }
-        self.shared.failover.on_leader_lost(now);
+        match &self.role {
+            Role::Learning(learner) if learner.source() != learner.leader() => {
+                self.shared.failover.on_master_lost(now)
+            }
+            _ => self.shared.failover.on_leader_lost(now),
+        }
         self.leave_role(now, reason, out);
         self.serve(Service::Down, out);
         if was_active {

@@ -186,6 +186,8 @@ pub(super) struct Shared {
     pub(super) refused: Option<RefusedLeader>,
     pub(super) failed_joins: FailedJoins,
     pub(super) masters_tried: u64,
+    /// The leader under which this learner has last served.
+    pub(super) last_leader: Option<Sid>,
     pub(super) pending_writes: VecDeque<PendingWrite>,
     pub(super) disk_space: DiskSpace,
     pub(super) failover: FailoverState,
@@ -218,6 +220,7 @@ impl Shared {
             refused: None,
             failed_joins: FailedJoins::none(Sid(-1)),
             masters_tried: 0,
+            last_leader: None,
             pending_writes: VecDeque::new(),
             disk_space: DiskSpace::Ample,
             last_completion: Millis(0),

@@ -50,6 +50,7 @@ enum Pending {
 
 pub struct MemoryCluster {
     servers: BTreeMap<i64, (Server, SimDisk)>,
+    observers: Vec<i64>,
     now: u64,
     next: u64,
     due: VecDeque<(i64, Pending)>,
@@ -82,6 +83,7 @@ impl MemoryCluster {
     fn empty(played: Option<i64>) -> MemoryCluster {
         MemoryCluster {
             servers: BTreeMap::new(),
+            observers: Vec::new(),
             now: 1000,
             next: 1000,
             due: VecDeque::new(),
@@ -134,6 +136,16 @@ impl MemoryCluster {
         stage
     }
 
+    /// The voters 1 to 3, and these observers.
+    pub fn ensemble_observed(observers: &[i64], make: fn(ServerParts) -> Server) -> MemoryCluster {
+        let mut stage = MemoryCluster { observers: observers.to_vec(), ..MemoryCluster::empty(None) };
+        for sid in [1, 2, 3].iter().chain(observers) {
+            stage.begin(*sid, &[1, 2, 3], false, make);
+        }
+        stage.start();
+        stage
+    }
+
     /// The only voter of an ensemble.
     pub fn one_voter(make: fn(ServerParts) -> Server) -> MemoryCluster {
         let mut stage = MemoryCluster::empty(None);
@@ -145,9 +157,10 @@ impl MemoryCluster {
     fn begin(&mut self, sid: i64, voters: &[i64], standalone: bool, make: fn(ServerParts) -> Server) {
         let mut disk = SimDisk::new();
         let recovered = storage::recover(&mut disk, &recovery_options()).unwrap();
+        let listed: BTreeSet<i64> = voters.iter().copied().chain(self.observers.iter().copied()).collect();
         let server = make(ServerParts {
             settings: small_settings(sid, standalone),
-            members: zab::Members::new(member_list(voters.iter().copied(), voters)),
+            members: zab::Members::new(member_list(listed, voters)),
             recovered,
         });
         self.servers.insert(sid, (server, disk));

@@ -200,6 +200,30 @@ fn pause_leader(stage: &mut MemoryCluster, pause_ms: u64) {
 }
 
 #[test]
+fn observers_behind_masters_keep_their_clients_when_the_leader_is_cut_off() {
+    const OBSERVERS: [i64; 2] = [4, 5];
+    let make = |mut parts: ServerParts| {
+        parts.settings.zab.observer_master_port = Some(2191);
+        by_default::<10_000>(parts)
+    };
+    // The second time, one observer needs longer than a tick to join.
+    for stall_ms in [0, 2500] {
+        let mut stage = MemoryCluster::ensemble_observed(&OBSERVERS, make);
+        stage.pass(3000);
+        OBSERVERS.into_iter().for_each(|sid| connect(&mut stage, sid, CONN));
+        [1, 2, 4, 5].into_iter().for_each(|sid| stage.cut(3, sid));
+        OBSERVERS.into_iter().for_each(|sid| write(&mut stage, sid));
+        stage.stalled_disk = (stall_ms > 0).then_some(4);
+        stage.pass(1400 + stall_ms);
+        while stage.release_bulk() {}
+        for sid in OBSERVERS {
+            assert!(is_connected(&stage, sid), "{:#?}", stage.log);
+            assert_written_once(&mut stage, sid);
+        }
+    }
+}
+
+#[test]
 fn a_paused_leader_is_replaced_and_keeps_its_clients() {
     for pause_ms in [1500, 3000] {
         let mut stage = ensemble(by_default::<10_000>);

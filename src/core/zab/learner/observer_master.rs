@@ -15,15 +15,21 @@ use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
 
+/// For so many milliseconds an observer whose clients wait does not try its last leader, which may be cut off.
+const LAST_LEADER_SKIPPED_MS: u64 = 500;
+
 /// The next observer master for this server to try; `None` if it learns from the leader itself. Observers with different ids
 /// begin with different ones.
-pub(super) fn next_master(shared: &mut Shared, leader: Sid) -> Option<(Sid, LearnerPort)> {
+pub(super) fn next_master(shared: &mut Shared, leader: Sid, searched_ms: u64) -> Option<(Sid, LearnerPort)> {
     if shared.is_follower() {
         return None;
     }
     let port = shared.cfg.observer_master_port?;
     let voters = shared.members.quorum().voters().iter();
-    let masters: Vec<Sid> = voters.filter(|sid| **sid != leader).copied().collect();
+    let mut masters: Vec<Sid> = voters.filter(|sid| **sid != leader).copied().collect();
+    if masters.len() > 1 && shared.failover.hold_limit().is_some() && searched_ms < LAST_LEADER_SKIPPED_MS {
+        masters.retain(|master| Some(*master) != shared.last_leader);
+    }
     shared.masters_tried += 1;
     let at = shared.cfg.me.0.unsigned_abs().wrapping_add(shared.masters_tried);
     let master = masters.get(at.checked_rem(masters.len() as u64)? as usize)?;
