@@ -333,6 +333,7 @@ fn short(voters: usize, observers: usize) -> Plan {
 }
 
 #[test]
+#[ignore = "slow: make soak-histories"]
 fn histories_of_a_server_alone_hold() {
     run(short(1, 0));
 }

@@ -46,6 +46,7 @@ fn survives(name: &str, engines: [Engine; 3]) {
 }
 
 #[test]
+#[ignore = "slow: make soak-failover"]
 fn zkctl_servers_go_on_when_one_of_two_networks_fails() {
     survives("networks-zkctl", [Zkctl; 3]);
 }

@@ -50,6 +50,7 @@ fn cut_off_leader(ensemble: &Ensemble, field: &Field) {
 }
 
 #[test]
+#[ignore = "slow: make soak-failover"]
 fn porcupine_accepts_reads_after_sync_through_failovers_and_rejects_stale_reads() {
     let (mut ensemble, field, servers) = start(&short(3, 0));
     let mut clients = Clients::start(&servers, "/sync", "sync");
