@@ -508,10 +508,10 @@ impl SimClient {
             history.arrived(self.id, Arrival::Event { kind, path, zxid: header.zxid });
             return Ok(());
         }
-        let first_ping = self.doing.iter().position(|place| matches!(history.records[*place].op, Op::Ping));
-        if let Some(at @ 1..) = first_ping.filter(|_| header.xid == xid::PING) {
-            // A server whose disk stalls answers pings first. Such an answer tells nothing about the tree.
-            self.doing.remove(at);
+        let is_ping_due =
+            self.doing.front().is_some_and(|place| matches!(history.records[*place].op, Op::Ping));
+        if header.xid == xid::PING && !is_ping_due {
+            // A server whose disk stalls keeps its clients waiting with such answers. They tell nothing about the tree.
             return Ok(());
         }
         let place = self.doing.front().copied();

@@ -119,14 +119,17 @@ fn an_outage_of_all_links_goes_unnoticed() {
 
 #[test]
 fn a_writer_hears_from_a_server_whose_disk_stalls() {
-    for sid in [1, 3] {
+    let ping = request(xid::PING, OpCode::Ping, &[]);
+    // A client that keeps sending requests sends no pings.
+    let read = exists(9, "/", false);
+    for (sid, sent) in [(1, &ping), (3, &ping), (1, &read), (3, &read)] {
         let mut stage = ensemble(by_default::<10_000>);
         take(&mut stage, sid, CONN);
         stage.stalled_disk = Some(sid);
         write(&mut stage, sid);
         for _ in 0..4 {
             stage.pass(2000);
-            stage.client_says(sid, CONN, &request(xid::PING, OpCode::Ping, &[]));
+            stage.client_says(sid, CONN, sent);
             assert_eq!(take(&mut stage, sid, CONN)[4..8], xid::PING.to_be_bytes());
         }
         while stage.release_bulk() {}

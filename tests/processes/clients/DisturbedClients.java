@@ -12,8 +12,8 @@ import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * Three stock clients on each server, of which each holds an ephemeral znode: an idle one, a writing one, and an idle one with a short
- * timeout. A disconnect is what Curator reports as SUSPENDED.
+ * Four stock clients on each server, of which each holds an ephemeral znode: an idle one, a writing one, one that writes without waiting
+ * for answers, and an idle one with a short timeout. A disconnect is what Curator reports as SUSPENDED.
  *
  * <p>It answers its first line of input with "ready". It answers each further line with the clients, separated by semicolons: the znode,
  * failed requests, the longest wait in ms, and the wall-clock times at which it was disconnected and connected again.
@@ -68,6 +68,29 @@ public final class DisturbedClients implements Watcher {
         }
     }
 
+    private void pipeline() {
+        try {
+            while (zk.getState().isAlive()) {
+                zk.setData(lock, new byte[0], -1, (code, path, context, stat) -> count(code), null);
+                Thread.sleep(500);
+            }
+        } catch (InterruptedException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    private synchronized void count(int code) {
+        if (code != KeeperException.Code.OK.intValue()) {
+            failedRequests++;
+        }
+    }
+
+    private static void startDaemon(Runnable work) {
+        Thread thread = new Thread(work);
+        thread.setDaemon(true);
+        thread.start();
+    }
+
     private synchronized String report() {
         String times = changes.stream().map(at -> " " + at).collect(Collectors.joining());
         return lock + " " + failedRequests + " " + longestWaitNs / 1_000_000 + times;
@@ -77,10 +100,11 @@ public final class DisturbedClients implements Watcher {
         List<DisturbedClients> clients = new ArrayList<>();
         for (int at = 0; at < servers.length; at++) {
             DisturbedClients writer = new DisturbedClients(servers[at], "/writing-" + at, 10_000);
-            Thread writing = new Thread(writer::write);
-            writing.setDaemon(true);
-            writing.start();
+            startDaemon(writer::write);
             clients.add(writer);
+            DisturbedClients pipeliner = new DisturbedClients(servers[at], "/pipelining-" + at, 10_000);
+            startDaemon(pipeliner::pipeline);
+            clients.add(pipeliner);
             clients.add(new DisturbedClients(servers[at], "/idle-" + at, 10_000));
             clients.add(new DisturbedClients(servers[at], "/hasty-" + at, 4000));
         }

@@ -140,9 +140,7 @@ impl Connections {
         conn: ConnId,
     ) -> AfterFrame {
         let Some(client) = self.clients.get_mut(&conn) else { return AfterFrame::KeepOpen };
-        let needs_txn = !client.resumes || ctx.replica.zab().failover().is_enabled();
-        client.waits_for_leader =
-            if needs_txn { ctx.replica.holds_writes() } else { ctx.replica.service() == Service::Changing };
+        client.waits_for_leader = ctx.replica.holds_writes();
         if client.waits_for_leader {
             return AfterFrame::KeepOpen;
         }

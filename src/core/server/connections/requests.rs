@@ -15,12 +15,12 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
-use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::request::RequestHeader;
 use zkctl_proto::wire::words::{self, Word};
 use zkctl_proto::{limits, mutant};
 
-/// After the disk has stalled for so many milliseconds, pings are answered ahead of the requests that wait for it.
+/// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
 const STALLED_DISK_MS: u64 = 1000;
 
 /// A four-letter word that a client has sent instead of a ConnectRequest.
@@ -41,12 +41,6 @@ impl WordRequest {
         let mask = bytes[used..].first_chunk().filter(|_| word == Word::Stmk);
         Some(WordRequest { word, trace_mask: mask.copied().map(i64::from_be_bytes) })
     }
-}
-
-/// Whether a read is answered ahead of the pending requests. A server applies a write only when its own disk has it, and Apache's
-/// does not wait for that. Without answers to its pings, the writer would give up a connection that it keeps with Apache.
-fn may_overtake(ctx: &Ctx<'_>, op: OpCode) -> bool {
-    op == OpCode::Ping && ctx.replica.zab().has_disk_stalled_for(STALLED_DISK_MS, ctx.now.mono)
 }
 
 impl Connections {
@@ -123,6 +117,9 @@ impl Connections {
                 let client = self.clients.get_mut(&conn)?;
                 client.keep_rest(held, bytes, used);
                 client.note_large_frame(conn, &mut self.large_senders);
+                if !bytes.is_empty() && self.hold.is_none() {
+                    client.keep_waiting(ctx);
+                }
                 // A write that was refused is answered now.
                 if client.is_reply_due() {
                     self.write_due_replies(ctx, writes, conn);
@@ -139,6 +136,10 @@ impl Connections {
         {
             client.last_active = ctx.now.mono;
             ctx.sessions.touch(client.session, client.scope, client.timeout_ms, ctx.now.mono);
+            if self.hold.is_none() {
+                client.keep_waiting(ctx);
+                self.mark_dirty(conn);
+            }
         }
     }
 
@@ -253,7 +254,7 @@ impl Connections {
             _ => {}
         }
         // Everything else is a read, and is answered when the requests before it are.
-        if mutant!(!client.pending.is_empty(), ReadOvertakesWrite => false) && !may_overtake(ctx, op) {
+        if mutant!(!client.pending.is_empty(), ReadOvertakesWrite => false) {
             self.push_request(conn, pending(RequestState::WaitingRead(body.to_vec()), Bytes::new()));
             return AfterFrame::KeepOpen;
         }
@@ -373,6 +374,16 @@ impl Connections {
 }
 
 impl Client {
+    /// Sends the answer to a ping, whatever the client has sent, while its requests wait for a stalled disk. A server applies a write
+    /// only when its own disk has it, and Apache's does not wait for that. A client that hears nothing would give up a connection that
+    /// it keeps with Apache, and a client that keeps sending requests sends no pings. Clients do not match these answers to their pings.
+    fn keep_waiting(&mut self, ctx: &Ctx<'_>) {
+        let waits = self.stage == ClientStage::Open && !self.pending.is_empty() && self.out.is_empty();
+        if waits && ctx.replica.zab().has_disk_stalled_for(STALLED_DISK_MS, ctx.now.mono) {
+            self.put_header(xid::PING, ctx.last_zxid(), ErrorCode::OK);
+        }
+    }
+
     /// Has the connection closed for a fault of the client, and logs that.
     pub(super) fn refuse(&self, ctx: &mut Ctx<'_>, reason: &'static str) -> AfterFrame {
         ctx.log(Level::Warn, reason, || format!("Closing the connection of {self}: {reason}"));

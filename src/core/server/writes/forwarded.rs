@@ -5,7 +5,7 @@
 //! pairs in PINGs, which normally list touched sessions, for more: a learner reports its disk space, the limit of its tree
 //! and the times of its lease under session ids that cannot exist, and a leader lists the writes that it has refused.
 
-use super::{Answer, Ctx, PendingReply, Requester, WritePath};
+use super::{Answer, Ctx, Requester, WritePath};
 use crate::failover::{Features, Report};
 use crate::pipeline::WriteRequest;
 use crate::server::common::{Action, Level, SessionScope, encode_session_pairs, session_pairs};
@@ -82,8 +82,7 @@ impl WritePath {
 
     /// On a leader or an observer master: handles a message from the learner `sid`.
     pub(crate) fn on_learner_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: Message) {
-        let has_failover = ctx.replica.zab().failover().is_enabled();
-        if has_failover {
+        if ctx.replica.zab().failover().is_enabled() {
             note_sessions(ctx, link, sid, &message);
         }
         if let Some(leader) = ctx.replica.leader_link() {
@@ -93,10 +92,7 @@ impl WritePath {
             Message::Request { opcode, .. } if opcode == OpCode::Sync.wire() => {
                 ctx.replica.drive(|zab, out| zab.on_learner_sync(ctx.now.mono, link, out));
             }
-            Message::Request { .. } if ctx.replica.zab().is_handing_over() => {
-                self.held.push((link, sid, message))
-            }
-            Message::Revalidate { .. } if has_failover && ctx.replica.zab().is_handing_over() => {
+            Message::Request { .. } | Message::Revalidate { .. } if ctx.replica.zab().is_handing_over() => {
                 self.held.push((link, sid, message))
             }
             Message::Request { session, cxid, opcode, body, auth, observer } => {
@@ -130,17 +126,8 @@ impl WritePath {
                 ctx.metrics.tally().count(Counter::RevalidationAsked, 1);
                 let Some((session, timeout_ms)) = session_pairs(&body).next() else { return };
                 let (requester, owner) = (Requester::Learner(link), observer.unwrap_or(sid));
-                if has_failover {
-                    self.resume(ctx, requester, owner, (session, timeout_ms));
-                    ctx.sessions.global_mut().into_iter().for_each(|all| all.set_route(session, sid));
-                } else if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
-                    answer_revalidation(ctx, requester, session, true);
-                } else {
-                    self.check_leadership(
-                        ctx,
-                        PendingReply::Session { requester, owner, session, timeout_ms },
-                    );
-                }
+                self.resume(ctx, requester, owner, (session, timeout_ms));
+                ctx.sessions.global_mut().into_iter().for_each(|all| all.set_route(session, sid));
             }
             Message::Ping { touched: Some(touched), .. } => self.on_pong(ctx, link, sid, &touched),
             _ => {}

@@ -268,13 +268,11 @@ impl WritePath {
             let body = encode_session_pairs([(session, timeout_ms)]);
             ctx.peers.send(link, &Message::Revalidate { body, observer: None });
             Err(AfterFrame::KeepOpen)
-        } else if ctx.replica.zab().failover().is_enabled() {
+        } else if ctx.replica.service() != Service::Standalone {
             ctx.sessions.expiry_delay().on_own_session(session);
             Err(self.resume(ctx, requester, owner, (session, timeout_ms)))
         } else if ctx.sessions.claim(ctx.now, session, timeout_ms, owner) {
             Ok(true)
-        } else if ctx.replica.service() != Service::Standalone {
-            Err(self.check_leadership(ctx, PendingReply::Session { requester, owner, session, timeout_ms }))
         } else if ctx.sessions.global().is_some_and(|tracker| tracker.is_tracked(session)) {
             // The session is closing. The client is answered when its closeSession is applied.
             Err(AfterFrame::KeepOpen)
@@ -313,7 +311,8 @@ impl WritePath {
                 timeout_ms
                     .iter()
                     .for_each(|ms| ctx.sessions.touch(session, SessionScope::Global, *ms, ctx.now.mono));
-                forwarded::answer_revalidation(ctx, requester, session, timeout_ms.is_some())
+                let is_valid = mutant!(timeout_ms.is_some(), ExpiredSessionTakenUp => true);
+                forwarded::answer_revalidation(ctx, requester, session, is_valid)
             }
         }
     }

@@ -20,11 +20,18 @@ pub(super) enum Work {
     Idle,
     /// It holds a lock, and writes 1 KB twenty times a second.
     Writing,
+    /// It holds a lock, and writes twice a second without waiting for answers. So it never pings.
+    Pipelining,
     /// It is idle with a timeout of 4 s, which makes two holders likelier.
     Hasty,
 }
 
-const WORKS: [(Work, &str); 3] = [(Work::Idle, "idle"), (Work::Writing, "writing"), (Work::Hasty, "hasty")];
+const WORKS: [(Work, &str); 4] = [
+    (Work::Idle, "idle"),
+    (Work::Writing, "writing"),
+    (Work::Pipelining, "pipelining"),
+    (Work::Hasty, "hasty"),
+];
 
 pub(super) fn wall_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
