@@ -4,8 +4,8 @@
 //! Without it, a log directory that was wiped or is not mounted would look like that of a server that has just received
 //! a snapshot, and the txns after the newest snapshot would be lost unnoticed.
 //!
-//! The id consists of a random number and a generation. If the log directory is lost, its successor gets the next
-//! generation. If the old directory is mounted again later, its lower generation shows that it is outdated.
+//! The id consists of a random number and a generation. When a server goes on without its log directory (`awaited_log`), the
+//! successor gets the next generation. If the old directory is mounted again later, its lower generation shows that it is outdated.
 //!
 //! The file in the log directory is always written first.
 
@@ -67,6 +67,7 @@ pub(super) fn check(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<()
     let what = match read_both(disk)? {
         (IdFile::Whole(data), IdFile::Whole(log)) if data.number != log.number => LogDirectory::Another,
         (IdFile::Whole(data), IdFile::Whole(log)) if log.generation < data.generation => LogDirectory::Older,
+        (IdFile::Whole(_), IdFile::Missing) if awaits_log(disk)? => return Ok(()),
         (IdFile::Whole(_) | IdFile::Damaged, IdFile::Missing) if !log_reaches_snapshot(disk)? => {
             LogDirectory::Lost
         }
@@ -81,6 +82,26 @@ pub(super) fn check(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<()
 /// Whether one of the directories has an id file. Then a zkctl server has used this database before.
 pub(super) fn exists(disk: &mut dyn Disk) -> Result<bool, DiskError> {
     Ok(read_both(disk)? != (IdFile::Missing, IdFile::Missing))
+}
+
+/// Whether the log directory is a stand-in for one that may return, and so has no id.
+pub(super) fn awaits_log(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(disk.len(&FileRef::data(names::AWAITING_LOG))?.is_some())
+}
+
+/// Whether both directories have the same id, with the same generation.
+pub(super) fn are_equal(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(matches!(read_both(disk)?, (IdFile::Whole(data), IdFile::Whole(log)) if data == log))
+}
+
+/// The bytes of the data directory's id, if it has a valid one.
+pub(super) fn of_data_directory(disk: &mut dyn Disk) -> Result<Option<Vec<u8>>, DiskError> {
+    let IdFile::Whole(id) = read(disk, &FileRef::data(names::DATABASE))? else { return Ok(None) };
+    Ok(Some(id.encode()))
+}
+
+pub(super) fn log_directory_has_one(disk: &mut dyn Disk) -> Result<bool, DiskError> {
+    Ok(read(disk, &FileRef::log(names::DATABASE))? != IdFile::Missing)
 }
 
 fn is_empty(disk: &mut dyn Disk) -> Result<bool, DiskError> {
@@ -130,7 +151,7 @@ fn log_reaches_snapshot(disk: &mut dyn Disk) -> Result<bool, DiskError> {
 /// Writes the id to both directories: the existing one, or a new one made from `seed`. Does nothing if there is no
 /// database yet. Otherwise a crash between the two files would look like a lost data directory.
 pub(super) fn write_missing(disk: &mut dyn Disk, seed: u64) -> Result<(), DiskError> {
-    if is_empty(disk)? {
+    if is_empty(disk)? || awaits_log(disk)? {
         return Ok(());
     }
     let id = match read_both(disk)? {
@@ -142,11 +163,16 @@ pub(super) fn write_missing(disk: &mut dyn Disk, seed: u64) -> Result<(), DiskEr
 
 /// Writes the next generation to both directories, after the log directory was lost.
 pub(super) fn begin_generation(disk: &mut dyn Disk, seed: u64) -> Result<(), DiskError> {
-    let id = match read_both(disk)? {
-        (IdFile::Whole(id), _) => DatabaseId { generation: id.generation.saturating_add(1), ..id },
-        _ => DatabaseId { number: Prng::new(seed).next_u64(), generation: 1 },
-    };
-    write(disk, id)
+    if of_data_directory(disk)?.is_some() {
+        return raise_generation(disk);
+    }
+    write(disk, DatabaseId { number: Prng::new(seed).next_u64(), generation: 1 })
+}
+
+/// Like `begin_generation`. Does nothing if the data directory has no valid id.
+pub(super) fn raise_generation(disk: &mut dyn Disk) -> Result<(), DiskError> {
+    let IdFile::Whole(id) = read(disk, &FileRef::data(names::DATABASE))? else { return Ok(()) };
+    write(disk, DatabaseId { generation: id.generation.saturating_add(1), ..id })
 }
 
 fn write(disk: &mut dyn Disk, id: DatabaseId) -> Result<(), DiskError> {

@@ -9,6 +9,7 @@
 //! when something may be acknowledged.
 
 mod aside;
+mod awaited_log;
 mod cut;
 mod disk;
 mod disk_space;

@@ -1,7 +1,7 @@
 //! Names of the files that storage uses. Apache servers ignore those that begin with `zkctl`.
 
 pub(super) use zkctl_proto::format::files::all;
-pub(super) use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
+pub(super) use zkctl_proto::format::files::{AWAITING_LOG, MEMBERS, UNTRUSTED};
 pub use zkctl_proto::format::files::{SnapshotName, log_name, parse};
 
 /// The epoch that this server has promised to follow. In the data directory.

@@ -4,6 +4,7 @@
 //! ignores that txns are missing between two zxids. A counter that an Apache leader has skipped is no missing txn:
 //! `Replay::check_order` tells the two apart.
 
+use super::awaited_log;
 use super::cut::cut_segment;
 use super::disk::{self, Dir, Disk, DiskError, FileRef, Part, read_small};
 use super::durable_mark::DurableMark;
@@ -29,6 +30,9 @@ use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
 use zkctl_proto::zxid::Zxid;
+
+const AWAITS_LOG: &str = "if the disk of the log directory (dataLogDir) is not mounted, mount it and restart the server: it then \
+                          goes on with its own database, and no file must be removed";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogAmount {
@@ -260,6 +264,7 @@ pub(super) fn write_missing_files(
 
 /// Reads the database back when a server starts. Changes nothing if the two directories do not belong together.
 pub(super) fn read_at_start(disk: &mut dyn Disk, options: &RecoveryOptions) -> Result<Recovered, DiskError> {
+    awaited_log::review(disk)?;
     identity::check(disk, options)?;
     install::complete(disk)?;
     remove_temporaries(disk)?;
@@ -283,6 +288,9 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     let mut trust = DatabaseState::Trusted;
     if let Some(reasons) = read_small(disk, &FileRef::data(names::UNTRUSTED))? {
         trust = DatabaseState::Lost;
+        if identity::awaits_log(disk)? {
+            notes.push(AWAITS_LOG.to_owned());
+        }
         notes.push(untrusted::describe(&reasons));
     } else if logs.is_empty() && snapshots.is_empty() {
         let may_begin = identity::may_begin(disk, options)?;
@@ -304,7 +312,7 @@ fn read_back(disk: &mut dyn Disk, options: &RecoveryOptions, running: bool) -> R
     replay.finish()?;
     make_durable(disk, &logs)?;
     // This comes after `make_durable`: the snapshot's name must be durable before the file that refers to it.
-    if !replay.holds_snapshot_txn && from != Zxid::ZERO {
+    if !replay.holds_snapshot_txn && from != Zxid::ZERO && !identity::awaits_log(disk)? {
         received::raise_to(disk, from)?;
     }
     match replay.tree.unresolved_acls() {

@@ -6,6 +6,7 @@
 //! finds the corruption again.
 
 use super::aside::{rename_all, segments_from, snapshots_after};
+use super::awaited_log;
 use super::disk::{self, Dir, Disk, DiskError, FileRef};
 use super::epochs;
 use super::identity;
@@ -30,7 +31,7 @@ struct Quarantine {
     /// A segment in `files` whose beginning is valid, and the length of that beginning, which stays under the old name.
     kept: Option<(FileRef, u64)>,
     last_kept: Option<Zxid>,
-    /// The log directory gets the next generation of the database id.
+    /// The log directory is not the database's. It takes that place when the server goes on with it (`awaited_log`).
     renews_log: bool,
     /// No file is set aside; the database is only marked as untrusted.
     only_marks: bool,
@@ -69,8 +70,9 @@ pub fn recover_repairable(disk: &mut dyn Disk, options: &RecoveryOptions) -> Res
         if !quarantine.repairs() {
             return Err(error.into());
         }
+        let was_trusted = disk.len(&FileRef::data(names::UNTRUSTED))?.is_none();
         notes.push(set_aside(disk, &error, &quarantine)?);
-        if quarantine.renews_log {
+        if quarantine.renews_log && !(was_trusted && awaited_log::begin(disk)?) {
             identity::begin_generation(disk, options.seed)?;
         }
     }

@@ -1,12 +1,14 @@
 //! `zkctl.untrusted`: marks a database that has lost data, and holds the reasons. A server does not vote with such a
 //! database until it has received a leader's.
 
+use super::awaited_log;
 use super::disk::{Disk, DiskError, FileRef, read_small, replace};
 use super::names;
 use super::recovery_error::RecoveryError;
 
-/// Marks the database as untrusted, and adds `why` to the reasons.
+/// Marks the database as untrusted, and adds `why` to the reasons. A log directory that returns no longer makes it trusted.
 pub(super) fn mark(disk: &mut dyn Disk, why: &[u8]) -> Result<(), DiskError> {
+    awaited_log::give_up(disk)?;
     let file = FileRef::data(names::UNTRUSTED);
     let known = read_small(disk, &file)?;
     if known.is_some() && why.is_empty() {

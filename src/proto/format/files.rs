@@ -11,6 +11,11 @@ pub const MEMBERS: &str = "zkctl.members";
 /// Marks a database that lost data, and holds the reasons: its server does not vote until it has taken a leader's database. In
 /// the data directory.
 pub const UNTRUSTED: &str = "zkctl.untrusted";
+/// Shows that `UNTRUSTED` is there only because the log directory is missing, which may still be mounted. In the data directory.
+pub const AWAITING_LOG: &str = "zkctl.awaiting-log";
+/// Names the ensemble and the node that a directory belongs to. In both directories. It does not begin with `zkctl.`, because
+/// such files are removed before Apache ZooKeeper starts.
+pub const OWNER: &str = "zkctl-owner";
 /// Prefix of a directory with the database as it was before a leader replaced writes that may have been acknowledged. In the data
 /// directory.
 pub const TRUNCATED: &str = "zkctl.truncated.";

@@ -733,6 +733,61 @@ fn settled() -> SimDisk {
     disk
 }
 
+/// The operations before and after the installation of a leader's snapshot.
+fn take_leaders_database(disk: &mut SimDisk) {
+    let trust = [DiskOp::Remove(FileRef::data("zkctl.untrusted")), DiskOp::SyncDir(Dir::Data)];
+    let ops = [DiskOp::MarkUntrusted].into_iter().chain(trust).collect();
+    storage::execute(disk, Batch { lane: Lane::Log, id: 1, ops }).result.unwrap();
+}
+
+fn mount(disk: &mut SimDisk, files: &[(FileRef, Vec<u8>)]) -> Vec<(FileRef, Vec<u8>)> {
+    let below = take_log(disk);
+    files.iter().for_each(|(file, bytes)| put(disk, file, bytes));
+    below
+}
+
+#[test]
+fn starts_before_the_log_disk_is_mounted_change_nothing() {
+    let mut disk = settled();
+    let before = contents(&mut disk);
+    let mut below = Vec::new();
+    for starts in [1, 2] {
+        let log = mount(&mut disk, &below);
+        for _ in 0..starts {
+            let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
+            assert_eq!(found.zab.trust, DatabaseState::Lost);
+            assert!(
+                found.notes.iter().any(|note| note.contains("mount it and restart")),
+                "{:?}",
+                found.notes
+            );
+        }
+        below = mount(&mut disk, &log);
+        let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
+        assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Trusted, z(1, 30)));
+        assert!(contents(&mut disk) == before, "after {starts} starts");
+    }
+}
+
+#[test]
+fn a_log_disk_that_returns_does_not_make_up_for_other_damage_or_for_an_accepted_loss() {
+    let untrusted = FileRef::data("zkctl.untrusted");
+    let mut disk = settled();
+    put(&mut disk, &untrusted, b"");
+    let log = take_log(&mut disk);
+    recover_repairable(&mut disk, &OPTIONS).unwrap();
+    mount(&mut disk, &log);
+    assert_eq!(recover_repairable(&mut disk, &OPTIONS).unwrap().zab.trust, DatabaseState::Lost);
+
+    let mut disk = settled();
+    let log = take_log(&mut disk);
+    recover_repairable(&mut disk, &OPTIONS).unwrap();
+    disk.remove(&untrusted).unwrap();
+    assert_eq!(recover_repairable(&mut disk, &OPTIONS).unwrap().zab.trust, DatabaseState::Trusted);
+    mount(&mut disk, &log);
+    assert_eq!(recover_repairable(&mut disk, &OPTIONS).unwrap().zab.trust, DatabaseState::Lost);
+}
+
 /// It is repaired, keeps its snapshots, and from then on the lost directory is none of its own: mounted again it
 /// is set aside, and believed at no time.
 #[test]
@@ -743,9 +798,7 @@ fn a_log_directory_that_is_lost_is_noticed_and_so_is_its_return() {
     assert!(refused.to_string().contains("mount or bring back"), "{refused}");
     let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Lost, Zxid::ZERO));
-    // A leader has sent its database.
-    disk.remove(&FileRef::data("zkctl.untrusted")).unwrap();
-    disk.sync_dir(Dir::Data).unwrap();
+    take_leaders_database(&mut disk);
     assert_eq!(recover(&mut disk, &OPTIONS).unwrap().zab.trust, DatabaseState::Trusted);
     take_log(&mut disk);
     for (file, bytes) in &lost {
@@ -769,8 +822,7 @@ fn a_power_cut_while_a_lost_log_directory_is_replaced_leaves_it_untrusted() {
             let lost = take_log(&mut disk);
             if returned {
                 recover_repairable(&mut disk, &OPTIONS).unwrap();
-                disk.remove(&FileRef::data("zkctl.untrusted")).unwrap();
-                disk.sync_dir(Dir::Data).unwrap();
+                take_leaders_database(&mut disk);
                 take_log(&mut disk);
                 lost.iter().for_each(|(file, bytes)| put(&mut disk, file, bytes));
             }
