@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use super::prelude::*;
 use zkctl_ops::features::backup::manifest::Manifest;
-use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot, purge};
+use zkctl_ops::features::backup::store::{self, Stage, oldest_snapshot, purge_beside};
 use zkctl_ops::features::backup::{backup_here_with, backup_with};
 use zkctl_ops::features::kubernetes::Release;
 use zkctl_ops::runner::event::Event;
@@ -97,7 +97,8 @@ async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -
         return Ok(0);
     }
     let file = stage.publish(&archive, &dir)?;
-    let removed = wanted.keep.map_or(Ok(Vec::new()), |keep| purge(&dir, &manifest.cluster, keep as usize))?;
+    let removed =
+        wanted.keep.map_or(Ok(Vec::new()), |keep| purge_beside(&file, &manifest.cluster, keep as usize))?;
     if screen.json {
         print_json(&json!({ "schema": 1, "file": file, "backup": manifest, "removed": removed }));
         return Ok(0);

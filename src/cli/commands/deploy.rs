@@ -1,6 +1,8 @@
 //! `zkctl deploy`.
 
 use super::prelude::*;
+use crate::cli::invocation::flags::SetAside;
+use zkctl_ops::planner::DatabaseChoices;
 
 /// Make the hosts match the inventory; a second run changes nothing
 #[derive(Parser)]
@@ -22,13 +24,29 @@ pub(super) struct Deploy {
     #[command(flatten)]
     converge: Converge,
     #[command(flatten)]
+    set_aside: SetAside,
+    /// With --gone: the node whose database goes on, if those of the survivors have diverged
+    #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
+    survivor: Option<String>,
+    /// Begin with the databases on stopped, copied disks of another cluster
+    #[arg(long)]
+    adopt: bool,
+    /// With --adopt: the cluster's name, instead of typing it
+    #[arg(long, value_name = "NAME", requires = "adopt")]
+    confirm: Option<String>,
+    #[command(flatten)]
     forget: compat::Forget,
 }
 
 impl Run for Deploy {
-    fn run(self, cli: Invocation) -> u8 {
+    fn run(self, mut cli: Invocation) -> u8 {
+        cli.confirm = self.confirm;
+        let choices =
+            DatabaseChoices { adopt: self.adopt, survivor: self.survivor, ..self.set_aside.choices() };
         let options = self.forget.allow(self.converge.options());
         let cli = cli.on(self.file).allowing(&self.converge.older);
-        cli.change(&self.converge.dry, async |context| features::deploy(context, &options).await)
+        cli.change(&self.converge.dry, async |context| {
+            features::deploy_with(context, &options, &choices).await
+        })
     }
 }

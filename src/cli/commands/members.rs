@@ -4,7 +4,9 @@ use clap::value_parser;
 
 use super::prelude::*;
 use crate::cli::invocation::flags::Older;
+use crate::cli::invocation::flags::SetAside;
 use zkctl_ops::features::{ConvergeOptions, MemberChange, NewMember, Ports};
+use zkctl_ops::planner::DatabaseChoices;
 use zkctl_proto::config::Role;
 
 /// Add a node as a voter
@@ -33,13 +35,21 @@ pub(super) struct Add {
     engine: Option<EngineName>,
     #[command(flatten)]
     converge: Converge,
+    #[command(flatten)]
+    set_aside: SetAside,
 }
 
 impl Run for Add {
     fn run(self, cli: Invocation) -> u8 {
         let new = self.ports.node(self.node, self.host, self.id, self.engine);
         let wanted = MemberChange::Add { new, role: Role::Participant };
-        change(&cli.allowing(&self.converge.older), &self.converge.dry, self.converge.options(), &wanted)
+        change(
+            &cli.allowing(&self.converge.older),
+            &self.converge.dry,
+            self.converge.options(),
+            &self.set_aside.choices(),
+            &wanted,
+        )
     }
 }
 
@@ -71,6 +81,8 @@ pub(super) struct AddObserver {
     #[command(flatten)]
     converge: Converge,
     #[command(flatten)]
+    set_aside: SetAside,
+    #[command(flatten)]
     forget: compat::Forget,
 }
 
@@ -87,6 +99,7 @@ impl Run for AddObserver {
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
             self.forget.allow(self.converge.options()),
+            &self.set_aside.choices(),
             &wanted,
         )
     }
@@ -116,6 +129,7 @@ impl Run for Promote {
             &cli.allowing(&self.converge.older),
             &self.converge.dry,
             self.forget.allow(self.converge.options()),
+            &DatabaseChoices::default(),
             &wanted,
         )
     }
@@ -147,7 +161,13 @@ pub(super) struct Remove {
 impl Run for Remove {
     fn run(self, cli: Invocation) -> u8 {
         let wanted = MemberChange::Remove { name: self.node, gone: self.gone };
-        change(&cli.allowing(&self.older), &self.dry, ConvergeOptions::default(), &wanted)
+        change(
+            &cli.allowing(&self.older),
+            &self.dry,
+            ConvergeOptions::default(),
+            &DatabaseChoices::default(),
+            &wanted,
+        )
     }
 }
 
@@ -173,6 +193,8 @@ pub(super) struct Replace {
     #[command(flatten)]
     dry: DryRun,
     #[command(flatten)]
+    set_aside: SetAside,
+    #[command(flatten)]
     older: Older,
 }
 
@@ -180,7 +202,13 @@ impl Run for Replace {
     fn run(self, cli: Invocation) -> u8 {
         let NewMember { name, host, address, ports, .. } = self.ports.node(self.node, self.host, None, None);
         let wanted = MemberChange::Replace { name, host, address, ports };
-        change(&cli.allowing(&self.older), &self.dry, ConvergeOptions::default(), &wanted)
+        change(
+            &cli.allowing(&self.older),
+            &self.dry,
+            ConvergeOptions::default(),
+            &self.set_aside.choices(),
+            &wanted,
+        )
     }
 }
 
@@ -208,7 +236,13 @@ impl Endpoints {
     }
 }
 
-fn change(cli: &Invocation, dry: &DryRun, options: ConvergeOptions, wanted: &MemberChange) -> u8 {
+fn change(
+    cli: &Invocation,
+    dry: &DryRun,
+    options: ConvergeOptions,
+    choices: &DatabaseChoices,
+    wanted: &MemberChange,
+) -> u8 {
     let options = ConvergeOptions { dry_run: dry.dry_run, ..options };
-    cli.change(dry, async |context| features::change_members(context, &options, wanted).await)
+    cli.change(dry, async |context| features::change_members_with(context, &options, choices, wanted).await)
 }

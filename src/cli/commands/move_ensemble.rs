@@ -1,6 +1,7 @@
 //! `zkctl move`.
 
 use super::prelude::*;
+use crate::cli::invocation::flags::SetAside;
 
 /// Move the ensemble to other machines while it serves
 #[derive(Parser)]
@@ -26,6 +27,8 @@ pub(super) struct Move {
     keep_old: bool,
     #[command(flatten)]
     converge: Converge,
+    #[command(flatten)]
+    set_aside: SetAside,
 }
 
 impl Run for Move {
@@ -34,7 +37,7 @@ impl Run for Move {
         options.allowed.keep_old = self.keep_old;
         let cli = cli.on(Some(self.file)).allowing(&self.converge.older);
         cli.change(&self.converge.dry, async |context| {
-            features::move_ensemble(context, &options, &self.from).await
+            features::move_ensemble_with(context, &options, &self.set_aside.choices(), &self.from).await
         })
     }
 }

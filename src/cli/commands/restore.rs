@@ -80,9 +80,11 @@ impl Run for Restore {
                 Database::read(dir, until(moment)).map(|database| (database.contents().clone(), database))
             };
             let source = (self.file.as_path(), self.log_dir.as_deref());
+            let mut warnings = Vec::new();
             let Restorable { manifest, database, name } =
-                restorable::open(source, moment, &stage.0, (rebuild, load)).await?;
-            if let Some(text) = missed(moment, manifest.contents.last_zxid) {
+                restorable::open_with_warnings(source, moment, &stage.0, (rebuild, load), &mut warnings)
+                    .await?;
+            for text in warnings.into_iter().chain(missed(moment, manifest.contents.last_zxid)) {
                 context.reporter.report(&Event::Warning(text));
             }
             let dir = stage.0.clone();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::prelude::*;
 use zkctl_ops::hosts::agent::protocol::Answer;
-use zkctl_ops::hosts::agent::{Unit, ask, note_members, script_settings, write_state};
+use zkctl_ops::hosts::agent::{Unit, ask, foreign_database, note_members, script_settings, write_state};
 use zkctl_proto::config::{MemberList, escaped};
 use zkctl_proto::ids::Sid;
 use zkctl_runtime::{
@@ -83,6 +83,9 @@ impl Run for Serve {
             return serve_throwaway(self.port.unwrap_or(2181), options);
         }
         let config = self.config.or(self.file);
+        if let Some(why) = config.as_deref().and_then(foreign_database) {
+            return refuse(zkctl_runtime::exit_code::DATA_DIR, &why);
+        }
         let unit = self.unit.map(|name| Unit { name, of_user: self.user_unit });
         let record = StateFile { file: self.state_file.clone().zip(config.clone()), unit };
         let run_dir = self.state_file.as_ref().and_then(|file| file.parent()).map(Path::to_path_buf);

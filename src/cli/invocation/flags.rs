@@ -9,6 +9,7 @@ use crate::cli::compat;
 use zkctl_client::Tls;
 use zkctl_ops::features::ConvergeOptions;
 use zkctl_ops::inventory::Engine;
+use zkctl_ops::planner::DatabaseChoices;
 use zkctl_ops::planner::goal::AllowedChanges;
 use zkctl_proto::config::{Store, TlsSettings};
 use zkctl_proto::ids::Sid;
@@ -114,6 +115,23 @@ pub(crate) struct Older {
     pub(super) allow_older: bool,
 }
 
+/// The flag of commands that may bring a node into the ensemble.
+#[derive(Args)]
+pub(crate) struct SetAside {
+    /// Rename a database that this node cannot use, and let the node begin without it
+    #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
+    set_aside: Vec<String>,
+}
+
+impl SetAside {
+    pub(crate) fn choices(&self) -> DatabaseChoices {
+        DatabaseChoices {
+            set_aside: Some(self.set_aside.iter().cloned().collect()),
+            ..DatabaseChoices::default()
+        }
+    }
+}
+
 /// The flags of commands that make the nodes match the inventory.
 #[derive(Args)]
 pub(crate) struct Converge {
@@ -128,7 +146,7 @@ pub(crate) struct Converge {
     /// Allow this node's address or data path to change
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     allow_move: Vec<String>,
-    /// The host of the member with this id is permanently lost
+    /// The host or the database of the member with this id is permanently lost
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     gone: Vec<i64>,
     #[command(flatten)]

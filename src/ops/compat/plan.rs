@@ -20,7 +20,7 @@ pub fn control(wanted: &Control, views: &[NodeView]) -> Plan {
 
 /// The plan that stops all servers and removes what `deploy` made.
 pub fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
-    planner::control::destroy(cluster, data, &decode(views)).view()
+    planner::destroy::destroy(cluster, data, None, &decode(views)).view()
 }
 
 /// Plans the permanent stop of one server.

@@ -9,8 +9,9 @@ use crate::features::certificates::{self, Addresses};
 use crate::hosts::facts::NodeView;
 use crate::hosts::transport::Program;
 use crate::inventory::{Ensemble, Inventory};
-use crate::planner::converge::{JudgedPlan, OtherSteps, judged};
+use crate::planner::converge::{JudgedPlan, OtherSteps, Recovery, judged};
 use crate::planner::goal::{AllowedChanges, Goal};
+use crate::planner::preparation::{Preparation, prepare};
 use crate::planner::render::Renderer;
 use crate::planner::step::{AuthorityFile, PasswordSwitch};
 use crate::planner::{Action, Step, service_user};
@@ -64,6 +65,7 @@ impl<'a> GoalInputs<'a> {
             new_authority: issued.new_authority,
             password_switch: None,
             certificate_failure,
+            recovery: Recovery::default(),
         }
     }
 }
@@ -78,6 +80,7 @@ pub(crate) struct DeployGoal {
     pub(crate) password_switch: Option<PasswordSwitch>,
     /// Why the nodes cannot get their certificates. `deploy` fails with it; `check` reports it, and goes on.
     pub(crate) certificate_failure: Option<Failure>,
+    pub(crate) recovery: Recovery,
 }
 
 impl DeployGoal {
@@ -90,9 +93,15 @@ impl DeployGoal {
     ) -> JudgedPlan {
         let mut new_users = service_user::to_create(inventory, views);
         let views = service_user::as_if_created(inventory, views);
+        let Preparation { steps: of_databases, notes, views } =
+            prepare(&self.state, &self.recovery.choices, &views);
         let other =
             OtherSteps { stops_old_server: old_server_stop.is_some(), switch: self.password_switch.as_ref() };
-        let JudgedPlan { mut plan, verdict } = judged(&self.state, other, &views);
+        let JudgedPlan { mut plan, verdict, is_blocked } = judged(&self.state, other, &self.recovery, &views);
+        if is_blocked {
+            return JudgedPlan { plan, verdict, is_blocked };
+        }
+        plan.notes.splice(0..0, notes);
 
         new_users.retain(|node| plan.touched().contains(node.name.as_str()));
         let mut preparations = Vec::from_iter(service_user::step(&new_users));
@@ -102,11 +111,12 @@ impl DeployGoal {
             preparations.push(Step::new(Action::CreateAuthority(file.clone()), Vec::new()));
         }
         preparations.extend(certificates::early_renewal(&self.state, &views, &plan));
+        preparations.extend(of_databases);
         preparations.extend(old_server_stop);
 
         // Uploads stay first: whether the members may be changed at all is known only once the hosts have an agent.
         let uploads = plan.steps.iter().take_while(|step| step.uploads()).count();
         plan.steps.splice(uploads..uploads, preparations);
-        JudgedPlan { plan, verdict }
+        JudgedPlan { plan, verdict, is_blocked }
     }
 }

@@ -20,7 +20,7 @@ pub(crate) mod tests;
 pub mod top;
 
 pub use client_ports::{ClientPorts, ServerPrincipals};
-pub use deploy::{ConvergeOptions, deploy};
+pub use deploy::{ConvergeOptions, deploy, deploy_with};
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
@@ -30,8 +30,8 @@ pub use inspect::{
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;
 pub use lifecycle::upgrade::{rollback, upgrade};
-pub use members::relocate::move_ensemble;
-pub use members::{MemberChange, NewMember, Ports, change_members};
+pub use members::relocate::{move_ensemble, move_ensemble_with};
+pub use members::{MemberChange, NewMember, Ports, change_members, change_members_with};
 pub use migrate::session_key::random_digits;
 pub use migrate::{finish_migration, migrate};
 

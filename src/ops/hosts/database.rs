@@ -1,6 +1,6 @@
-//! The scripts that replace a host's database with a backup.
+//! The scripts that mark a host's database, set it aside, or replace it with a backup.
 //!
-//! The new database is copied beside the old one while the server runs. Then all servers stop, and each step finishes on every
+//! In a restore, the new database is copied beside the old one while the server runs. Then all servers stop, and each step finishes on every
 //! host before the next begins: `bar` keeps the server from starting, `swap` replaces the database, `admit` lets the server
 //! start again. So a partly restored ensemble never serves, wherever the restore is interrupted and whatever starts servers
 //! then. Every step can be repeated.
@@ -10,10 +10,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crate::hosts::agent::Owner;
 use crate::hosts::transport::{Command, Input};
 use crate::inventory::Node;
 use zkctl_proto::format::files::{RESTORING, SnapshotName, parse};
 use zkctl_proto::zxid::Epoch;
+
+const FUNCTIONS: &str = include_str!("database/functions.sh");
 
 /// Allowance for elections that neither the hosts nor the backup have recorded: one a minute for six weeks.
 const EPOCH_MARGIN: u32 = 1 << 16;
@@ -56,8 +59,8 @@ pub fn bar(node: &Node) -> Command {
 
 /// Moves the new database into place, and renames the old one to `aside`.
 pub fn swap(node: &Node, aside: &str) -> Command {
-    Command::host_script(
-        include_str!("database/swap.sh"),
+    Command::host_scripts(
+        &[FUNCTIONS, include_str!("database/swap.sh")],
         [node.paths.data.as_str(), &node.paths.txlog, aside],
     )
 }
@@ -65,6 +68,29 @@ pub fn swap(node: &Node, aside: &str) -> Command {
 /// Lets a node's server start again.
 pub fn admit(node: &Node) -> Command {
     Command::host_script(include_str!("database/admit.sh"), [&node.paths.data])
+}
+
+/// Writes the mark into the `version-2` of these directories.
+pub(crate) fn mark(owner: &Owner, directories: &[&str]) -> Command {
+    let text = owner.to_text();
+    let values = [text.as_str()].into_iter().chain(directories.iter().copied());
+    Command::host_scripts(&[FUNCTIONS, include_str!("database/mark.sh")], values)
+}
+
+/// Renames the database to `aside`, and leaves empty directories that belong to `owner`.
+pub(crate) fn set_aside(node: &Node, aside: &str, owner: &Owner) -> Command {
+    let paths = &node.paths;
+    let values =
+        [paths.data.clone(), paths.txlog.clone(), aside.to_owned(), owner.to_text(), node.sid.to_string()];
+    Command::host_scripts(&[FUNCTIONS, include_str!("database/set_aside.sh")], values)
+}
+
+/// Gives the database to `owner`.
+pub(crate) fn adopt(node: &Node, owner: &Owner) -> Command {
+    let paths = &node.paths;
+    let values =
+        [paths.data.clone(), paths.txlog.clone(), paths.dir.clone(), owner.to_text(), node.sid.to_string()];
+    Command::host_scripts(&[FUNCTIONS, include_str!("database/adopt.sh")], values)
 }
 
 pub fn sha256(path: &Path) -> std::io::Result<String> {

@@ -5,19 +5,21 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::identity::refuse_other_clusters;
+use super::databases::{self, can_rejoin};
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
+use super::ownership::{Obstacle, Ownership};
+use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Refusal};
 use crate::engine::Installation;
-use crate::hosts::agent::Mode;
-use crate::hosts::agent::protocol::{NodeFacts, NodeSpec};
+use crate::hosts::agent::protocol::NodeSpec;
 use crate::hosts::agent::server_release::without_control_socket;
-use crate::hosts::facts::{NodeView, Service};
+use crate::hosts::agent::{Mode, Owner};
+use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::inventory::{Ensemble, Node};
 
 /// The operation on the nodes.
@@ -112,18 +114,53 @@ impl Control {
 
 /// Plans `start`, `stop`, `restart`, `upgrade`, `rollback` or `lead`.
 pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
+    let ownership = Ownership::new(&wanted.ensemble.name, views);
+    let chosen = views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
+    // A server of this cluster can be stopped whatever its directories hold.
+    let refusals = ownership
+        .refusals(chosen, |obstacle| wanted.verb != Verb::Stop || obstacle == Obstacle::OtherCluster);
+    if !refusals.is_empty() {
+        return Plan { refusals, ..Plan::default() };
+    }
+    let (mut then, mut rejoining, mut notes) = (views.to_vec(), Vec::new(), Vec::new());
+    let starts = |view: &&mut NodeView| wanted.verb != Verb::Stop && wanted.is_due(view);
+    for view in
+        then.iter_mut().filter(starts).filter(|view| can_rejoin(view, &wanted.ensemble.members(), views))
+    {
+        rejoining.push(view.node.name.clone());
+        notes.push(note_on_setting_aside(view));
+        as_if_set_aside(
+            view,
+            Owner::new(&wanted.ensemble.name, ownership.id().unwrap_or_default(), &view.node),
+        );
+    }
+    let mut plan = of_own_nodes(wanted, &then);
+    if !rejoining.is_empty() && !plan.is_empty() {
+        plan.steps.insert(0, Step::new(Action::SetAside, rejoining));
+        plan.notes.extend(notes);
+    }
+    plan
+}
+
+fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
     let chosen = || views.iter().filter(|view| wanted.nodes.contains(&view.node.name));
     let mut plan = Plan { later: chosen().filter_map(NodeView::why_unknown).collect(), ..Plan::default() };
-    plan.refusals = refuse_other_clusters(&wanted.ensemble.name, chosen());
-    if wanted.verb != Verb::Stop && plan.refusals.is_empty() {
-        let obstacles = chosen().filter_map(|view| {
-            let first = half_restored(wanted, view).or_else(|| cannot_start(view));
-            first.or_else(|| not_as_deployed(wanted, view))
-        });
-        plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
-    }
     let seen = Observation::of(views);
     plan.leaderless = seen.change.model.leader().is_none();
+    let list = seen.list_in_force();
+    if wanted.verb != Verb::Stop {
+        plan.refusals =
+            super::refusals(chosen().filter_map(|view| half_restored(wanted, view)), exit::PREFLIGHT);
+    }
+    let is_retried = chosen().any(|view| wanted.is_due(view) && waits_for_its_disk(view));
+    if matches!(wanted.verb, Verb::Start | Verb::Restart) && plan.refusals.is_empty() && !is_retried {
+        plan.refusals = super::refusals(databases::shortage(&list, views, |_| false, &[]), exit::FAILED);
+    }
+    if wanted.verb != Verb::Stop && plan.refusals.is_empty() {
+        let obstacles =
+            chosen().filter_map(|view| cannot_start(view).or_else(|| not_as_deployed(wanted, view)));
+        plan.refusals = super::refusals(obstacles, exit::PREFLIGHT);
+    }
     let due = seen.set_of(views.iter().filter(|view| wanted.is_due(view)));
     if due == 0 || !plan.refusals.is_empty() {
         return plan;
@@ -133,6 +170,15 @@ pub(crate) fn control(wanted: &Control, views: &[NodeView]) -> Plan {
         Verb::Stop => stop(wanted, &seen, views, due, &mut plan),
         Verb::Restart | Verb::Upgrade => restart(wanted, &seen, views, due, &mut plan),
         Verb::Lead => lead(&seen, views, due, &mut plan),
+    }
+    let will_run =
+        |sid| views.iter().any(|view| view.node.sid == sid && (view.is_running() || wanted.is_due(view)));
+    if plan.leaderless
+        && views.iter().any(NodeView::has_data)
+        && !databases::can_elect(&list, views, will_run)
+    {
+        // The model does not know that some servers have no database.
+        plan.steps.iter_mut().for_each(|step| step.serves = false);
     }
     // A leadership transfer is requested from the current leader.
     let concerned = |view: &&NodeView| match wanted.verb {
@@ -154,10 +200,17 @@ fn half_restored(wanted: &Control, view: &NodeView) -> Option<Finding> {
     })
 }
 
+/// Whether systemd would try to start this stopped server until its log disk is mounted.
+fn waits_for_its_disk(view: &NodeView) -> bool {
+    let has_unit = view.facts.as_ref().is_ok_and(|facts| facts.unit.is_some());
+    has_unit && !view.is_running() && Lack::of(view) == Some(Lack::LogDirectory)
+}
+
 /// A problem that would keep the server from starting again, or lose its data.
 fn cannot_start(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
-    Some(facts.finding()?.on(&view.node.name))
+    let set_aside = advice!("run `{}`", zkctl!("deploy", "--set-aside", view.node.name));
+    databases::stray_logs(view, set_aside).or_else(|| Some(facts.finding()?.on(&view.node.name)))
 }
 
 /// Refuses a node that was never deployed, or deployed differently from the inventory: it could be stopped but not started.
@@ -176,6 +229,17 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     };
     if !is_there && facts.process.is_none() {
         return refuse("not deployed yet", advice!("run `{}`, which starts servers too", zkctl!("deploy")));
+    }
+    if facts.my_id.is_none()
+        && facts.node_file.is_some()
+        && view.storage().is_some()
+        && !view.node.is_foreign()
+    {
+        let what = format!("{} is gone", view.node.paths.my_id());
+        return refuse(
+            &what,
+            advice!("mount the disk; if it is permanently lost, run `{}`", zkctl!("deploy")),
+        );
     }
     let deployed = facts.node_file.as_deref().and_then(NodeSpec::from_node_file)?;
     let spec = NodeSpec::of(&wanted.ensemble, &view.node);
@@ -315,44 +379,6 @@ fn lead(seen: &Observation, views: &[NodeView], due: Set, plan: &mut Plan) {
     plan.refusals.push(Refusal::new(exit::QUORUM, finding));
 }
 
-/// The plan that stops all servers and removes what deploy made.
-pub(crate) fn destroy(cluster: &str, data: bool, views: &[NodeView]) -> Plan {
-    let refusals = refuse_other_clusters(cluster, views);
-    let mut plan = Plan { refusals, ..Plan::default() };
-    if !plan.refusals.is_empty() {
-        return plan;
-    }
-    let names = |which: &dyn Fn(&&NodeView) -> bool| -> Vec<String> {
-        views.iter().filter(which).map(|view| view.node.name.clone()).collect()
-    };
-    for view in views.iter().filter(|view| view.facts.is_err()) {
-        plan.later.push(format!("{}: its host cannot be reached", view.node.name));
-    }
-    let there = names(&|view| {
-        let left = |facts: &NodeFacts| {
-            // The zoo.cfg of an imported server stays, and so does its unit, disabled.
-            let has_settings = match view.node.paths.zoo_cfg {
-                None => facts.zoo_cfg.is_some(),
-                Some(_) => facts.node_file.is_some() || facts.enabled == Some(true),
-            };
-            let has_files = has_settings || facts.release.is_some() || facts.unit.is_some();
-            has_files || (data && facts.has_data)
-        };
-        view.is_running() || view.facts.as_ref().is_ok_and(left)
-    });
-    if there.is_empty() {
-        return plan;
-    }
-    let no_agent = views.iter().filter(|view| there.contains(&view.node.name) && view.host.agent.is_none());
-    let no_agent = first_on_each_host(no_agent);
-    let running = names(&|view| view.is_running());
-    let remove = if data { Action::DestroyData } else { Action::Destroy };
-    let stop = Step { writes: Effect::Gap, ..Step::new(Action::Stop, running) };
-    let steps = [Step::new(Action::Upload, no_agent), stop, Step::new(remove, there)];
-    plan.steps.extend(steps.into_iter().filter(|step| !step.nodes.is_empty()));
-    plan
-}
-
 /// A server that zkctl did not start may use the node's database.
 fn foreign(view: &NodeView) -> Option<Finding> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.process.is_none())?;
@@ -365,9 +391,12 @@ fn foreign(view: &NodeView) -> Option<Finding> {
 /// Plans a restore of the nodes that `wanted` starts. An unreachable host is skipped if the others form a quorum: its server syncs
 /// from them when it returns.
 pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]) -> Plan {
-    let name = &wanted.ensemble.name;
-    let mut plan = Plan { refusals: refuse_other_clusters(name, views), ..Plan::default() };
     let (known, outside): (Vec<&NodeView>, Vec<&NodeView>) = views.iter().partition(|view| view.in_inventory);
+    let refusals = Ownership::new(&wanted.ensemble.name, views).refusals(known.iter().copied(), |_| true);
+    let mut plan = Plan { refusals, ..Plan::default() };
+    if !plan.refusals.is_empty() {
+        return plan;
+    }
     let stranger = |view: &&NodeView| {
         let what = "it is a member of the ensemble and not in the inventory".to_owned();
         Finding::error(what, advice!("run `{}` first, which takes it out", zkctl!("deploy")))
@@ -397,6 +426,9 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     let names = |which: &dyn Fn(&NodeView) -> bool| -> Vec<String> {
         known.iter().filter(here).filter(|view| which(view)).map(|view| view.node.name.clone()).collect()
     };
+    let replaces =
+        |view: &&NodeView| format!("{}: the database in {} is replaced", view.place(), view.database_dirs());
+    plan.notes.extend(known.iter().filter(here).map(replaces));
     let all = names(&|_| true);
     let running = names(&|view| view.is_running() || view.facts.as_ref().is_ok_and(|facts| facts.unit_alone));
     let no_agent =
@@ -414,7 +446,9 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
 
 /// Plans the permanent stop of one server, if its host is reachable and the others keep their quorum.
 pub(crate) fn leave(cluster: &str, name: &str, views: &[NodeView]) -> Plan {
-    let refusals = refuse_other_clusters(cluster, views.iter().filter(|view| view.node.name == name));
+    let leaving = views.iter().filter(|view| view.node.name == name);
+    let refusals =
+        Ownership::new(cluster, views).refusals(leaving, |obstacle| obstacle == Obstacle::OtherCluster);
     let mut plan = Plan { refusals, ..Plan::default() };
     if !plan.refusals.is_empty() {
         return plan;

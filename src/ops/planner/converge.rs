@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::connections::{self, Progress};
+use super::databases;
 use super::differences::{self, Need};
 use super::fitness::{self, needs_program};
 use super::goal::{AllowedChanges, Goal};
 use super::membership::Change;
 use super::model::{Set, each, set_of};
+use super::preparation::{self, DatabaseChoices};
 use super::step::{PasswordSwitch, Update};
+use super::survivors::{self, Histories};
 use super::{
     Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, reconfig_obstacles,
     several_leaders,
@@ -16,7 +19,7 @@ use super::{
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
 use crate::base::finding::{Finding, Verdict};
-use crate::hosts::facts::NodeView;
+use crate::hosts::facts::{Lack, NodeView};
 use crate::planner::releases;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
@@ -25,9 +28,15 @@ use zkctl_proto::ids::Sid;
 pub(crate) struct JudgedPlan {
     pub(crate) plan: Plan,
     pub(crate) verdict: Verdict,
+    /// The verdict names a cause that leaves nothing to plan. Other findings would only follow from it.
+    pub(crate) is_blocked: bool,
 }
 
 impl JudgedPlan {
+    fn blocked(exit: u8, findings: impl IntoIterator<Item = Finding>) -> JudgedPlan {
+        JudgedPlan { plan: Plan::default(), verdict: Verdict::refusing(exit, findings), is_blocked: true }
+    }
+
     /// The plan, with the findings as its refusals.
     pub(crate) fn into_plan(self) -> Plan {
         Plan { refusals: self.verdict.refusals(), ..self.plan }
@@ -43,26 +52,53 @@ pub(crate) struct OtherSteps<'a> {
     pub(crate) switch: Option<&'a PasswordSwitch>,
 }
 
+/// What decides with which databases the ensemble goes on.
+#[derive(Clone, Default)]
+pub(crate) struct Recovery {
+    pub(crate) choices: DatabaseChoices,
+    pub(crate) histories: Histories,
+}
+
 /// Plans a deploy.
 pub(crate) fn converge(goal: &Goal, views: &[NodeView]) -> Plan {
-    judged(goal, OtherSteps::default(), views).into_plan()
+    judged(goal, OtherSteps::default(), &Recovery::default(), views).into_plan()
 }
 
 /// Plans a deploy among the `other` steps of a command.
-pub(crate) fn judged(goal: &Goal, other: OtherSteps<'_>, views: &[NodeView]) -> JudgedPlan {
-    let goal = goal.next_stage(views);
-    let mut verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
-    if let Some(finding) = two_leaders(views) {
-        verdict.refuse(exit::FAILED, [finding]);
-        return JudgedPlan { plan: Plan::default(), verdict };
+pub(crate) fn judged(
+    goal: &Goal,
+    other: OtherSteps<'_>,
+    recovery: &Recovery,
+    views: &[NodeView],
+) -> JudgedPlan {
+    let conflicts = preparation::conflicts(goal, &recovery.choices, views);
+    if !conflicts.is_empty() {
+        return JudgedPlan::blocked(exit::FAILED, conflicts);
+    }
+    let doubt = two_leaders(views).or_else(|| identity::unknown_voters(goal, views));
+    if let Some(finding) = doubt.or_else(|| identity::id_of_a_successor(goal, views)) {
+        return JudgedPlan::blocked(exit::FAILED, [finding]);
+    }
+    let vanished = vanished_databases(&recovery.choices, views);
+    if !vanished.is_empty() {
+        return JudgedPlan::blocked(exit::FAILED, vanished);
     }
 
+    let goal = goal.next_stage(views);
+    let verdict = Verdict::refusing(exit::FAILED, identity::obstacles(&goal, views));
     let mut draft = Draft::observe(&goal, views, verdict);
     if other.stops_old_server {
         draft.predict_election();
     }
     draft.check_keep_old();
     draft.decide_on_founding();
+    if let Err(finding) = draft.add_recovery(recovery) {
+        return JudgedPlan::blocked(exit::QUORUM, [*finding]);
+    }
+    let stray_logs = preparation::stray_logs(&recovery.choices, views);
+    if !stray_logs.is_empty() {
+        return JudgedPlan::blocked(exit::PREFLIGHT, stray_logs);
+    }
 
     draft.add_moves();
     draft.check_restarts_outside_the_inventory();
@@ -78,7 +114,7 @@ pub(crate) fn judged(goal: &Goal, other: OtherSteps<'_>, views: &[NodeView]) -> 
 
     draft.check_hosts();
     draft.add_notes();
-    JudgedPlan { plan: draft.plan, verdict: draft.verdict }
+    JudgedPlan { plan: draft.plan, verdict: draft.verdict, is_blocked: false }
 }
 
 /// A plan while the phases of `judged` build it.
@@ -143,6 +179,7 @@ impl<'a> Draft<'a> {
         self.plan.initialize = true;
         if self.goal.ensemble.leaving.is_empty() {
             self.verdict.refuse(exit::PREFLIGHT, self.reachable_nodes().filter_map(missing_disk));
+            self.plan.notes.push("no node has data, so this founds a new, empty ensemble".into());
         } else {
             let what = "none of the old nodes has data, so there is nothing to move";
             let fix = advice!("`{}` begins a new ensemble", zkctl!("deploy"));
@@ -150,9 +187,58 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// After a permanent loss of quorum, lets the survivor with the newest data go on. Fails if no leader could be elected.
+    fn add_recovery(&mut self, Recovery { choices, histories }: &Recovery) -> Result<(), Box<Finding>> {
+        if !self.plan.leaderless || self.plan.initialize {
+            return Ok(());
+        }
+        let (views, gone, list) = (self.views, &self.goal.allowed.gone, self.seen.list_in_force());
+        let is_gone = |sid| gone.contains(&sid);
+        let has_survived = |sid| survivors::survivors(views).any(|view| view.node.sid == sid);
+        let is_accounted_for = list.voters().all(|voter| is_gone(voter.sid) || has_survived(voter.sid));
+        if histories.is_empty() || !is_accounted_for || list.is_quorum(has_survived) {
+            // Without the survivors' files, the planner's moves let all surviving voters go on.
+            let shortage = databases::shortage(&list, views, is_gone, &choices.flags());
+            return shortage
+                .filter(|_| !self.seen.change.gives_up_a_majority())
+                .map_or(Ok(()), |finding| Err(finding.into()));
+        }
+        self.plan.may_lose_writes = true;
+        let (_, voters) = self.seen.change.voters_and_survivors();
+        let would_vote = |sid| self.servers(&[sid]) & voters != 0;
+        let mut flags = choices.flags();
+        flags.extend(gone.iter().flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
+        let chosen = survivors::choose(histories, views, (choices.survivor.as_deref(), &flags), would_vote)?;
+        // An election among several voters need not hear the one with the newest data.
+        let is_as_new = |server: usize| {
+            histories.get(&self.seen.registry.sids[server]) == histories.get(&chosen.node.sid)
+        };
+        let any_may_lead = self.seen.change.gives_up_a_majority() && each(voters).all(is_as_new);
+        if !any_may_lead && let Some(survivor) = self.seen.registry.index(chosen.node.sid) {
+            let restart = self.predicted.restart_under(survivor);
+            self.plan.steps.push(self.seen.make(views, &mut self.predicted, &restart));
+        }
+        self.plan.notes.extend(survivors::describe(histories, views));
+        self.plan.notes.push(format!("the ensemble goes on with the database of {}", chosen.node.name));
+        Ok(())
+    }
+
     /// Adds the starts, restarts, reconfigs and permanent stops that lead to the desired members and settings.
     fn add_moves(&mut self) {
-        self.plan.steps = admission::steps(&self.seen, self.views, &mut self.predicted);
+        let is_recovery = !self.plan.is_empty();
+        let mut steps = admission::steps(&self.seen, self.views, &mut self.predicted);
+        let is_reachable = |sid| self.views.iter().any(|view| view.node.sid == sid && view.facts.is_ok());
+        let is_ordinary = !is_recovery && !self.plan.initialize && !self.seen.change.gives_up_a_majority();
+        if self.plan.leaderless
+            && is_ordinary
+            && !databases::can_elect(&self.seen.list_in_force(), self.views, is_reachable)
+        {
+            // The model does not know that some servers have no database. They serve when a voter returns that is away.
+            let first = steps.iter().position(Step::starts).unwrap_or(steps.len());
+            steps.truncate(first + 1);
+            steps.iter_mut().for_each(|step| step.serves = false);
+        }
+        self.plan.steps.extend(steps);
     }
 
     /// The first release learns members only from zoo.cfg, which is not rewritten for a node outside the inventory.
@@ -168,7 +254,7 @@ impl<'a> Draft<'a> {
     /// Only `--gone` may give up a majority. Forgotten members may hold acknowledged writes, and may go on as an ensemble of
     /// their own.
     fn check_quorum_loss(&mut self) {
-        self.plan.may_lose_writes = self.seen.change.gives_up_a_majority();
+        self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
             let what =
                 "the other voters are no majority without the members of --forget, which may still run";
@@ -382,7 +468,9 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let unfit = named.flat_map(|view| fitness::obstacles(goal, view, needs_program(goal, view)));
     let of_apache = reconfig_obstacles::obstacles(goal, views, false);
     let of_connections = connections::obstacles(goal, views);
-    identity::obstacles(goal, views).into_iter().chain(unfit).chain(of_apache).chain(of_connections).collect()
+    let conflicts = preparation::conflicts(goal, &DatabaseChoices::default(), views);
+    let of_identity = identity::obstacles(goal, views);
+    conflicts.into_iter().chain(of_identity).chain(unfit).chain(of_apache).chain(of_connections).collect()
 }
 
 /// Servers of two ensembles cannot become one: they may hold different data.
@@ -394,6 +482,23 @@ fn two_leaders(views: &[NodeView]) -> Option<Finding> {
         zkctl!("deploy").worded("deploy")
     );
     Some(Finding::error(what, fix))
+}
+
+/// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
+fn vanished_databases(choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
+    if views.iter().any(NodeView::has_data) {
+        return Vec::new();
+    }
+    let fix = advice!(
+        "no node has data, so an empty ensemble would begin. If disks are not mounted, mount them and run `{}`. {}",
+        zkctl!("restart"),
+        databases::without_survivors(views, &choices.flags())
+    );
+    let finding = |view: &NodeView| {
+        let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
+        Some(Finding::error(lack.describe(view), fix.clone()).on(&view.node.name))
+    };
+    views.iter().filter(|view| view.in_inventory).filter_map(finding).collect()
 }
 
 /// Detects an unmounted disk: the unit, which is on the root disk, exists, but the node's files do not.

@@ -1,16 +1,16 @@
-//! Guards against accidental changes: to the cluster that owns a directory, to a node's id, address or data
+//! Guards against accidental changes: to a node's id, address or data
 //! directories, and to members whose hosts are unreachable.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::goal::Goal;
+use super::ownership::{Obstacle, Ownership};
 use crate::base::advice::{Advice, advice, zkctl};
-use crate::base::failure::exit;
-use crate::base::finding::{Finding, Refusal};
+use crate::base::finding::Finding;
 use crate::engine::base_of;
 use crate::hosts::agent::configuration;
-use crate::hosts::facts::NodeView;
+use crate::hosts::facts::{NodeView, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, ServerConfig, my_id_from_text};
 use zkctl_proto::format::files::RESTORING;
@@ -22,7 +22,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
     let mut refuse = |obstacle: Finding| out.push(obstacle);
     for view in views.iter().filter(|view| view.in_inventory) {
         let (node, Ok(facts)) = (&view.node, &view.facts) else { continue };
-        if let Some(obstacle) = other_cluster(goal, view, views) {
+        if let Some(obstacle) = other_members(goal, view, views) {
             refuse(obstacle);
             continue;
         }
@@ -62,10 +62,12 @@ pub(crate) fn other_id(view: &NodeView) -> Option<Finding> {
 
 /// `move` must neither take the data of another cluster's nodes nor stop them.
 fn leavers_of_other_clusters(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
+    let ownership = Ownership::new(&goal.ensemble.name, views);
     let is_leaving = |view: &&NodeView| goal.ensemble.leaving.iter().any(|node| node.name == view.node.name);
     let obstacle = |view: &NodeView| {
-        let what = view.of_other_cluster(&goal.ensemble.name)?;
-        Some(Finding::error(what, "correct the inventory of the old nodes").on(&view.node.name))
+        let conflict =
+            ownership.conflict(view).filter(|conflict| conflict.obstacle == Obstacle::OtherCluster)?;
+        Some(conflict.finding("correct the inventory of the old nodes"))
     };
     views.iter().filter(is_leaving).filter_map(obstacle).collect()
 }
@@ -111,38 +113,13 @@ fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
     })
 }
 
-/// Refuses nodes that belong to another cluster, for commands that act on servers without deploying them.
-pub(super) fn refuse_other_clusters<'a>(
-    name: &str,
-    views: impl IntoIterator<Item = &'a NodeView>,
-) -> Vec<Refusal> {
-    let obstacle = |view: &NodeView| {
-        let what = view.of_other_cluster(name)?;
-        let fix = "name that cluster's inventory with -i, or give the node another directory in this one";
-        Some(Finding::error(what, fix).on(&view.node.name))
-    };
-    super::refusals(views.into_iter().filter_map(obstacle), exit::PREFLIGHT)
-}
-
-/// Refuses a directory that belongs to another cluster, or to an ensemble with different members.
-fn other_cluster(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
+/// A directory that was deployed before clusters had ids is taken for the cluster's only if its members match.
+fn other_members(goal: &Goal, view: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let facts = view.facts.as_ref().ok()?;
     let (node, dir) = (&view.node.name, &view.node.paths.dir);
-    if goal.allowed.moves.contains(node) {
+    if goal.allowed.moves.contains(node) || view.cluster_file().is_some() {
         return None;
     }
-    if let Some(file) = view.cluster_file() {
-        let name = &goal.ensemble.name;
-        let way_out = "give the node another directory, or correct the inventory";
-        if let Some(what) = view.of_other_cluster(name) {
-            return Some(Finding::error(what, way_out).on(node));
-        }
-        return (file.id != goal.cluster_id).then(|| {
-            let what = format!("{dir} belongs to another cluster that is also called `{name}`");
-            Finding::error(what, way_out).on(node)
-        });
-    }
-    // A directory deployed before clusters had ids is adopted if its members match this ensemble.
     let config = configuration(facts.zoo_cfg.as_deref())?;
     let unknown = config.members.members.iter().find(|member| {
         let known =
@@ -204,6 +181,28 @@ fn known_members(views: &[NodeView]) -> BTreeMap<Sid, Member> {
     out
 }
 
+/// The finding if the votes have gone to servers of which the inventory's nodes know nothing but their addresses.
+pub(super) fn unknown_voters(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+    let live = live_members(views)?;
+    let is_known =
+        |sid: Sid| goal.allowed.gone.contains(&sid) || views.iter().any(|view| view.node.sid == sid);
+    if !live.is_quorum(|sid| !is_known(sid)) {
+        return None;
+    }
+    let unknown = live.voters().filter(|voter| !is_known(voter.sid));
+    let unknown: Vec<String> =
+        unknown.map(|voter| format!("server {} ({})", voter.sid, voter.address().host)).collect();
+    let what = format!(
+        "the ensemble's voters are {}, which the inventory does not have: a move is unfinished, or the inventory is out of date",
+        unknown.join(", ")
+    );
+    let fix = advice!(
+        "run the same `{}` again, which completes it; or get the current inventory",
+        zkctl!("move"; "NEW.yaml", "--from", "OLD.yaml")
+    );
+    Some(Finding::error(what, fix))
+}
+
 /// A member that is not in the inventory must be stopped, so its host must be reachable or declared gone.
 fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: &mut impl FnMut(Finding)) {
     if goal.allowed.gone.contains(&sid) {
@@ -251,4 +250,17 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
         );
         refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
     }
+}
+
+/// The finding if a node would start with an id that the running servers keep for its successor. No file shows that while a
+/// `replace` or `add` is unfinished.
+pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
+    let told = || views.iter().filter_map(NodeView::storage).flat_map(|storage| &storage.told_joined);
+    views.iter().filter(|view| view.in_inventory && view.facts.is_ok() && !view.is_running()).find_map(|view| {
+        let time = told().filter(|(sid, _)| *sid == view.node.sid.0).map(|(_, time)| *time).max()?;
+        let what = format!("an unfinished command has given id {} to another server, so the leader would reject this one", view.node.sid);
+        let fix = format!("get the current inventory; to give the id back to this host instead, set `joined: {}` for the node", time + 1);
+        let joined = view.node.joined.max(goal.ensemble.node(&view.node.name)?.joined);
+(joined < Some(time)).then(|| Finding::error(what, fix).on(&view.node.name))
+    })
 }

@@ -264,6 +264,20 @@ impl Change {
         voters.is_some_and(|voters| self.without_gone(voters) != voters)
     }
 
+    /// The voters whose quorum is needed before the ensemble can serve again, and those that would go on without the gone ones.
+    pub(super) fn voters_and_survivors(&self) -> (Arc<List>, Set) {
+        let voters = self.voters_to_restore().unwrap_or(self.goal.voters);
+        (self.list_with(voters), self.without_gone(voters))
+    }
+
+    /// The move after a permanent loss of quorum that makes `survivor` the only voter, so that all others take its database.
+    pub(super) fn restart_under(&self, survivor: usize) -> Move {
+        let list = self.list_with(bit(survivor));
+        let servers = list.members() & self.reachable();
+        let act = if servers & self.model.running() == 0 { Act::Start } else { Act::Restart };
+        Move { act, servers, list, effect: Effect::None }
+    }
+
     /// A standalone server accepts no peers, so it must be restarted before others can join.
     fn leave_standalone_mode(&self, leader: usize) -> Option<Move> {
         let voters = self.model.list(leader)?.voters;

@@ -6,6 +6,8 @@ mod admission;
 pub mod connections;
 pub mod control;
 pub mod converge;
+pub(crate) mod databases;
+pub(crate) mod destroy;
 mod differences;
 pub mod fitness;
 pub mod goal;
@@ -15,12 +17,15 @@ pub mod membership;
 pub mod model;
 mod notes;
 mod observation;
+pub(crate) mod ownership;
+pub(crate) mod preparation;
 mod reconfig_obstacles;
 pub(crate) mod releases;
 pub mod render;
 pub(crate) mod service_user;
 pub mod status;
 pub(crate) mod step;
+pub(crate) mod survivors;
 pub mod view;
 mod zoo_cfg_edit;
 
@@ -33,6 +38,7 @@ pub use differences::{FileChange, Need, NodePlan};
 pub(crate) use identity::other_id;
 use model::{Effect, bit};
 use observation::Observation;
+pub use preparation::DatabaseChoices;
 use step::voters;
 pub(crate) use step::{Action, Step};
 
@@ -97,7 +103,11 @@ impl Plan {
     pub(crate) fn allows(&self, step: &Step) -> bool {
         let touched = self.touched();
         let known = step.nodes.iter().all(|node| touched.contains(node.as_str()));
-        let is_planned = self.steps.iter().any(|planned| planned.action.covers(&step.action));
+        let names_all = |planned: &Step| step.nodes.iter().all(|node| planned.nodes.contains(node));
+        let covers = |planned: &Step| {
+            planned.action.covers(&step.action) && (!step.changes_databases() || names_all(planned))
+        };
+        let is_planned = self.steps.iter().any(covers);
         // Any restart can cause an election, if the server has become leader meanwhile. Consent to a gap covers any length.
         let agreed = if self.worst() >= Effect::Gap { Effect::LongGap } else { Effect::Election };
         known && is_planned && step.writes <= agreed
@@ -144,6 +154,11 @@ pub fn arithmetic(list: &MemberList) -> String {
         }
     };
     format!("{}{observing}: {quorum}, {failures}", voters(list.voters().count()))
+}
+
+/// The finding if the voters can elect no leader, because too few of them have a database.
+pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
+    databases::shortage(&Observation::of(views).list_in_force(), views, |_| false, &[])
 }
 
 /// A message if more than one server reports that it leads.

@@ -8,6 +8,7 @@ use super::{Plan, Step, arithmetic, differences, split};
 use crate::hosts::facts::{NodeView, Service, live_members};
 use crate::inventory::Node;
 use zkctl_proto::config::{Member, MemberList, Properties};
+use zkctl_proto::ids::Sid;
 
 /// Records the changes that must wait, and why. `end` is the state after the plan.
 pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan: &mut Plan) {
@@ -155,6 +156,14 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     if plan.may_lose_writes {
         plan.notes.push(
             "a majority of the voters is permanently lost, so writes that reached only those voters are lost"
+                .into(),
+        );
+    }
+    let is_away = |sid: &&Sid| !views.iter().any(|view| view.node.sid == **sid && view.facts.is_ok());
+    if plan.may_lose_writes && goal.allowed.gone.iter().any(|sid| is_away(&sid)) {
+        plan.notes.push(
+            "if the lost hosts come back, their servers form a second ensemble that takes writes: keep them switched off until \
+             they are reinstalled"
                 .into(),
         );
     }

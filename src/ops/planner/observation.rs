@@ -88,13 +88,19 @@ impl Observation {
 
     /// The remaining moves of `change` as steps. Advances `change` to the state after these steps.
     pub(super) fn steps(&self, views: &[NodeView], change: &mut Change) -> Vec<Step> {
-        let mut steps = Vec::new();
-        for next in change.clone().moves() {
-            let before = change.model.clone();
-            change.apply(&next);
-            steps.push(self.step(views, &next, &before, &change.model));
-        }
-        steps
+        change.clone().moves().iter().map(|next| self.make(views, change, next)).collect()
+    }
+
+    /// One move as a step. Advances `change` to the state after it.
+    pub(super) fn make(&self, views: &[NodeView], change: &mut Change, next: &Move) -> Step {
+        let before = change.model.clone();
+        change.apply(next);
+        self.step(views, next, &before, &change.model)
+    }
+
+    /// The member list whose voters must elect the next leader.
+    pub(super) fn list_in_force(&self) -> MemberList {
+        self.registry.member_list(&self.change.voters_and_survivors().0)
     }
 
     /// Says how a reconfig to `list` changes the members of the state `before`.

@@ -1,7 +1,8 @@
 //! Derives an ensemble's status from the facts of its nodes. No I/O.
 
 use super::connections::{self, Adoption};
-use super::{several_leaders, split};
+use super::ownership::Ownership;
+use super::{databases, several_leaders, shortage_of_databases, split};
 use crate::base::advice::{Advice, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
@@ -33,8 +34,17 @@ pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
     let live = live_members(views);
     let leader = views.iter().position(NodeView::says_it_leads);
     let (mut nodes, mut findings) = (Vec::new(), Vec::new());
+    let ownership = Ownership::new(&ensemble.name, views);
     for (at, view) in views.iter().enumerate() {
-        let mut of_node = problems(ensemble, view, live.as_ref());
+        let mut of_node = match ownership.conflict(view) {
+            Some(conflict) => vec![conflict.remark()],
+            None => problems(ensemble, view, live.as_ref()),
+        };
+        if databases::can_rejoin(view, &ensemble.members(), views) {
+            let fix =
+                advice!("`{}` lets it take the database from the others", zkctl!("start", view.node.name));
+            of_node.push(Finding::warning("a restore was interrupted there", fix));
+        }
         if view.says_it_leads() {
             of_node.extend(several_leaders(views).map(|what| Finding::warning(what, "")));
         }
@@ -119,13 +129,22 @@ fn summary(health: Health, views: &[NodeView], nodes: &[Row], list: &MemberList)
             let weight = if up * 2 <= voters { ", since these voters are a quorum by weight" } else { "" };
             format!("{word}: {up} of {voters} voters serve{leads}; writes are acknowledged{weight}{unasked}")
         }
-        Health::NoQuorum if views.iter().any(NodeView::is_half_restored) => {
+        Health::NoQuorum
+            if views
+                .iter()
+                .any(|view| view.is_half_restored() && !databases::can_rejoin(view, list, views)) =>
+        {
             return advice!(
                 "NO QUORUM: a restore was interrupted; run the same `{}` again, which completes it",
                 zkctl!("restore"; "FILE")
             );
         }
-        Health::NoQuorum => return no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
+        Health::NoQuorum => {
+            return match shortage_of_databases(views) {
+                Some(Finding { what, fix, .. }) => advice!("NO QUORUM: {what}{}", fix),
+                None => no_quorum(nodes, up, list, list.is_quorum(serves), &unasked),
+            };
+        }
     };
     text.into()
 }
@@ -211,10 +230,7 @@ fn fill_state(row: &mut Row, facts: &NodeFacts) {
 /// A node's problems other than its serving state.
 fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Vec<Finding> {
     let Ok(facts) = &view.facts else { return Vec::new() };
-    if let Some(what) = view.of_other_cluster(&ensemble.name) {
-        return vec![Finding::warning(what, "")];
-    }
-    let mut out = Vec::new();
+    let mut out = Vec::from_iter(databases::remark(view));
     if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
         out.push(Finding::warning(
             "its znodes are not the leader's",

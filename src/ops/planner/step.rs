@@ -51,6 +51,10 @@ pub(crate) enum Action {
     Destroy,
     /// Removes what `deploy` made, and the data.
     DestroyData,
+    /// Renames the nodes' databases, so that their servers begin without one.
+    SetAside,
+    /// Makes the stopped databases of another ensemble the nodes' own.
+    Adopt,
     /// Copies a backup beside the nodes' databases.
     CopyBackup(Arc<Backup>),
     /// Replaces the databases with the backup that `CopyBackup` has copied.
@@ -155,6 +159,8 @@ impl Action {
             | Action::Retire
             | Action::Destroy
             | Action::DestroyData
+            | Action::SetAside
+            | Action::Adopt
             | Action::CopyBackup(_)
             | Action::Restore(_) => discriminant(self) == discriminant(later),
             Action::CreateUsers(agreed) => {
@@ -208,6 +214,11 @@ impl Step {
         matches!(self.action, Action::Retire)
     }
 
+    /// Whether the step takes a database from its nodes, or gives them another's.
+    pub(crate) fn changes_databases(&self) -> bool {
+        matches!(self.action, Action::DestroyData | Action::SetAside | Action::Adopt)
+    }
+
     pub(crate) fn reconfigures(&self) -> bool {
         matches!(self.action, Action::Reconfigure(_))
     }
@@ -257,6 +268,8 @@ impl Step {
             }
             Action::Destroy => format!("remove binaries, configuration and logs of {nodes}"),
             Action::DestroyData => format!("remove {nodes} with all data"),
+            Action::SetAside => format!("set the database of {nodes} aside"),
+            Action::Adopt => format!("adopt the copied database of {nodes}"),
             Action::CopyBackup(_) => format!("copy the backup to {nodes}"),
             Action::Restore(_) => format!("replace the databases of {nodes}"),
             Action::CreateAuthority(file) => format!("create a CA in {}", file.path.display()),

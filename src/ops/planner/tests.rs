@@ -544,7 +544,10 @@ fn a_plan_says_what_comes_after_the_first_restart() {
     assert!(notes.contains("In the end servers connect only with TLS"), "{notes}");
     let notes = converge(&plain, &with(&plain, running(&locked, "zk3"))).notes.join("\n");
     assert!(notes.contains("In the end servers connect without TLS"), "{notes}");
-    assert_eq!(converge(&locked, &fresh(&locked)).notes, [""; 0]);
+    assert_eq!(
+        converge(&locked, &fresh(&locked)).notes,
+        ["no node has data, so this founds a new, empty ensemble"]
+    );
 }
 
 /// The hosts have certificates of one CA, and zkctl issues others. The first restarted server would lose its peers.

@@ -187,6 +187,8 @@ impl step::Step {
             step::Action::CopyBackup(_) => plain(Action::CopyBackup),
             step::Action::Restore(_) => plain(Action::Restore),
             step::Action::CreateUsers(_)
+            | step::Action::SetAside
+            | step::Action::Adopt
             | step::Action::CreateAuthority(_)
             | step::Action::AddAuthority(_)
             | step::Action::RemoveAuthority(_)

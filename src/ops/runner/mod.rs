@@ -59,6 +59,7 @@ async fn stages<O: Operation>(
     let executor = executor(job)?;
     let facts = O::Facts::gather(&executor).await;
     let mut operation = goal(&facts)?;
+    operation.look_closer(&facts).await;
     let plan = checked_plan(job, &operation, &facts).await?;
 
     let is_refused = !plan.refusals.is_empty();
@@ -121,6 +122,9 @@ async fn run_locked<O: Operation>(
     consent::check_question(answered, operation.question(&plan, &facts).as_ref())?;
 
     operation.begin(&facts)?;
+    if !plan.is_empty() {
+        operation.equip(executor.clone()).mark_directories(facts.views()).await;
+    }
     match execute(&executor, operation, agreed, facts).await {
         Ok(completion) => Ok(completion),
         Err(failure) => Err(operation.recover(operation.equip(executor), failure).await),

@@ -56,6 +56,9 @@ pub(crate) trait Operation {
         context.reporter.report(&Event::Plan(&plan.view()));
     }
 
+    /// Finds out what the plan needs only in the situation that these facts show.
+    async fn look_closer(&mut self, _facts: &Self::Facts) {}
+
     /// Gathers fresh facts.
     async fn observe(&mut self, executor: &Executor) -> Self::Facts {
         Self::Facts::gather(executor).await

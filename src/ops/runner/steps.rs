@@ -13,13 +13,15 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::base::operator::operator_here;
 use crate::hosts::facts::member_history::MemberHistory;
-use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::hosts::facts::{self, ANSWER, Contact, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
+use crate::planner::goal::Goal;
 use crate::planner::status::{Health, status};
-use crate::planner::{Plan, Step};
+use crate::planner::{Action, Plan, Step};
 use crate::runner::event::Event;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
+use zkctl_proto::ids::Sid;
 
 /// The pause before a failed final check is repeated.
 const FINAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -69,6 +71,14 @@ pub(crate) async fn execute<O: Operation>(
     }
 }
 
+/// Whether a plan goes on without a server that it cannot stop: one that is declared gone, or replaced while its host is away.
+fn is_given_up(goal: &Goal, plan: &Plan, sid: Sid, contact: &Contact) -> bool {
+    let is_replaced = |node: &Node| goal.allowed.moves.contains(&node.name) && node.host != contact.host;
+    let stops_old_server = plan.steps.iter().any(|step| matches!(step.action, Action::RetireReplaced(_)));
+    goal.allowed.gone.contains(&sid)
+        || (goal.ensemble.node_of(sid).is_some_and(is_replaced) && !stops_old_server)
+}
+
 /// What the loop remembers from one step to the next.
 struct Run<'a> {
     executor: Executor,
@@ -85,7 +95,12 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(executor: Executor, agreed: &'a Plan, views: &[NodeView]) -> Run<'a> {
-        let history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
+        let mut history = MemberHistory::after(&executor.ensemble, views, operator_here(), utc_now());
+        if let Some(goal) = &executor.goal {
+            history.note_losses(&executor.ensemble, views, |sid, contact| {
+                is_given_up(goal, agreed, sid, contact)
+            });
+        }
         Run {
             executor,
             agreed,

@@ -182,6 +182,7 @@ fn a_deleted_queue_comes_back_and_counts_on(s: &Setup) {
     let zxid =
         dump.says("--since is 20").says("\ndeletion: 4 znodes by").stdout.rsplit(' ').next().unwrap().trim();
     s.data(&format!("diff DIR w.zk --to-zxid {zxid}"), 0);
+    s.data("import w.zk --to ZK --dry-run", 0).says("those of new znodes start at 0; --advance-counters");
     s.data("import w.zk --to ZK --advance-counters --dry-run", 0).says("an export has no sequence counters");
     s.data("copy DIR ZK/w --before-delete --dry-run", 0)
         .says("1 sequence counter will be lower than in the source");

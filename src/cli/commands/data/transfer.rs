@@ -72,6 +72,9 @@ async fn transfer(
         return Err(Failure::new(exit::USAGE, what).next(next));
     }
     let (named, has_credentials) = (opener.named_servers(1), opener.has_credentials(1));
+    if named.is_none() {
+        data::refuse_other_cluster(context).await?;
+    }
     let servers = opener.connect(1).await?;
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
     let mut plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;

@@ -49,6 +49,33 @@ pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
     (zxid != last && zxid.counter() > 0).then_some(text)
 }
 
+/// A warning if `moment` is a time after which the files may lack writes. `has_later_txn` says that they reach beyond the moment.
+/// `taken` is when they were backed up: they have every write until then.
+pub(crate) fn beyond_end(
+    moment: Option<Moment>,
+    contents: &Contents,
+    has_later_txn: bool,
+    taken: Option<&str>,
+) -> Option<String> {
+    let Some(Moment::Time(ms)) = moment.filter(|_| !has_later_txn) else { return None };
+    let wanted = time_text(ms);
+    // Both times are in UTC with whole seconds, so they compare as text.
+    let (end, known_until) = match (taken, &contents.last_time) {
+        (Some(taken), _) => (format!("the backup was taken at {taken}"), taken),
+        (None, Some(time)) => (format!("the txn logs end at {time}"), time.as_str()),
+        (None, None) => ("there is no txn after the snapshot".to_owned(), ""),
+    };
+    (known_until < wanted.as_str())
+        .then(|| format!("{end}, so whatever was written from then until {wanted} is missing"))
+}
+
+/// The last txn of a history.
+pub(crate) struct End {
+    pub(crate) zxid: Zxid,
+    /// `None` if only a snapshot has that txn.
+    header: Option<TxnHeader>,
+}
+
 /// A database at one moment.
 pub struct Rebuilt {
     /// The bytes of a snapshot file.
@@ -68,6 +95,8 @@ pub struct History<'a> {
     stage: Stage,
     /// The logs are from another directory than the snapshots.
     pub(super) has_logs_from_elsewhere: bool,
+    /// When the files were backed up, if they are a backup's.
+    pub(crate) taken: Option<String>,
 }
 
 /// The snapshots and logs in a directory.
@@ -100,6 +129,11 @@ pub(crate) fn database_dir(dir: &Path) -> Option<PathBuf> {
     if below.is_dir() { Some(below) } else { is_database().then(|| dir.to_owned()) }
 }
 
+/// The name of a directory that `restore` or `--set-aside` has kept, if `dir` is one.
+pub(super) fn aside_name(dir: &Path) -> Option<&str> {
+    dir.file_name()?.to_str().filter(|name| name.starts_with("version-2."))
+}
+
 pub(crate) fn only_one_moment(name: &str) -> Failure {
     let what = format!("{name} holds only one moment; earlier ones need txn logs");
     Failure::new(exit::USAGE, what).next("name a backup or a data directory")
@@ -114,28 +148,40 @@ fn time_text(ms: i64) -> String {
 }
 
 impl<'a> History<'a> {
+    fn new(files: Vec<Listed>, stage: Stage) -> History<'a> {
+        History { files, host: None, stage, has_logs_from_elsewhere: false, taken: None }
+    }
+
     /// Unpacks and verifies a backup.
     pub fn of_backup(archive: impl Read) -> Result<History<'static>, String> {
         let stage = stage()?;
-        unpack(archive, Some(&stage.0)).map_err(|error| error.to_string())?;
+        let manifest = unpack(archive, Some(&stage.0)).map_err(|error| error.to_string())?;
         let files = list(&stage.0.join("version-2")).map_err(|error| error.to_string())?;
-        Ok(History { files, host: None, stage, has_logs_from_elsewhere: false })
+        Ok(History { taken: Some(manifest.taken), ..History::new(files, stage) })
     }
 
     /// `log_dir` is `dataLogDir`. Without it, logs are looked for in `data`, then in the directory that zkctl and the
-    /// common images have beside it.
+    /// common images have beside it. The logs of a database that was set aside have its name in that directory.
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
             let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
             let none = || format!("{none}: it has no version-2, snapshots or txn logs");
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };
-        let mut history =
-            History { files: listed(data)?, host: None, stage: stage()?, has_logs_from_elsewhere: false };
+        let mut history = History::new(listed(data)?, stage()?);
+        let aside = aside_name(data);
         let up = if data.ends_with("version-2") { "../.." } else { ".." };
-        let beside = ["txlog", "datalog"].map(|name| data.join(up).join(name));
-        let beside = beside.iter().find(|dir| !history.has_logs() && dir.join("version-2").is_dir());
-        if let Some(dir) = log_dir.or(beside.map(PathBuf::as_path)) {
+        let name = aside.unwrap_or("version-2");
+        // The directory may be a link into `version-2`, so `..` is not resolved by the file system.
+        let above = std::path::absolute(data).ok().filter(|_| aside.is_some());
+        let above =
+            above.and_then(|dir| Some(dir.parent()?.parent()?.to_owned())).unwrap_or_else(|| data.join(up));
+        let beside = ["txlog", "datalog"].map(|dir| above.join(dir).join(name));
+        let beside = beside.into_iter().find(|dir| !history.has_logs() && dir.is_dir());
+        let named = log_dir.map(|dir| {
+            if aside.is_some() && dir.join(name).is_dir() { dir.join(name) } else { dir.to_owned() }
+        });
+        if let Some(dir) = &named.or(beside) {
             history.has_logs_from_elsewhere = true;
             history.files.retain(|file| first_zxid(file).is_none());
             history.files.extend(listed(dir)?.into_iter().filter(|file| first_zxid(file).is_some()));
@@ -143,9 +189,9 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
+    pub(crate) async fn of_host(job: &'a Job<'a>, node: &'a Node) -> Result<History<'a>, String> {
         let files = fetch::list(&job.fleet, &job.ensemble, node).await?;
-        Ok(History { files, host: Some((job, node)), stage: stage()?, has_logs_from_elsewhere: false })
+        Ok(History { host: Some((job, node)), ..History::new(files, stage()?) })
     }
 
     pub(crate) fn has_logs(&self) -> bool {
@@ -183,6 +229,50 @@ impl<'a> History<'a> {
             }
         });
         read.ok().and(ends)
+    }
+
+    /// The headers of all txns in a log.
+    async fn headers(&self, log: &Listed) -> Result<Vec<TxnHeader>, String> {
+        let bytes = fs::read(self.local(log).await?).map_err(|error| format!("{}: {error}", log.name()))?;
+        let mut headers = Vec::new();
+        // A log that was just begun may lack even its header.
+        let _ = txn_log_file::read(&bytes, |txn| headers.push(txn.header));
+        Ok(headers)
+    }
+
+    pub(crate) async fn end(&self) -> Result<End, String> {
+        let in_snapshot =
+            needed(&self.files, 0).first().copied().and_then(snapshot_zxid).unwrap_or(Zxid::ZERO);
+        for log in self.logs().into_iter().rev() {
+            match self.headers(log).await?.pop() {
+                Some(header) if header.zxid >= in_snapshot => {
+                    return Ok(End { zxid: header.zxid, header: Some(header) });
+                }
+                Some(_) => break,
+                None => {}
+            }
+        }
+        Ok(End { zxid: in_snapshot, header: None })
+    }
+
+    /// Whether the logs prove that this history does not have the last txn of another one, which ends no later.
+    pub(crate) async fn lacks(&self, other: &End) -> bool {
+        let logs = self.logs();
+        let Some(at) = logs.iter().rposition(|log| first_zxid(log) <= Some(other.zxid)) else { return false };
+        let Ok(headers) = self.headers(logs[at]).await else { return false };
+        if let Some(own) = headers.iter().find(|own| own.zxid == other.zxid) {
+            // Two ensembles that went on apart may have given one zxid to different txns.
+            return other
+                .header
+                .is_some_and(|header| (header.time, header.session) != (own.time, own.session));
+        }
+        let before = headers.iter().map(|own| own.zxid).rfind(|zxid| *zxid < other.zxid);
+        let after = headers.iter().map(|own| own.zxid).find(|zxid| *zxid > other.zxid);
+        let after = after.or_else(|| first_zxid(logs.get(at + 1)?));
+        let (Some(before), Some(after)) = (before, after) else { return false };
+        // The txns before a snapshot from a leader are in no log.
+        let has_gap = self.files.iter().filter_map(snapshot_zxid).any(|zxid| before < zxid && zxid < after);
+        other.zxid.counter() > 0 && !has_gap
     }
 
     /// The first and the last moment that can be rebuilt, each with its time if a log has it.
@@ -368,6 +458,7 @@ async fn of_any_node<T>(
 ) -> Result<(String, T), Failure> {
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
+    job.refuse_other_cluster(&views).await?;
     let found = async {
         let mut reasons = String::new();
         for NodeView { node, .. } in candidates(&views) {
@@ -433,6 +524,7 @@ async fn of_node(
 pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<History<'static>, Failure> {
     let (job, _) = Job::open(context, &[])?;
     let views = survey(&job).await;
+    job.refuse_other_cluster(&views).await?;
     let copied = async {
         let (mut histories, mut reasons) = (Vec::new(), String::new());
         for view @ NodeView { node, .. } in candidates(&views) {
@@ -461,7 +553,7 @@ pub async fn logs_of_ensemble(context: &Context, since: Option<i64>) -> Result<H
         }
         let first = files.last().and_then(first_zxid).unwrap_or(Zxid::ZERO);
         context.note(format!("reading the txn logs of {}, from zxid {first} on", node.name));
-        Ok(History { files, host: None, stage: history.stage, has_logs_from_elsewhere: false })
+        Ok(History::new(files, history.stage))
     };
     let copied = copied.await;
     job.fleet.close().await;

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 
 use super::archive::unpack;
-use super::history::{History, Moment, Rebuild, only_one_moment};
+use super::history::{History, Moment, Rebuild, aside_name, beyond_end, only_one_moment};
 use super::manifest::{Manifest, VERSION};
 use super::store::{in_background, is_as_backed_up};
 use crate::base::failure::{Failure, exit};
@@ -32,7 +32,18 @@ pub async fn open<D: Send + 'static>(
     (file, log_dir): (&Path, Option<&Path>),
     moment: Option<Moment>,
     stage: &Path,
+    functions: (Rebuild, Load<D>),
+) -> Result<Restorable<D>, Failure> {
+    open_with_warnings((file, log_dir), moment, stage, functions, &mut Vec::new()).await
+}
+
+/// Like `open`. Adds to `warnings` why the database may not be that of the moment.
+pub async fn open_with_warnings<D: Send + 'static>(
+    (file, log_dir): (&Path, Option<&Path>),
+    moment: Option<Moment>,
+    stage: &Path,
     (rebuild, load): (Rebuild, Load<D>),
+    warnings: &mut Vec<String>,
 ) -> Result<Restorable<D>, Failure> {
     let name = name_of(file);
     let failed = |why: String| Failure::new(exit::FAILED, format!("{name}: {why}"));
@@ -41,7 +52,16 @@ pub async fn open<D: Send + 'static>(
         in_background(move || Ok(load(&dir, moment))).await?.map_err(failed)
     };
     let (history, backup) = if file.is_dir() {
-        (History::of_directory(file, log_dir).map_err(failed)?, None)
+        let history = History::of_directory(file, log_dir).map_err(failed)?;
+        if !history.has_logs() && log_dir.is_none() {
+            let has_only_first_snapshot = history.end().await.map_err(failed)?.zxid == Zxid::ZERO;
+            if has_only_first_snapshot || aside_name(file).is_some() {
+                let what = "its txn logs are not beside it, and its snapshots lack the latest writes";
+                let next = "name the directory with the logs by --log-dir; to restore only a snapshot, name its file";
+                return Err(failed(what.into()).next(next));
+            }
+        }
+        (history, None)
     } else if log_dir.is_some() {
         return Err(Failure::new(
             exit::USAGE,
@@ -72,6 +92,8 @@ pub async fn open<D: Send + 'static>(
         if moment.is_none() || manifest.files.keys().filter(|path| path.contains("/snapshot.")).count() < 2 {
             let (contents, database) = load(moment).await?;
             moment.map_or_else(|| is_as_backed_up(&contents, &manifest), |_| Ok(())).map_err(failed)?;
+            let has_later_txn = contents.last_zxid < manifest.contents.last_zxid;
+            warnings.extend(beyond_end(moment, &contents, has_later_txn, Some(&manifest.taken)));
             return Ok(Restorable { manifest: Manifest { contents, ..manifest }, database, name: None });
         }
         (History::of_directory(stage, None).map_err(failed)?, Some(manifest))
@@ -83,6 +105,8 @@ pub async fn open<D: Send + 'static>(
                     files, or copy the logs beside the snapshots to restore them as they are";
         return Err(failed(what.into()).next(next));
     }
+    let taken = backup.as_ref().map(|manifest| manifest.taken.as_str());
+    warnings.extend(beyond_end(moment, &rebuilt.contents, rebuilt.next.is_some(), taken));
     let (dir, contents) = (stage.to_owned(), rebuilt.contents.clone());
     let zxid = Some(contents.last_zxid);
     in_background(move || Ok(stage_snapshot(rebuilt.snapshot, zxid, &dir))).await?.map_err(failed)?;

@@ -86,6 +86,21 @@ fn write_archive(stage: &Path, name: &str, manifest: Manifest, archive: &Path) -
 
 /// Deletes all but the newest `keep` backups of a cluster.
 pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
+    purge_up_to(dir, cluster, keep, None)
+}
+
+/// Like `purge`, after the backup `new` was written. Files that are dated later neither count nor are deleted: a clock was wrong.
+pub fn purge_beside(new: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Failure> {
+    let name = new.file_name().unwrap_or_default().to_string_lossy();
+    purge_up_to(durable::directory(new), cluster, keep.max(1), Some(&name))
+}
+
+fn purge_up_to(
+    dir: &Path,
+    cluster: &str,
+    keep: usize,
+    newest: Option<&str>,
+) -> Result<Vec<PathBuf>, Failure> {
     let is_time = |text: &str| {
         let digit = |at: usize, byte: u8| if at == 8 { byte == b'T' } else { byte.is_ascii_digit() };
         text.len() == 15 && text.bytes().enumerate().all(|(at, byte)| digit(at, byte))
@@ -96,6 +111,7 @@ pub fn purge(dir: &Path, cluster: &str, keep: usize) -> Result<Vec<PathBuf>, Fai
         let time = name.strip_prefix(cluster).and_then(|rest| rest.strip_prefix('-'));
         time.and_then(|rest| rest.strip_suffix("Z.tar.gz")).is_some_and(is_time)
     });
+    all.retain(|name| newest.is_none_or(|newest| name.as_str() <= newest));
     all.sort();
     all.truncate(all.len().saturating_sub(keep));
     let old: Vec<PathBuf> = all.iter().map(|name| dir.join(name)).collect();
@@ -167,5 +183,15 @@ mod tests {
         assert_eq!(purge(&dir, "prod", 3).unwrap(), [""; 0].map(PathBuf::from));
         assert_eq!(purge(&dir, "prod", 2).unwrap(), [dir.join(names[0])]);
         assert_eq!(fs::read_dir(&*dir).unwrap().count(), 4);
+    }
+
+    #[test]
+    fn a_file_dated_in_the_future_does_not_displace_the_new_backup() {
+        let dir = crate::base::scratch::dir("keep-future");
+        let [old, new, future] =
+            ["20261221", "20261222", "20990101"].map(|day| dir.join(format!("prod-{day}T040000Z.tar.gz")));
+        [&old, &new, &future].iter().for_each(|file| fs::write(file, "").unwrap());
+        assert_eq!(purge_beside(&new, "prod", 1).unwrap(), [old]);
+        assert!(new.exists() && future.exists());
     }
 }

@@ -11,6 +11,7 @@ use crate::base::clock::utc_now;
 use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::NodeView;
 use crate::inventory::Node;
+use crate::planner::ownership::Ownership;
 use crate::runner::event::Event;
 use crate::runner::job::{Context, Job};
 use zkctl_proto::format::contents::{Contents, Digest};
@@ -46,9 +47,9 @@ pub async fn backup_with(
     let (job, _) = Job::open(context, &named)?;
     let taken = utc_now();
     // After a write through each server, each has every txn acknowledged earlier.
-    job.settled_facts().await;
+    job.refuse_other_cluster(&job.settled_facts().await).await?;
     let views = job.facts().await;
-    let source = source(node, &views);
+    let source = source(&job.ensemble.name, node, &views);
     let hangs = views.iter().filter_map(NodeView::hang).map(|finding| finding.to_string());
     for missing in hangs.chain(views.iter().filter_map(NodeView::why_unknown)).filter(|_| source.is_ok()) {
         context.warning(missing);
@@ -70,7 +71,7 @@ pub async fn backup_with(
     Ok(Manifest { version: VERSION, cluster, node, taken, epoch, contents, files: Default::default() })
 }
 
-fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
+fn source<'a>(cluster: &str, node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView, Failure> {
     let Some(name) = node else {
         return choose(views).ok_or_else(|| {
             let unasked: Vec<String> = views.iter().filter_map(NodeView::why_unknown).collect();
@@ -92,7 +93,9 @@ fn source<'a>(node: Option<&str>, views: &'a [NodeView]) -> Result<&'a NodeView,
     let view = views.iter().find(|view| view.node.name == name);
     let view = view.ok_or_else(|| Failure::new(exit::FAILED, format!("nothing is known of {name}")))?;
     match &view.facts {
-        Ok(_) => Ok(view),
+        Ok(_) => {
+            Failure::refused(&Ownership::new(cluster, views).refusals([view], |_| true)).map_or(Ok(view), Err)
+        }
         Err(gone) => Err(Failure::new(exit::PARTIAL, format!("{name}: {gone}"))),
     }
 }

@@ -16,8 +16,9 @@ use crate::features::deploy_goal::DeployGoal;
 use crate::hosts::facts::{NodeView, named_files};
 use crate::inventory::{Connection, Ensemble, Inventory, Node, second_ensemble};
 use crate::planner::converge::{JudgedPlan, obstacles};
+use crate::planner::preparation::prepare;
 use crate::planner::{Plan, Step, service_user};
-use crate::runner::job::{Job, earlier_readings, older_inventory};
+use crate::runner::job::{Job, earlier_readings, older_inventory, unfinished_move};
 use zkctl_proto::config::{MemberList, Role};
 
 /// A deploy that is to be checked.
@@ -36,28 +37,30 @@ impl Preflight<'_> {
     pub(crate) async fn verdict(&self, views: &[NodeView]) -> Verdict {
         let Preflight { job, inventory, .. } = *self;
         let goal = &*self.goal.state;
-        let gone = &goal.allowed.gone | &goal.allowed.forget;
         let mut verdict = Verdict::default();
         verdict.includes_planner = true;
-        if !job.context.approver.allows_older_inventory()
-            && let Some(older) = older_inventory::finding(job, views, self.origin, &gone)
-        {
-            // The other findings would advise flags that make the older inventory work.
-            verdict.refuse(exit::FAILED, [older]);
+        if let Some(outdated) = self.outdated_inventory(views) {
+            // The other findings would advise flags that make this inventory work.
+            verdict.refuse(exit::FAILED, [outdated]);
             return verdict;
         }
         verdict.refuse(exit::FAILED, earlier_readings::findings(job, inventory, views).await);
+        let judged = self.goal.plan(inventory, views, None);
+        if judged.is_blocked {
+            verdict.append(judged.verdict);
+            return verdict;
+        }
         let new_users = service_user::to_create(inventory, views);
         let views = service_user::as_if_created(inventory, views);
         let (mut hosts, mut conditions) = self.ask(&views).await;
         conditions.new_users.clone_from(&new_users);
         let views = &with_port_holders(&views, &hosts);
-        let JudgedPlan { plan, verdict: of_planner } = self.goal.plan(inventory, views, None);
+        let JudgedPlan { plan, verdict: of_planner, .. } = self.goal.plan(inventory, views, None);
         verdict.append(of_planner);
-        if plan.initialize {
+        if plan.initialize && !plan.steps.iter().any(Step::changes_databases) {
             verdict.refuse(exit::FAILED, second_ensemble(&job.context.directory, &job.ensemble));
         }
-        verdict.warn(obstacles(goal, views));
+        verdict.warn(obstacles(goal, &prepare(goal, &self.goal.recovery.choices, views).views));
 
         let touched = plan.touched();
         let is_touched = |finding: &Finding| finding.nodes.iter().any(|node| touched.contains(node.as_str()));
@@ -83,6 +86,20 @@ impl Preflight<'_> {
         verdict.refuse(exit::PREFLIGHT, fatal);
         verdict.warn(others);
         verdict
+    }
+
+    /// Why the inventory does not describe the ensemble: a move is unfinished, or others have changed the members.
+    fn outdated_inventory(&self, views: &[NodeView]) -> Option<Finding> {
+        let Preflight { job, goal, .. } = *self;
+        if job.context.approver.allows_older_inventory() {
+            return None;
+        }
+        let gone = &goal.state.allowed.gone | &goal.state.allowed.forget;
+        // A move cannot be completed after its hosts are lost.
+        let is_other_command = job.ensemble.leaving.is_empty() && gone.is_empty();
+        let unfinished =
+            unfinished_move::finding(&job.context.directory, &job.ensemble.name).filter(|_| is_other_command);
+        unfinished.or_else(|| older_inventory::finding(job, views, self.origin, &gone))
     }
 
     /// The problems with files that the settings name, and with a change of engine.

@@ -13,6 +13,7 @@ use super::{CheckedHost, HostReport, Preflight, Reach, Trouble, clock, lacks_quo
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Severity};
 use crate::features::deploy_goal::GoalInputs;
+use crate::features::inspect::returned::second_ensemble;
 use crate::hosts::transport::{Command, Fleet, Output, by_host};
 use crate::inventory::{Ensemble, Node};
 use crate::planner::goal::AllowedChanges;
@@ -52,6 +53,7 @@ pub async fn check(context: &Context, names: &[String]) -> Result<Checked, Failu
     let mut verdict = preflight.verdict(&views).await;
     let plan = goal.plan(&inventory, &views, None).plan;
     verdict.append(restartable::check(job, &plan, &views).await);
+    findings.extend(second_ensemble(&job.fleet, &job.ensemble, &views).await);
     job.fleet.close().await;
     context.reporter.report(&Event::Done { node: cluster.clone(), text: String::new() });
     // A host that gave no facts has its own finding.

@@ -13,7 +13,8 @@ use crate::base::advice::{advice, zkctl};
 use crate::base::failure::Failure;
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::Answer;
-use crate::hosts::transport::{Host, OwnSsh, Reply, Target, Transport};
+use crate::hosts::facts;
+use crate::hosts::transport::{FactsTimeout, Host, OwnSsh, Reply, Target, Transport};
 use crate::inventory::{self, Ensemble};
 use crate::runner::job::{Context, Job};
 
@@ -60,6 +61,16 @@ async fn addresses(servers: &[(String, u16)]) -> Vec<SocketAddr> {
         |server: &(String, u16)| tokio::time::timeout(ACCEPT, tokio::net::lookup_host(server.clone()));
     let found = servers.iter().map(lookup).collect::<JoinSet<_>>().join_all().await;
     found.into_iter().flatten().flatten().flatten().collect()
+}
+
+/// Fails if the hosts show that the inventory's nodes are those of another cluster. A host that ssh does not reach shows nothing.
+pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
+    let Some(ensemble) = ensemble(context, None).await else { return Ok(()) };
+    let unattended = Context { transport: Arc::new(OptionalSsh), ..context.clone() };
+    let job = Job::new(&unattended, ensemble);
+    let views = facts::gather(&job.fleet, &job.ensemble, false, FactsTimeout::InAll(ACCEPT)).await;
+    job.refuse_other_cluster(&views).await?;
+    job.end(Ok(())).await
 }
 
 /// Like `apply`, with an entry in the audit log. `named` are the target's servers, unless they were taken from the inventory.

@@ -8,7 +8,8 @@ use super::export_reader::Export;
 use super::source::{Input, Source};
 use crate::base::failure::{Failure, exit};
 use crate::features::backup::history::{
-    History, Moment, Rebuild, Rebuilt, before_removal_in_ensemble, missed, of_ensemble, only_one_moment,
+    History, Moment, Rebuild, Rebuilt, before_removal_in_ensemble, beyond_end, missed, of_ensemble,
+    only_one_moment,
 };
 use crate::features::backup::store::in_background;
 use crate::features::files::kind::{FileKind, expand, name_of, sniff};
@@ -120,6 +121,9 @@ impl Reading<'_> {
             return self.before(&removal, rebuilt, &name, top).await;
         }
         let rebuilt = history.rebuild(selection.moment, self.rebuild).await.map_err(failed)?;
+        let doubt =
+            beyond_end(selection.moment, &rebuilt.contents, rebuilt.next.is_some(), history.taken.as_deref());
+        doubt.into_iter().for_each(|text| self.context.warning(text));
         self.rebuilt((rebuilt, selection.moment), &name, top).await
     }
 

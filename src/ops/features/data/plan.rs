@@ -582,6 +582,7 @@ impl Planner {
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
         let (writes, rate) =
             (self.plan.creates + self.plan.changes > 0, if rate == 0 { DEFAULT_RATE } else { rate });
+        let loses_counters = source.is_export() && self.plan.creates > 0 && !self.options.advances_counters;
         let mut note = |holds: bool, text: String| self.plan.notes.extend(holds.then_some(text));
         note(writes, "zxids, times and versions cannot be restored; the servers give new ones".into());
         note(
@@ -600,6 +601,12 @@ impl Planner {
         note(
             different > 0,
             format!("kept: {} with another value or ACL than in the source", counted(different, "znode")),
+        );
+        note(
+            loses_counters,
+            "an export has no sequence counters, so those of new znodes start at 0; --advance-counters raises them above \
+             the children"
+                .into(),
         );
         let lower = counted(lower_counters, "sequence counter");
         note(

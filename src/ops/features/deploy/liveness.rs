@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::features::check::{Dial, HostReport, Reach, dial, read};
-use crate::hosts::facts::NodeView;
+use crate::hosts::facts::{Lack, NodeView, Service};
 use crate::hosts::transport::{Output, by_host};
 use crate::inventory::Node;
 use crate::runner::job::Job;
@@ -16,6 +16,11 @@ use crate::runner::job::Job;
 /// Fails if the server runs or can be started. If ssh does not reach its host, the other hosts probe its ports; if none of them
 /// can, that fails too.
 pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &Node) -> Result<(), Failure> {
+    // Its files are there, but without a database it has no vote.
+    if views.iter().any(|view| view.node.sid == gone.sid && view.is_deployed() && has_lost_its_database(view))
+    {
+        return Ok(());
+    }
     let here =
         views.iter().find(|view| view.node.sid == gone.sid && (view.is_running() || view.is_deployed()));
     if let Some(view) = here {
@@ -52,6 +57,10 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
     failure.answer = (!troubles.is_empty()).then(|| troubles.join("\n"));
     Err(failure.advise(advice!("`{}` says what the other hosts lack", zkctl!("check"))))
+}
+
+fn has_lost_its_database(view: &NodeView) -> bool {
+    view.in_inventory && !matches!(view.service(), Service::As(_)) && Lack::of(view).is_some()
 }
 
 /// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not

@@ -1,5 +1,6 @@
 //! `deploy`, and the part that all commands share which edit the inventory and then apply it.
 
+mod histories;
 pub(crate) mod liveness;
 pub(crate) mod old_server;
 pub(crate) mod secret_file;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use self::liveness::refuse_if_alive;
 use self::old_server::OldServer;
 use self::secret_file::SecretFile;
+use crate::base::advice::Arguments;
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Verdict;
 use crate::features::certificates;
@@ -22,11 +24,12 @@ use crate::hosts::transport::unoptimized;
 use crate::inventory::session_key::{KEY_FROM, KEY_OPTIONAL, Passwords};
 use crate::inventory::{Engine, Ensemble, Inventory, Node, remember, remember_nodes, replace_file};
 use crate::planner::goal::AllowedChanges;
+use crate::planner::preparation::prepare;
 use crate::planner::step::PasswordSwitch;
-use crate::planner::{Action, Plan, Step};
+use crate::planner::{Action, DatabaseChoices, Plan, Step};
 use crate::runner::event::Question;
 use crate::runner::executor::{AGAIN, Executor, keeps_locks};
-use crate::runner::job::{Context, Job, Outcome, older_inventory, read};
+use crate::runner::job::{Context, Job, Outcome, older_inventory, read, unfinished_move};
 use crate::runner::{self, Operation, reachable_nodes};
 use zkctl_proto::config::{MemberList, Role};
 
@@ -64,6 +67,9 @@ pub(super) struct Deployment {
     /// The passwords to which a second rolling restart switches, once all servers run with the inventory.
     pub(super) then_passwords: Option<Passwords>,
     pub(super) after_put_back: Option<EngineCorrection>,
+    pub(super) choices: DatabaseChoices,
+    /// For `move`: the arguments that complete it if it is interrupted.
+    pub(super) move_arguments: Option<Arguments>,
 }
 
 /// Given the inventory and the facts after a failed step, returns the text of the inventory that names the engines which run.
@@ -72,9 +78,18 @@ pub(super) type EngineCorrection =
     Box<dyn Fn(&Inventory, &[NodeView]) -> Result<Option<String>, Failure> + Send + Sync>;
 
 pub async fn deploy(context: &Context, options: &ConvergeOptions) -> Result<Outcome, Failure> {
+    deploy_with(context, options, &DatabaseChoices::default()).await
+}
+
+pub async fn deploy_with(
+    context: &Context,
+    options: &ConvergeOptions,
+    choices: &DatabaseChoices,
+) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
     context.warn(&inventory.warnings);
-    converge(context, options, Deployment::new("deploy", path, inventory)).await
+    let deployment = Deployment { choices: choices.clone(), ..Deployment::new("deploy", path, inventory) };
+    converge(context, options, deployment).await
 }
 
 pub(super) async fn converge(
@@ -85,6 +100,11 @@ pub(super) async fn converge(
     let mut ensemble = deployment.inventory.ensemble.clone();
     if let Some(name) = options.allowed.moves.iter().find(|name| ensemble.node(name).is_none()) {
         return Err(Failure::new(exit::USAGE, format!("--allow-move {name}: there is no such node")));
+    }
+    if let Some(name) =
+        deployment.choices.set_aside.iter().flatten().find(|name| ensemble.node(name).is_none())
+    {
+        return Err(Failure::new(exit::USAGE, format!("--set-aside {name}: there is no such node")));
     }
     deployment.secret_files.iter().for_each(|file| file.resolve(&mut ensemble));
     ensemble.binary = options.binary.clone().or(ensemble.binary);
@@ -98,6 +118,7 @@ pub(super) async fn converge(
         if let Some(failure) = goal.certificate_failure {
             return Err(failure);
         }
+        goal.recovery.choices = deployment.choices.clone();
         if let Some(to) = deployment.then_passwords {
             let text = deployment.inventory.text.clone();
             goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
@@ -107,6 +128,9 @@ pub(super) async fn converge(
     let outcome = outcome.await?;
     if !options.dry_run && outcome.refused.is_none() {
         make_default(job, &path);
+        if outcome.plan.later.is_empty() {
+            unfinished_move::end(&context.directory, &job.ensemble.name);
+        }
     }
     Ok(outcome)
 }
@@ -140,6 +164,8 @@ impl Deployment {
             secret_files: Vec::new(),
             then_passwords: None,
             after_put_back: None,
+            choices: DatabaseChoices::default(),
+            move_arguments: None,
         }
     }
 }
@@ -228,7 +254,16 @@ impl Operation for Converge<'_> {
                 self.deployment.old_server = None;
             }
         }
-        executor.facts().await
+        let views = executor.facts().await;
+        self.look_closer(&views).await;
+        views
+    }
+
+    async fn look_closer(&mut self, views: &Vec<NodeView>) {
+        if !self.options.allowed.gone.is_empty() {
+            let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views);
+            self.goal.recovery.histories = histories::read(self.job, &prepared.views).await;
+        }
     }
 
     fn nodes_to_lock(&self, views: &Vec<NodeView>) -> Vec<Node> {
@@ -240,8 +275,9 @@ impl Operation for Converge<'_> {
     async fn check(&self, views: &Vec<NodeView>) -> Result<Verdict, Failure> {
         let job = self.job;
         let Deployment { inventory, origin, new_node, old_server, .. } = &self.deployment;
-        for view in views.iter().filter(|view| self.options.allowed.gone.contains(&view.node.sid)) {
-            refuse_if_alive(job, views, &view.node).await?;
+        let prepared = prepare(&self.goal.state, &self.goal.recovery.choices, views).views;
+        for view in prepared.iter().filter(|view| self.options.allowed.gone.contains(&view.node.sid)) {
+            refuse_if_alive(job, &prepared, &view.node).await?;
         }
         let new = views.iter().find(|view| Some(&view.node.name) == new_node.as_ref());
         if let Some(why) = new.and_then(NodeView::why_unknown) {
@@ -268,6 +304,8 @@ impl Operation for Converge<'_> {
         Some(if plan.is_empty() {
             before.as_ref()?;
             Question::plain(format!("No host changes now, only {}.\n{question}", path.display()))
+        } else if plan.steps.iter().any(|step| matches!(step.action, Action::Adopt)) {
+            Question::certain(format!("Cluster {cluster} takes over the data of another ensemble."), cluster)
         } else if plan.may_lose_writes {
             Question::typed(format!("Cluster {cluster} may lose acknowledged writes."), cluster)
         } else if plan.stranded_clients > 0 {
@@ -290,6 +328,14 @@ impl Operation for Converge<'_> {
 
     fn begin(&mut self, views: &Vec<NodeView>) -> Result<(), Failure> {
         self.has_begun = true;
+        if let Some(arguments) = &self.deployment.move_arguments
+            && let Err(error) =
+                unfinished_move::begin(&self.job.context.directory, &self.ensemble.name, arguments)
+        {
+            self.job.context.warning(format!(
+                ".zkctl could not be written ({error}); if the move is interrupted, run it again"
+            ));
+        }
         if self.deployment.old_server.is_none() {
             self.save_inventory(views)?;
         }

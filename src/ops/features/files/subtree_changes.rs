@@ -44,6 +44,8 @@ pub(crate) struct Removal {
     last: Zxid,
     /// The txns that wrote to the subtree meanwhile.
     writes: u64,
+    /// The largest deletion since, which has left the top.
+    later: Option<Deletion>,
 }
 
 impl fmt::Display for Removal {
@@ -75,7 +77,12 @@ impl Removal {
                 time_text(time)
             )
         });
-        writes.into_iter().chain(earlier).map(move |doubt| format!("{doubt}. {advice}"))
+        let later = self.later.map(|later| {
+            format!(
+                "the subtree was created again since, and a later deletion may have stopped half way: {later}"
+            )
+        });
+        later.into_iter().chain(writes).chain(earlier).map(move |doubt| format!("{doubt}. {advice}"))
     }
 }
 
@@ -173,9 +180,17 @@ impl SubtreeChanges {
             self.largest = Some(deletion);
         }
         if deletes_top {
-            self.removal =
-                Some(Removal { deletion, last: header.zxid, writes: self.writes - deletion.writes_before });
+            self.removal = Some(Removal {
+                deletion,
+                last: header.zxid,
+                writes: self.writes - deletion.writes_before,
+                later: None,
+            });
             self.open.clear();
+        } else if let Some(removal) = &mut self.removal
+            && removal.later.is_none_or(|later| later.znodes <= deletion.znodes)
+        {
+            removal.later = Some(deletion);
         }
     }
 
@@ -242,6 +257,17 @@ mod tests {
             assert_eq!((removal.before(), removal.doubts().count()), (Zxid(before), doubts), "{txns:?}");
             assert!(changes.summary().ends_with(&format!("the zxid before it is {before:#x}\n")));
         }
+    }
+
+    #[test]
+    fn a_later_deletion_that_left_the_top_puts_the_removal_in_doubt() {
+        let [top, child] = ["/a", "/a/1"].map(|path| Txn::Delete { path });
+        let changes = changes(&[(1, 0, child), (1, 0, top), (2, 9000, child), (2, 9000, child)]);
+        let doubts: Vec<String> = changes.removal().unwrap().doubts().collect();
+        assert!(
+            matches!(&doubts[..], [doubt] if doubt.contains("may have stopped half way: 2 znodes")),
+            "{doubts:?}"
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 pub(crate) mod fan_out;
 mod monitoring;
+pub(crate) mod returned;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,7 +23,7 @@ use crate::inventory::{self, Connection, Ensemble, InventoryError};
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status};
 use crate::runner::event::Event;
-use crate::runner::job::{Context, chosen, older_inventory, renderer};
+use crate::runner::job::{Context, chosen, older_inventory, renderer, unfinished_move};
 
 /// Timeout of each query when busy hosts are asked again, because the health would be unknown without them.
 const BUSY: Duration = Duration::from_secs(10);
@@ -83,8 +84,17 @@ async fn survey(
         }
     }
     let mut status = status(ensemble, &views);
-    if let Some(line) = older_inventory::remark(&context.directory, ensemble, &views) {
+    let unfinished =
+        unfinished_move::finding(&context.directory, &ensemble.name).map(|finding| finding.to_string());
+    if let Some(line) = unfinished.or_else(|| older_inventory::remark(&context.directory, ensemble, &views)) {
         status.summary = format!("{}\n{line}", status.summary);
+    }
+    if let Some(finding) = returned::second_ensemble(fleet, ensemble, &views).await {
+        if status.health == Health::Healthy {
+            status.health = Health::Degraded;
+            status.summary = status.summary.replacen("healthy", "degraded", 1);
+        }
+        status.summary = format!("{}\nDANGER: {finding}", status.summary);
     }
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));

@@ -4,9 +4,9 @@ use crate::base::failure::Failure;
 use crate::hosts::facts::NodeView;
 use crate::inventory::forget_nodes;
 use crate::planner::Plan;
-use crate::planner::control::destroy as plan_for;
+use crate::planner::destroy::{destroy as plan_for, remaining};
 use crate::runner::event::Question;
-use crate::runner::job::{Context, Job, Outcome};
+use crate::runner::job::{Context, Job, Outcome, older_inventory, unfinished_move};
 use crate::runner::{self, Operation};
 
 /// Removes binaries, configuration, units and logs of all nodes; with `data` also snapshots and txn logs.
@@ -14,16 +14,22 @@ pub async fn destroy(context: &Context, data: bool, dry_run: bool) -> Result<Out
     let (job, _) = Job::open(context, &[])?;
     let cluster = &job.ensemble.name;
     // The lock files are removed with their directories; another operator then finds nothing to do.
-    let outcome = runner::run(&job, "destroy", dry_run, |_| Ok(Destroy { cluster, data })).await?;
+    let mut is_whole_cluster = false;
+    let outcome = runner::run(&job, "destroy", dry_run, |views: &Vec<NodeView>| {
+        is_whole_cluster = !remaining(views).any(NodeView::is_deployed);
+        Ok(Destroy { job: &job, data })
+    });
+    let outcome = outcome.await?;
     // Also without a step: an earlier run may have been interrupted after it removed everything.
-    if !dry_run && outcome.refused.is_none() && outcome.plan.later.is_empty() {
+    if !dry_run && is_whole_cluster && outcome.refused.is_none() && outcome.plan.later.is_empty() {
         forget_nodes(&context.directory, cluster);
+        unfinished_move::end(&context.directory, cluster);
     }
     Ok(Outcome { status: None, ..outcome })
 }
 
 struct Destroy<'a> {
-    cluster: &'a str,
+    job: &'a Job<'a>,
     data: bool,
 }
 
@@ -31,13 +37,22 @@ impl Operation for Destroy<'_> {
     type Facts = Vec<NodeView>;
 
     fn plan(&self, views: &Vec<NodeView>) -> Plan {
-        plan_for(self.cluster, self.data, views)
+        let Job { context, ensemble, .. } = self.job;
+        let older = older_inventory::cause(&context.directory, ensemble, views);
+        plan_for(&ensemble.name, self.data, older.as_deref(), views)
     }
 
-    fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        let kept = if self.data { " and all its data" } else { "; the hosts keep its data" };
-        let text = format!("This removes cluster {}{kept}.", self.cluster);
-        (!plan.is_empty()).then(|| Question::certain(text, self.cluster))
+    fn question(&self, plan: &Plan, views: &Vec<NodeView>) -> Option<Question> {
+        let cluster = &self.job.ensemble.name;
+        let (subject, its) = match remaining(views).next() {
+            None => (format!("cluster {cluster}"), "its"),
+            Some(_) => {
+                (format!("{} of cluster {cluster}", Vec::from_iter(plan.touched()).join(", ")), "their")
+            }
+        };
+        let kept =
+            if self.data { format!(" and all {its} data") } else { format!("; the hosts keep {its} data") };
+        (!plan.is_empty()).then(|| Question::certain(format!("This removes {subject}{kept}."), cluster))
     }
 
     fn announce(&self, _: &Context, _: &Plan) {}

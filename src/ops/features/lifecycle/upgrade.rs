@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::control::are_up;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::base::finding::Verdict;
+use crate::base::finding::{Finding, Verdict};
 use crate::engine::Installation;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::NodeView;
@@ -94,6 +94,27 @@ fn rollback_target<'a>(views: &[NodeView], view: &'a NodeView) -> Option<&'a Str
     previous.filter(|previous| !stays && Engine::of_release(previous) == view.node.engine)
 }
 
+/// A warning for each of the `named` nodes that keeps the release from which the others are rolled back to their `targets`.
+fn left_behind(
+    views: &[NodeView],
+    named: &BTreeSet<String>,
+    targets: &BTreeMap<String, String>,
+) -> Vec<String> {
+    let rolled_back = || views.iter().filter(|view| targets.contains_key(&view.node.name));
+    let warning = |view: &NodeView| {
+        let (name, release) = (&view.node.name, view.facts.as_ref().ok()?.release.as_ref()?);
+        let target = &targets[&rolled_back().find(|other| has(view, other, |it| &it.release))?.node.name];
+        let what = format!("it stays on release {release}, because it has never had another");
+        let fix = advice!(
+            "`{}` with the binary of {target} changes that",
+            zkctl!("upgrade", name, "--binary", "FILE")
+        );
+        Some(Finding::warning(what, fix).on(name).to_string())
+    };
+    let stays = |view: &&NodeView| named.contains(&view.node.name) && !targets.contains_key(&view.node.name);
+    views.iter().filter(stays).filter_map(warning).collect()
+}
+
 /// Whether the last change of `other` may belong to another upgrade than the one that a rollback of `view` would undo.
 fn may_have_changed_without(views: &[NodeView], other: &NodeView, view: &NodeView) -> bool {
     let Ok(facts) = &other.facts else { return false };
@@ -171,6 +192,9 @@ async fn change(
                 format!("no {named}node has a previous release; a rollback undoes only the last upgrade");
             return Err(Failure::new(exit::FAILED, what)
                 .advise(advice!("`{}` installs any binary", zkctl!("upgrade", "--binary", "FILE"))));
+        }
+        if programs.program.is_none() {
+            context.report_all(left_behind(views, &nodes, &releases), Event::Warning);
         }
         let wanted =
             Control { nodes: nodes.clone(), releases, ..Control::new(&job.ensemble, Verb::Upgrade, &[]) };

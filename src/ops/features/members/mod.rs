@@ -14,6 +14,7 @@ use crate::inventory::{
     Connection, Destination, EditError, Engine, Ensemble, Inventory, NewNode, Node, add_node, base_of,
     of_text, remove_node, set_host, set_joined, set_role,
 };
+use crate::planner::DatabaseChoices;
 use crate::planner::control::leave;
 use crate::runner::job::{Context, Job, Outcome, no_such_node, stem};
 use zkctl_proto::config::Role;
@@ -66,13 +67,22 @@ pub async fn change_members(
     options: &ConvergeOptions,
     change: &MemberChange,
 ) -> Result<Outcome, Failure> {
+    change_members_with(context, options, &DatabaseChoices::default(), change).await
+}
+
+pub async fn change_members_with(
+    context: &Context,
+    options: &ConvergeOptions,
+    choices: &DatabaseChoices,
+    change: &MemberChange,
+) -> Result<Outcome, Failure> {
     let (path, inventory) = context.inventory()?;
     let file = path.display().to_string();
     let base = base_of(&path).map_err(|e| Failure::new(exit::USAGE, format!("{file}: {e}")))?;
     if let MemberChange::Remove { name, gone } = change
         && inventory.ensemble.node(name).is_none()
     {
-        return resume_removal(context, options, path, inventory, name, *gone).await;
+        return resume_removal(context, options, choices, (path, inventory), name, *gone).await;
     }
     let mut edited = edit(context, &inventory, change, &file, &base)?;
     let old = inventory.ensemble.clone();
@@ -93,6 +103,7 @@ pub async fn change_members(
     let mut options = options.clone();
     let mut deployment = Deployment {
         before,
+        choices: choices.clone(),
         origin: old.members(),
         question: Some(edited.question),
         subject: Some(match change {
@@ -131,8 +142,8 @@ pub async fn change_members(
 async fn resume_removal(
     context: &Context,
     options: &ConvergeOptions,
-    path: PathBuf,
-    inventory: Inventory,
+    choices: &DatabaseChoices,
+    (path, inventory): (PathBuf, Inventory),
     name: &str,
     gone: bool,
 ) -> Result<Outcome, Failure> {
@@ -144,8 +155,12 @@ async fn resume_removal(
     let mut options = options.clone();
     options.allowed.gone.extend(gone.then_some(left.node.sid));
     let question = Some(format!("Go on removing {name} from cluster {}?", inventory.ensemble.name));
-    let deployment =
-        Deployment { question, subject: Some(Vec::new()), ..Deployment::new("remove", path, inventory) };
+    let deployment = Deployment {
+        question,
+        choices: choices.clone(),
+        subject: Some(Vec::new()),
+        ..Deployment::new("remove", path, inventory)
+    };
     converge(context, &options, deployment).await
 }
 

@@ -6,12 +6,22 @@ use crate::base::failure::{Failure, exit};
 use crate::base::finding::Finding;
 use crate::features::deploy::{ConvergeOptions, Deployment, converge};
 use crate::inventory::{Ensemble, Node, secrets};
+use crate::planner::DatabaseChoices;
 use crate::runner::job::{Context, Outcome, read, stem};
 
 /// Moves the ensemble of the inventory `from` to the nodes of the present one.
 pub async fn move_ensemble(
     context: &Context,
     options: &ConvergeOptions,
+    from: &Path,
+) -> Result<Outcome, Failure> {
+    move_ensemble_with(context, options, &DatabaseChoices::default(), from).await
+}
+
+pub async fn move_ensemble_with(
+    context: &Context,
+    options: &ConvergeOptions,
+    choices: &DatabaseChoices,
     from: &Path,
 ) -> Result<Outcome, Failure> {
     let (path, mut inventory) = context.inventory()?;
@@ -40,7 +50,12 @@ pub async fn move_ensemble(
     }
     question.push('?');
     inventory.ensemble.leaving = leaving;
+    let shown = |file: &Path| file.strip_prefix(&context.directory).unwrap_or(file).display().to_string();
+    let mut arguments = vec![shown(&path), "--from".to_owned(), shown(from)];
+    arguments.extend(options.allowed.keep_old.then(|| "--keep-old".to_owned()));
     let deployment = Deployment {
+        choices: choices.clone(),
+        move_arguments: (!inventory.ensemble.leaving.is_empty()).then_some(arguments),
         question: Some(question),
         secrets,
         origin: old.members(),

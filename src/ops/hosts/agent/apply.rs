@@ -8,6 +8,7 @@ use std::path::Path;
 use super::earlier_wording::missing_user;
 use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
+use super::storage_facts::Owner;
 use super::{apache, launcher, owner, read_config, selinux, units};
 use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
@@ -15,7 +16,7 @@ use crate::base::support::names_in;
 use crate::engine::ARCHIVE;
 use crate::inventory::kerberos::JAAS_FILE;
 use zkctl_proto::config::{Properties, bytes_like};
-use zkctl_proto::format::files::{MEMBERS, UNTRUSTED};
+use zkctl_proto::format::files::{MEMBERS, OWNER, UNTRUSTED};
 use zkctl_proto::optional_calls::if_supported;
 use zkctl_proto::text::Encoding;
 
@@ -67,6 +68,9 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         changed.push(format!("wrote {path}, since the data there is from before its id was elsewhere"));
     }
     for spec in &wanted.files {
+        if let Some(database) = spec.path.strip_suffix(&format!("/{OWNER}")) {
+            directory(database, 0o750, 0o700, owner, &mut changed)?;
+        }
         if node.zoo_cfg.is_some() && Path::new(&spec.path).exists() && !spec.path.starts_with(&node.dir) {
             if !node.is_foreign() && spec.mode & 0o007 == 0 {
                 hide(&spec.path, owner)?;
@@ -143,11 +147,21 @@ pub(super) fn note(node: &NodeSpec, cluster_file: String) -> Done<Vec<String>> {
 /// Sets aside the member list that the server has stored, so that the one in zoo.cfg applies.
 fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     let path = format!("{}/version-2/{MEMBERS}", node.data);
-    if !Path::new(&path).exists() {
+    if !Path::new(&path).exists() || has_foreign_data(node) {
         return Ok(None);
     }
     at(&path, "renaming", durable::rename(&path, format!("{path}.before")))?;
     Ok(Some(format!("renamed {path}, so that zoo.cfg says who the members are")))
+}
+
+/// Whether the mark in the node's data directory names another cluster than the node's cluster file.
+fn has_foreign_data(node: &NodeSpec) -> bool {
+    let mark = fs::read_to_string(format!("{}/version-2/{OWNER}", node.data)).unwrap_or_default();
+    let Some(owner) = Owner::read(&mark) else { return false };
+    let files = [node.cluster_file(), retired(&node.cluster_file())];
+    let file = files.iter().find_map(|file| fs::read(file).ok());
+    let file = file.and_then(|bytes| serde_json::from_slice::<serde_json::Value>(&bytes).ok());
+    file.is_none_or(|file| file["id"] != owner.cluster_id.as_str())
 }
 
 /// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its

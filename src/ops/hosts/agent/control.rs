@@ -312,12 +312,18 @@ pub(super) async fn wait(wanted: &AwaitRequest) -> Result<Awaited, String> {
     }
 }
 
+/// The reason of a wait that has ended early.
+pub(crate) const FULL_DISKS: &str = "too many voters' disks are full; make room on them";
+/// Time for a voter with room to join or to lead, while a server refuses writes.
+const FULL_DISKS_WAIT: Duration = Duration::from_secs(10);
+
 /// Waits until the server serves and, if it takes clients, a session opens on it.
 async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
     let node = &wanted.node;
     let begun = Instant::now();
     let limit = Duration::from_millis(wanted.timeout_ms);
     let short = Duration::from_millis(500);
+    let mut refuses_since = None;
     loop {
         let state = state::running(node);
         let zoo_cfg = read_config(node.zoo_cfg()).ok();
@@ -341,6 +347,12 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
             Answer::None => String::new(),
         };
         let alive = state.is_some();
+        let refuses = matches!(answer, Answer::Serving(_))
+            && server.word("mntr", short).await.is_ok_and(|mntr| mntr.contains("zk_writes_refused\t1"));
+        refuses_since = if refuses { refuses_since.or(Some(Instant::now())) } else { None };
+        if refuses_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT) {
+            return Ok(Awaited { answer, session_ms: None, reason: Some(FULL_DISKS.into()), alive });
+        }
         if begun.elapsed() > limit || !alive {
             let reason = if alive { reason } else { "its process has exited".into() };
             return Ok(Awaited { answer, session_ms: None, reason: Some(reason), alive });

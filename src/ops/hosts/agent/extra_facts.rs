@@ -1,5 +1,5 @@
-//! Facts that the released `NodeFacts` has no field for: a tree near its limit, copies of truncated writes, and an old unit that
-//! is still in use. A new fact of a node gets its field here, and in `extra_facts_wire`.
+//! Facts that the released `NodeFacts` has no field for: a tree near its limit, copies of truncated writes, an old unit that
+//! is still in use, and what the database's directories hold. A new fact of a node gets its field here, and in `extra_facts_wire`.
 
 use std::fs;
 use std::path::Path;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::configuration;
 use super::protocol::{NodeFacts, NodeSpec};
+use super::storage_facts::Storage;
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -25,6 +26,8 @@ pub(crate) struct ExtraFacts {
     pub(crate) full_tree: Option<FullTree>,
     /// The operator's side adds this fact.
     pub(crate) old_unit: Option<OldUnit>,
+    /// The operator's side adds this fact too. `None` if it is unknown.
+    pub(crate) storage: Option<Storage>,
 }
 
 /// A tree that takes 80 % of its limit or more.

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
+use super::storage_facts::Storage;
 use crate::hosts::agent::protocol::NodeFacts;
 
 const ENTRY: &str = "zkctl-facts.json";
@@ -17,6 +18,8 @@ struct Record {
     full_tree: Option<[u64; 2]>,
     is_unlimited: bool,
     old_unit: Option<OldUnit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage: Option<Storage>,
 }
 
 impl ExtraFacts {
@@ -29,6 +32,7 @@ impl ExtraFacts {
             full_tree: self.full_tree.map(|tree| [tree.bytes, tree.limit]),
             is_unlimited: self.full_tree.is_some_and(|tree| !tree.is_enforced),
             old_unit: self.old_unit,
+            storage: self.storage,
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -37,10 +41,10 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit } =
+        let Record { truncated, full_tree, is_unlimited, old_unit, storage } =
             serde_json::from_str(&json).map_err(|error| format!("the facts are corrupt: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
-        Ok(ExtraFacts { truncated, full_tree, old_unit })
+        Ok(ExtraFacts { truncated, full_tree, old_unit, storage })
     }
 }
 
@@ -59,6 +63,7 @@ mod tests {
             truncated: vec!["/d/t".into()],
             full_tree: Some(FullTree { bytes: 90, limit: 100, is_enforced: false }),
             old_unit: Some(OldUnit::Required),
+            storage: None,
         };
         let mut facts = sent.clone();
         assert_eq!(ExtraFacts::take_from(&mut facts).unwrap(), expected);

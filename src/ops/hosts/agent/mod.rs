@@ -14,6 +14,7 @@ mod drop_in;
 pub mod earlier_wording;
 mod extra_facts;
 mod extra_facts_wire;
+mod foreign_database;
 mod java;
 mod launcher;
 mod logs;
@@ -29,6 +30,7 @@ mod server_login;
 pub(crate) mod server_release;
 mod srvr;
 mod state;
+mod storage_facts;
 mod units;
 
 pub use crate::engine::ARCHIVE;
@@ -39,6 +41,7 @@ pub(crate) use client_port::ClientPort;
 pub(crate) use client_port::answer_to_srvr;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
+pub(crate) use control::FULL_DISKS;
 pub(crate) use dependants::list_name as dependants_list;
 pub use drop_in::{DropIn, client_address_of, drop_in};
 #[doc(hidden)]
@@ -46,6 +49,7 @@ pub use drop_in::{
     JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
 };
 pub(crate) use extra_facts::{ExtraFacts, FullTree, OldUnit};
+pub use foreign_database::foreign_database;
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub(crate) use owner::is_server_file;
@@ -55,6 +59,7 @@ pub use protocol::{Request, Response};
 pub use srvr::{Mode, Srvr};
 pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{settings_sha256, sha256};
+pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use units::FUNCTIONS as UNIT_FUNCTIONS;
 
 /// Answers one request of the operator's side.

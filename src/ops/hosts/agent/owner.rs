@@ -10,6 +10,7 @@ use super::apply::{Account, Done, account_of, at, remove};
 use super::protocol::NodeSpec;
 use crate::base::durable::TEMPORARY;
 use crate::inventory::Apache;
+use zkctl_proto::format::files::OWNER;
 
 /// Whether a server or `restore` keeps a file of this name in `dataDir`, `dataLogDir` or `logs`.
 pub(crate) fn is_server_file(name: &str) -> bool {
@@ -70,6 +71,7 @@ fn remove_database(dir: &Path) -> Done<()> {
             "log.",
             "snapshot.",
             "zkctl.",
+            OWNER,
             "version-2.before-restore-",
             "acceptedEpoch",
             "currentEpoch",

@@ -60,12 +60,17 @@ impl ClusterFile {
 
     /// Reconstructs a node that the inventory does not name. The ssh key and configuration files are the inventory's.
     pub fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
-        let contact = self.nodes.get(&sid.0)?;
-        let spec = &contact.spec;
+        self.nodes.get(&sid.0)?.node(sid, ensemble)
+    }
+}
+
+impl Contact {
+    pub(crate) fn node(&self, sid: Sid, ensemble: &Ensemble) -> Option<Node> {
+        let spec = &self.spec;
         let like = ensemble.nodes.first()?.clone();
         let mut ssh = like.ssh.clone();
-        (ssh.user, ssh.port, ssh.jump) = (contact.user.clone(), contact.port, contact.jump.clone());
-        ssh.become_root = if contact.sudo { Become::Sudo } else { Become::No };
+        (ssh.user, ssh.port, ssh.jump) = (self.user.clone(), self.port, self.jump.clone());
+        ssh.become_root = if self.sudo { Become::Sudo } else { Become::No };
         let [client_port, quorum_port, election_port] = spec.ports;
         // Commands are taken from the inventory only: one host's file must not decide what runs as root on another.
         let has_commands = spec.commands().is_some();
@@ -74,8 +79,8 @@ impl ClusterFile {
             name: spec.name.clone(),
             sid,
             engine: spec.engine,
-            host: contact.host.clone(),
-            address: contact.host.clone(),
+            host: self.host.clone(),
+            address: self.host.clone(),
             bind: spec.bind.clone(),
             client_port,
             quorum_port,

@@ -1,14 +1,24 @@
-//! The member lists that were deployed to a cluster. Each node keeps them in its cluster file, under `deployed`.
+//! The member lists that were deployed to a cluster, and the servers that it has given up. Each node keeps them in its cluster
+//! file, under `deployed` and `lost`.
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterFile, NodeView, live_members};
+use super::{ClusterFile, Contact, NodeView, cluster_id, live_members};
 use crate::inventory::Ensemble;
 use zkctl_proto::config::{Member, MemberList};
 use zkctl_proto::ids::Sid;
 
 /// Number of lists that are kept. An inventory from before the oldest is not recognised as older.
 const KEPT: usize = 100;
+
+/// A server whose host was declared lost, so that it could not be stopped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LostServer {
+    pub(crate) id: i64,
+    /// Its address for the other servers.
+    pub(crate) address: String,
+    pub(crate) contact: Contact,
+}
 
 /// A member list that was deployed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,12 +53,15 @@ impl DeployedList {
 pub(crate) struct MemberHistory {
     /// Oldest first.
     deployed: Vec<DeployedList>,
+    #[serde(default)]
+    pub(crate) lost: Vec<LostServer>,
 }
 
 impl MemberHistory {
     /// The newest record that a reachable node of this cluster has. A host that missed a change has an older one.
     pub(crate) fn of(cluster: &str, views: &[NodeView]) -> MemberHistory {
-        let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| file.name == cluster));
+        let id = cluster_id(cluster, views);
+        let own = views.iter().filter(|view| view.cluster_file().is_some_and(|file| Some(file.id) == id));
         let files = own.filter_map(|view| view.facts.as_ref().ok()?.cluster_file.as_deref());
         let records = files.filter_map(|text| serde_json::from_str::<MemberHistory>(text).ok());
         let age = |record: &MemberHistory| record.current().map(|list| (list.number, list.at.clone()));
@@ -81,6 +94,31 @@ impl MemberHistory {
         history
     }
 
+    /// Records the servers that `is_lost` names by their ids and their former hosts. Forgets those whose place a node has taken.
+    pub(crate) fn note_losses(
+        &mut self,
+        ensemble: &Ensemble,
+        views: &[NodeView],
+        is_lost: impl Fn(Sid, &Contact) -> bool,
+    ) {
+        let members: Vec<Member> =
+            views.iter().filter_map(NodeView::members).flat_map(|list| list.members).collect();
+        let contacts = super::cluster_files(ensemble, views).into_iter().flat_map(|file| file.nodes);
+        for (id, contact) in contacts.filter(|(id, contact)| is_lost(Sid(*id), contact)) {
+            let member = members.iter().find(|member| member.sid == Sid(id));
+            let address = member.map_or(&contact.host, |member| &member.address().host).clone();
+            if !self.lost.iter().any(|known| known.id == id && known.contact.host == contact.host) {
+                self.lost.push(LostServer { id, address, contact });
+            }
+        }
+        let is_member = |lost: &LostServer| {
+            let [_, quorum_port, _] = lost.contact.spec.ports;
+            ensemble.nodes.iter().any(|node| node.address == lost.address && node.quorum_port == quorum_port)
+        };
+        self.lost.retain(|lost| !is_member(lost));
+        self.lost.drain(..self.lost.len().saturating_sub(KEPT));
+    }
+
     fn push(&mut self, list: &MemberList, name: &dyn Fn(Sid) -> String, by: String, at: String) {
         let current = self.current();
         if current.is_some_and(|current| current.is(list)) {
@@ -92,16 +130,18 @@ impl MemberHistory {
         self.deployed.drain(..self.deployed.len().saturating_sub(KEPT));
     }
 
-    /// The text of a cluster file with this record. Earlier releases ignore the additional key.
+    /// The text of a cluster file with this record. Earlier releases ignore the additional keys.
     pub(crate) fn in_file(&self, file: &ClusterFile) -> String {
         #[derive(Serialize)]
         struct Both<'a> {
             #[serde(flatten)]
             file: &'a ClusterFile,
             deployed: &'a [DeployedList],
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            lost: &'a [LostServer],
         }
         // Serializing strings, numbers and lists cannot fail.
-        let text = serde_json::to_string_pretty(&Both { file, deployed: &self.deployed });
+        let text = serde_json::to_string_pretty(&Both { file, deployed: &self.deployed, lost: &self.lost });
         text.map(|text| text + "\n").unwrap_or_default()
     }
 }

@@ -3,6 +3,7 @@
 //! A fact is known, or unknown with a reason. Nothing is concluded from an unknown fact.
 
 mod cluster_file;
+mod lack;
 pub(crate) mod launcher;
 pub(crate) mod member_history;
 pub(crate) mod named_files;
@@ -16,10 +17,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub use cluster_file::{ClusterFile, Contact, new_id};
+pub(crate) use lack::Lack;
 
 use super::agent::earlier_wording::Silence;
 use super::agent::protocol::{Answer, HostFacts, NodeFacts, NodeSpec, ProcessFacts};
-use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, configuration};
+use super::agent::{ExtraFacts, Mode, OldUnit, Srvr, Storage, configuration};
 use super::transport::{FactsTimeout, Fleet, Found, NoFacts, Target};
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -126,6 +128,29 @@ impl NodeView {
 
     pub(crate) fn cluster_file(&self) -> Option<ClusterFile> {
         ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
+    }
+
+    pub(crate) fn storage(&self) -> Option<&Storage> {
+        self.extra.storage.as_ref()
+    }
+
+    pub(crate) fn has_data(&self) -> bool {
+        self.facts.as_ref().is_ok_and(|facts| facts.has_data)
+    }
+
+    /// The node and its host, for a plan that says where something is deleted or replaced.
+    pub(crate) fn place(&self) -> String {
+        format!("{} on {}", self.node.name, self.node.host)
+    }
+
+    /// The data directory, and the log directory if that is another one.
+    pub(crate) fn database_dirs(&self) -> String {
+        let paths = &self.node.paths;
+        if paths.data == paths.txlog {
+            paths.data.clone()
+        } else {
+            format!("{} and {}", paths.data, paths.txlog)
+        }
     }
 
     /// What the server answered to `srvr`, if it serves.
@@ -340,6 +365,10 @@ pub async fn gather(
     if !others.is_empty() {
         let found = fleet.survey(ensemble, &others, session, timeout).await;
         let mut others = self::views(ensemble, &others, &found, false);
+        let id = cluster_id(&ensemble.name, &views);
+        for view in &mut others[..known] {
+            forget_successor(view, id.as_deref());
+        }
         // Drop those that have already left.
         let left =
             others.split_off(known).into_iter().filter(|view| view.facts.is_err() || view.is_deployed());
@@ -350,6 +379,37 @@ pub async fn gather(
         node.joined = node.joined.max(joined.get(&node.sid).copied());
     }
     views
+}
+
+/// The directory of a member that the inventory does not name may have gone to another cluster. That member has no files then,
+/// and no command must stop the server that runs there.
+fn forget_successor(view: &mut NodeView, cluster_id: Option<&str>) {
+    if view.cluster_file().is_some_and(|file| Some(file.id.as_str()) != cluster_id) {
+        view.facts = Ok(NodeFacts { name: view.node.name.clone(), ..NodeFacts::default() });
+        view.extra = ExtraFacts::default();
+    }
+}
+
+/// The id of the cluster with this name: the one in most cluster files, else in most marks, as after a `destroy` that has kept the
+/// data. In a move, the old nodes decide.
+pub(crate) fn cluster_id(name: &str, views: &[NodeView]) -> Option<String> {
+    let most_common = |ids: Vec<String>| {
+        ids.iter().max_by_key(|id| ids.iter().filter(|other| other == id).count()).cloned()
+    };
+    let in_files = |is_wanted: fn(&&NodeView) -> bool| {
+        let files = views.iter().filter(is_wanted).filter_map(NodeView::cluster_file);
+        most_common(files.filter(|file| file.name == name).map(|file| file.id).collect())
+    };
+    let in_marks = || {
+        let directories =
+            views.iter().filter_map(NodeView::storage).flat_map(|storage| [&storage.data, &storage.txlog]);
+        // A directory that another node still uses is not what a `destroy` has left.
+        let owners = directories.filter(|it| !it.is_used_by_owner).filter_map(|it| it.owner.as_ref());
+        most_common(
+            owners.filter(|owner| owner.cluster == name).map(|owner| owner.cluster_id.clone()).collect(),
+        )
+    };
+    in_files(|view| !view.in_inventory).or_else(|| in_files(|_| true)).or_else(in_marks)
 }
 
 /// When each server took over its id, by the servers' zoo.cfg files. A leader rejects a server with an earlier time, so no node
@@ -422,9 +482,11 @@ fn leader_timeout(views: &[NodeView]) -> Duration {
     Duration::from_millis(silences.max().unwrap_or(0)).min(SYNC_LIMIT_MAX)
 }
 
-/// Whether the running servers form a quorum by the member list of any of them.
+/// Whether the running servers form a quorum by the member list of any of them. Only a new ensemble needs no databases for that.
 fn can_settle(views: &[NodeView]) -> bool {
-    let runs = |sid: Sid| views.iter().any(|view| view.node.sid == sid && view.is_running());
+    let is_new = !views.iter().any(|view| view.has_data() || Lack::of(view).is_some_and(Lack::is_loss));
+    let votes = |view: &NodeView| view.is_running() && (is_new || Lack::of(view).is_none());
+    let runs = |sid: Sid| views.iter().any(|view| view.node.sid == sid && votes(view));
     let mut lists = views.iter().filter(|view| view.is_running()).filter_map(NodeView::members);
     lists.any(|list| list.is_quorum(runs))
 }
@@ -453,14 +515,16 @@ pub fn known_elsewhere(ensemble: &Ensemble, views: &[NodeView], name: &str) -> O
 
 /// Servers that the cluster files list and the inventory does not.
 fn outside(ensemble: &Ensemble, views: &[NodeView]) -> Vec<Node> {
-    let files = cluster_files(ensemble, views);
+    let id = cluster_id(&ensemble.name, views);
+    let mut files = cluster_files(ensemble, views);
+    files.retain(|file| Some(&file.id) == id.as_ref());
     let sids: BTreeSet<i64> = files.iter().flat_map(|file| file.nodes.keys().copied()).collect();
     let sids = sids.into_iter().map(Sid).filter(|sid| ensemble.node_of(*sid).is_none());
     sids.filter_map(|sid| files.iter().find_map(|file| file.node(sid, ensemble))).collect()
 }
 
 /// Pairs each node with its host's facts.
-fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {
+pub(crate) fn views(ensemble: &Ensemble, nodes: &[Node], found: &Found, in_inventory: bool) -> Vec<NodeView> {
     let view = |node: &Node| {
         let target = Target::of(ensemble, node);
         let unknown = |why: Unreachable| (HostFacts::default(), Err(why));

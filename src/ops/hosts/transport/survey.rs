@@ -14,7 +14,7 @@ use crate::hosts::agent::earlier_wording::{is_closed_connection, missing_user};
 use crate::hosts::agent::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA, TakenPort,
 };
-use crate::hosts::agent::{ExtraFacts, OldUnit};
+use crate::hosts::agent::{ExtraFacts, OldUnit, Storage};
 use crate::hosts::agent::{
     FIND_JAVA, Java, State, UNIT_FUNCTIONS, apache_process_facts, members_in, process_facts, socket_address,
     srvr_answer,
@@ -50,8 +50,8 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let within = Duration::from_millis(request.timeout_ms);
     let limit = within * 3 + SCRIPT_TIME;
-    let command =
-        Command::host_scripts(&[FIND_JAVA, UNIT_FUNCTIONS, include_str!("survey.sh")], values).timeout(limit);
+    let scripts = [FIND_JAVA, UNIT_FUNCTIONS, include_str!("storage.sh"), include_str!("survey.sh")];
+    let command = Command::host_scripts(&scripts, values).timeout(limit);
     let output = remote.run(command).await.map_err(|e| e.to_string())?;
     if output.code == Some(TIMED_OUT) {
         let seconds = limit.as_secs();
@@ -64,24 +64,25 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     }
     let text = String::from_utf8(output.stdout).map_err(|_| "the facts are not text")?;
     let mut host = read(&text, &request.nodes)?;
-    for (unit, state) in
-        keyed_lines(&text).filter(|(key, _)| *key == "old_unit").filter_map(|(_, rest)| rest.split_once(' '))
-    {
-        let owns = |name: &str| {
-            request.nodes.iter().any(|node| node.name == name && old_unit(node).as_deref() == Some(unit))
-        };
-        for facts in host.nodes.iter_mut().filter(|facts| owns(&facts.name)) {
-            let old_unit = Some(if state == "enabled" { OldUnit::Enabled } else { OldUnit::Required });
-            match ExtraFacts::take_from(facts) {
-                Ok(extra) => ExtraFacts { old_unit, ..extra }.encode_into(facts),
-                Err(why) => facts.unknown = Some(why),
-            }
+    for facts in &mut host.nodes {
+        let unit = request.nodes.iter().find(|node| node.name == facts.name).and_then(old_unit);
+        let old_unit = unit.and_then(|unit| state_of_old_unit(&text, &unit));
+        let storage = Storage::read(&text, &facts.name);
+        match ExtraFacts::take_from(facts) {
+            Ok(extra) => ExtraFacts { old_unit, storage, ..extra }.encode_into(facts),
+            Err(why) => facts.unknown = Some(why),
         }
     }
     if host.schema < SCHEMA {
         read_jvm_settings(remote, &mut host).await?;
     }
     Ok(host)
+}
+
+fn state_of_old_unit(text: &str, unit: &str) -> Option<OldUnit> {
+    let mut lines = keyed_lines(text).filter(|(key, _)| *key == "old_unit");
+    let state = lines.find_map(|(_, rest)| rest.strip_prefix(unit)?.strip_prefix(' '))?;
+    Some(if state == "enabled" { OldUnit::Enabled } else { OldUnit::Required })
 }
 
 /// Reads the settings of the host's JVMs without the agent. One of an earlier release reports only some of them.

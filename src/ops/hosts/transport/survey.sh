@@ -1,4 +1,4 @@
-# Prints a host's facts: those of an agent if one answers, else what sh can find out. It follows agent/java.sh and units.sh.
+# Prints a host's facts: those of an agent if one answers, else what sh can find out. It follows agent/java.sh, units.sh and storage.sh.
 # `$1` the base directory, `$2` the request, `$3` the operator's release, `$4` names to resolve, `$5` whether to open
 # sessions, `$6` where to look for Java, or `no`, `$7` the units of replaced Apache servers; then nine values per node: name,
 # directory, data, txlog, user, unit, external zoo.cfg, client address and port.
@@ -18,6 +18,7 @@ for unit in $7; do
   [ "$(ownership "$unit" "")" != own ] || echo "old_unit $unit $state"
 done
 shift 7
+print_storage "$@" 2>/dev/null
 agents=$(
   while [ $# -gt 0 ]; do readlink "$2/bin" | sed 's|/bin$||; s|.*/||'; shift 9; done
   ls -t "$programs" 2>/dev/null

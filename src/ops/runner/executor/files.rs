@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use super::owners::first_marks;
 use super::servers::{START, STOP};
 use super::{CONTROL, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
+use crate::hosts::agent::Owner;
 use crate::hosts::agent::protocol::{ApplyRequest, FileSpec, NodeSpec, Request, Response};
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::member_history::MemberHistory;
@@ -146,8 +148,15 @@ impl Executor {
             file(node.paths.my_id(), files.my_id, 0o644),
             file(spec.cluster_file(), to.cluster_file.clone(), 0o644),
         ];
+        let marks = first_marks(view, &Owner::new(&goal.ensemble.name, &goal.cluster_id, node));
         let request = Request::Apply(ApplyRequest {
-            files: certificates.chain(is_new.then_some(zoo_cfg)).chain(others).chain(for_apache).collect(),
+            files: marks
+                .into_iter()
+                .chain(certificates)
+                .chain(is_new.then_some(zoo_cfg))
+                .chain(others)
+                .chain(for_apache)
+                .collect(),
             node: spec,
             release: goal.release_for(view).map(str::to_owned),
             programs: node.paths.programs(),

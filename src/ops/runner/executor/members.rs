@@ -9,6 +9,7 @@ use super::{AGAIN, CONTROL, ELECT, Executor, rewrites_zoo_cfg, unexpected};
 use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::protocol::{NodeSpec, Request, Response};
 use crate::hosts::facts::{self, ANSWER, NodeView};
+use crate::hosts::transport::Command;
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
 use crate::planner::control::leads;
@@ -74,8 +75,9 @@ impl Executor {
         let joined: BTreeMap<Sid, i64> =
             known.nodes.iter().filter_map(|node| Some((node.sid, node.joined?))).collect();
         if !joined.is_empty() {
-            let order = Order::Joined(joined).to_string();
+            let order = Order::Joined(joined.clone()).to_string();
             for view in views.iter().filter(|view| view.runs(|engine| engine.takes_admin_commands)) {
+                self.note_joined(view, &joined).await;
                 self.order(&view.node, order.clone(), failed).await?;
             }
         }
@@ -91,6 +93,18 @@ impl Executor {
         }
         self.reporter.report(&Event::Done { node: leader.name.clone(), text });
         self.await_quorum("the members had changed").await
+    }
+
+    /// Records what a server is told in `run/joined`, for an operator who finds this command unfinished. The command goes on
+    /// without that file, which only makes a refusal earlier.
+    async fn note_joined(&self, view: &NodeView, joined: &BTreeMap<Sid, i64>) {
+        let Some(process) = view.process() else { return };
+        let lines: String =
+            joined.iter().map(|(sid, time)| format!("{} {sid} {time}\n", process.pid)).collect();
+        // The directory may be the service user's, so no link there is followed.
+        let script = r#"rm -f "$1/run/joined" && set -C && printf %s "$2" >"$1/run/joined""#;
+        let command = Command::host_script(script, [&view.node.paths.dir, &lines]);
+        let _ = self.fleet.run(&self.ensemble, &view.node, command).await;
     }
 
     /// Checks that Apache ZooKeeper permits the plan's reconfigs, before anything is changed for them.

@@ -4,6 +4,7 @@ mod credentials;
 mod databases;
 mod files;
 mod members;
+mod owners;
 mod servers;
 
 pub(crate) use members::needs_client_reconfig;
@@ -79,9 +80,9 @@ impl Executor {
             Action::Configure(update) => self.configure_all(&nodes, files(update)).await,
             Action::Start(update) => {
                 self.announce(&nodes, views).await;
-                self.start_all(step, &nodes, files(update)).await
+                self.start_all(step, &nodes, plan, files(update)).await
             }
-            Action::Restart(update) => self.start_all(step, &nodes, files(update)).await,
+            Action::Restart(update) => self.start_all(step, &nodes, plan, files(update)).await,
             Action::Lead => self.transfer_leadership(&nodes, views).await,
             Action::Reconfigure(reconfig) => self.reconfigure(&reconfig.members, views).await,
             Action::Stop => self.stop_all(step, &nodes, views, STOP).await,
@@ -89,6 +90,8 @@ impl Executor {
             Action::RetireReplaced(old) => self.retire_replaced(step, old, views).await,
             Action::Destroy => self.destroy_all(&nodes, Data::Keep).await,
             Action::DestroyData => self.destroy_all(&nodes, Data::Delete).await,
+            Action::SetAside => self.set_databases_aside(&nodes, views).await,
+            Action::Adopt => self.adopt_databases(&nodes, views).await,
             Action::CopyBackup(backup) => self.copy_backup(backup, &nodes, views).await,
             Action::Restore(backup) => self.replace_databases(backup, &nodes).await,
             Action::CreateAuthority(file) => self.create_authority(file),

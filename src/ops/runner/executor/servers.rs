@@ -10,15 +10,19 @@ use super::files::NewFiles;
 use super::{CONTROL, ELECT, Executor, unexpected};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
+use crate::hosts::agent::FULL_DISKS;
 use crate::hosts::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
 use crate::hosts::facts::{self, ANSWER, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
-use crate::planner::Step;
 use crate::planner::model::Effect;
+use crate::planner::{Plan, Step, shortage_of_databases};
 
 /// Longest wait for a started server to serve. After some changes Apache ZooKeeper needs initLimit ticks.
 const SERVE: Duration = Duration::from_secs(60);
+
+/// How often the facts are gathered while started servers elect a leader.
+const SHORTAGE_INTERVAL: Duration = Duration::from_millis(1500);
 
 /// Lines of a server's log that a failure shows.
 const LOG_LINES: usize = 12;
@@ -51,6 +55,7 @@ impl Executor {
         &self,
         step: &Step,
         nodes: &[NodeView],
+        plan: &Plan,
         files: Arc<NewFiles>,
     ) -> Result<(), Failure> {
         self.each(nodes, |executor, view| {
@@ -59,10 +64,30 @@ impl Executor {
             async move { executor.start(&view, control, &files).await }
         })
         .await?;
-        if step.serves {
-            self.each(nodes, |executor, view| async move { executor.await_write(&view.node).await }).await?;
+        if !step.serves {
+            return Ok(());
         }
-        Ok(())
+        let served = self.each(nodes, |executor, view| async move { executor.await_write(&view.node).await });
+        tokio::select! {
+            result = served => result,
+            failure = self.await_shortage(), if plan.leaderless => Err(failure),
+        }
+    }
+
+    /// Completes when the facts rule out a quorum: servers find out only as they start that their databases are corrupt.
+    async fn await_shortage(&self) -> Failure {
+        let mut earlier = None;
+        loop {
+            tokio::time::sleep(SHORTAGE_INTERVAL).await;
+            let views =
+                facts::gather(&self.fleet, &self.ensemble, false, FactsTimeout::ForAnswers(ANSWER)).await;
+            let found = shortage_of_databases(&views);
+            // The hosts are not asked at one instant, so one look may catch servers that are taking a database.
+            if let Some(finding) = found.as_ref().filter(|_| found == earlier) {
+                return Failure::listing(exit::FAILED, [finding]);
+            }
+            earlier = found;
+        }
     }
 
     async fn start(&self, view: &NodeView, control: Control, files: &NewFiles) -> Result<String, Failure> {
@@ -134,6 +159,9 @@ impl Executor {
                 Awaited { session_ms: Some(ms), .. } => Ok(format!("a write was acknowledged in {ms} ms")),
                 Awaited { reason: None, answer: Answer::Serving(srvr), .. } => {
                     Ok(format!("{}; it leaves clients to the others", srvr.mode.text()))
+                }
+                Awaited { reason: Some(reason), .. } if reason == FULL_DISKS => {
+                    Err(self.failure_on(node, "it refuses writes", reason))
                 }
                 Awaited { alive, reason, .. } => {
                     let what = if alive { &what } else { "it started, and then exited" };

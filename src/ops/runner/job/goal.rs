@@ -25,15 +25,6 @@ pub(crate) fn renderer(
     Ok(renderer)
 }
 
-/// The id that most nodes have, or a new one.
-fn cluster_id(ensemble: &Ensemble, views: &[NodeView]) -> String {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for file in facts::cluster_files(ensemble, views) {
-        *counts.entry(file.id).or_default() += 1;
-    }
-    counts.into_iter().max_by_key(|(_, count)| *count).map_or_else(facts::new_id, |(id, _)| id)
-}
-
 /// The goal for the job's ensemble, without archive and certificates.
 pub(crate) fn goal(
     job: &Job<'_>,
@@ -43,7 +34,7 @@ pub(crate) fn goal(
     views: &[NodeView],
 ) -> Goal {
     Goal {
-        cluster_id: cluster_id(&job.ensemble, views),
+        cluster_id: facts::cluster_id(&job.ensemble.name, views).unwrap_or_else(facts::new_id),
         ensemble: Goal::with_join_times(&job.ensemble, views),
         renderer,
         program,

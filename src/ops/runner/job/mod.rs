@@ -5,6 +5,7 @@ mod audit_log;
 pub(crate) mod earlier_readings;
 mod goal;
 pub(crate) mod older_inventory;
+pub(crate) mod unfinished_move;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet, Transport};
 use crate::inventory::{self, Ensemble, Inventory, InventoryProblem, Node, locate};
+use crate::planner::ownership::{Obstacle, Ownership};
 use crate::planner::status::Status;
 use crate::planner::{Plan, view};
 use zkctl_proto::config::nearest;
@@ -169,6 +171,17 @@ impl Job<'_> {
         let ensemble = context.inventory()?.1.ensemble;
         let nodes = chosen(&ensemble, names)?;
         Ok((Job::new(context, ensemble), nodes))
+    }
+
+    /// Fails, and closes the connections, if these facts show that the inventory's nodes are those of another cluster.
+    pub(crate) async fn refuse_other_cluster(&self, views: &[NodeView]) -> Result<(), Failure> {
+        let named = views.iter().filter(|view| view.in_inventory);
+        let ownership = Ownership::new(&self.ensemble.name, views);
+        let refusals = ownership.refusals(named, |obstacle| obstacle == Obstacle::OtherCluster);
+        match Failure::refused(&refusals) {
+            Some(failure) => self.end(Err(failure)).await,
+            None => Ok(()),
+        }
     }
 
     /// The current facts, without a test write.

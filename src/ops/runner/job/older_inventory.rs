@@ -38,14 +38,15 @@ pub(crate) fn finding(
 
 /// For `status`, whose remarks would otherwise advise a deploy: a line that says so if the inventory is older.
 pub(crate) fn remark(directory: &Path, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
+    Some(format!("{}; get the current one, and do not deploy this one", cause(directory, ensemble, views)?))
+}
+
+/// Says that the inventory is older, and what was changed last, if it is.
+pub(crate) fn cause(directory: &Path, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
     let (history, members) = (MemberHistory::of(&ensemble.name, views), ensemble.members());
-    let last = history.since(&members).last()?;
-    (!is_noted(directory, ensemble, &edit(last, &members))).then(|| {
-        format!(
-            "this inventory is older than the ensemble ({}, {}: {}); get the current one, and do not deploy this one",
-            last.at, last.by, last.change
-        )
-    })
+    let last @ DeployedList { at, by, change, .. } = history.since(&members).last()?;
+    let is_edited = is_noted(directory, ensemble, &edit(last, &members));
+    (!is_edited).then(|| format!("this inventory is older than the ensemble ({at}, {by}: {change})"))
 }
 
 /// Whether `wanted` keeps every current member as it is, except for some that are `gone`.

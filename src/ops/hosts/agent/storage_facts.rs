@@ -1,0 +1,161 @@
+//! What a node's data and log directories hold, and whose they are.
+//!
+//! `transport/storage.sh` reports these facts on every host, because they are needed before an agent is there.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::support::keyed_lines;
+use crate::inventory::Node;
+
+/// The content of `zkctl-owner`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Owner {
+    pub(crate) cluster: String,
+    pub(crate) cluster_id: String,
+    pub(crate) node: String,
+    /// The node's own directory, whose configuration shows whether the node still uses the marked one.
+    pub(crate) node_dir: String,
+}
+
+impl Owner {
+    pub(crate) fn new(cluster: &str, cluster_id: &str, node: &Node) -> Owner {
+        Owner {
+            cluster: cluster.to_owned(),
+            cluster_id: cluster_id.to_owned(),
+            node: node.name.clone(),
+            node_dir: node.paths.dir.clone(),
+        }
+    }
+
+    /// `None` unless the text names a cluster.
+    pub(crate) fn read(text: &str) -> Option<Owner> {
+        let value =
+            |name: &str| keyed_lines(text).find(|(key, _)| *key == name).map(|(_, value)| value.to_owned());
+        Some(Owner {
+            cluster: value("cluster")?,
+            cluster_id: value("cluster-id")?,
+            node: value("node").unwrap_or_default(),
+            node_dir: value("node-dir").unwrap_or_default(),
+        })
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let Owner { cluster, cluster_id, node, node_dir } = self;
+        format!("cluster {cluster}\ncluster-id {cluster_id}\nnode {node}\nnode-dir {node_dir}\n")
+    }
+}
+
+/// A server that has a directory's lock, or one of its files open.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DirectoryUser {
+    pub(crate) pid: i32,
+    /// The configuration file on its command line. Empty if there is none.
+    pub(crate) config: String,
+    /// The cluster that the files beside that one name.
+    pub(crate) cluster: Option<String>,
+}
+
+/// The `version-2` below `dataDir` or `dataLogDir`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Directory {
+    pub(crate) has_files: bool,
+    /// Whether it has any snapshot, also that of the empty tree.
+    pub(crate) has_snapshot: bool,
+    /// Whether it has a txn log, or a snapshot after the first.
+    pub(crate) has_txns: bool,
+    /// The content of `currentEpoch`, or 0.
+    pub(crate) epoch: u32,
+    pub(crate) is_untrusted: bool,
+    /// Whether it is untrusted only until its log directory returns.
+    pub(crate) awaits_log: bool,
+    /// The number in `zkctl.database`.
+    pub(crate) database: Option<String>,
+    pub(crate) owner: Option<Owner>,
+    /// Whether the owner is another node on this host, whose configuration names this directory.
+    pub(crate) is_used_by_owner: bool,
+    /// Left out if it is the server in the node's state file.
+    pub(crate) user: Option<DirectoryUser>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Storage {
+    pub(crate) data: Directory,
+    pub(crate) txlog: Directory,
+    /// The id of the cluster that the node has left, if it has left one that had an id.
+    pub(crate) left_cluster: Option<String>,
+    /// The ids and `joined` times that the running server was told before a reconfig. Its zoo.cfg gets them later.
+    pub(crate) told_joined: Vec<(i64, i64)>,
+}
+
+impl Storage {
+    /// Reads the script's lines about one node. `None` if there are none, or a directory could not be read.
+    pub(crate) fn read(output: &str, node: &str) -> Option<Storage> {
+        let mut storage = None;
+        let mut marks = [String::new(), String::new()];
+        for (_, line) in keyed_lines(output).filter(|(key, _)| *key == "storage") {
+            let mut words = line.splitn(4, ' ');
+            if words.next() != Some(node) {
+                continue;
+            }
+            let (kind, key, value) = (words.next()?, words.next()?, words.next().unwrap_or_default());
+            let Storage { data, txlog, left_cluster, told_joined } = storage.get_or_insert_default();
+            let (directory, mark) =
+                if kind == "data" { (data, &mut marks[0]) } else { (txlog, &mut marks[1]) };
+            match key {
+                "unreadable" => return None,
+                "left_cluster" => *left_cluster = Some(value.to_owned()),
+                "joined" => {
+                    let (sid, time) = value.split_once(' ')?;
+                    told_joined.extend(sid.parse().ok().zip(time.parse().ok()));
+                }
+                "owner" => {
+                    *mark += &format!("{value}\n");
+                    directory.owner = Owner::read(mark);
+                }
+                _ => directory.read(key, value),
+            }
+        }
+        storage
+    }
+
+    /// Whether the logs can be those of the snapshots. A database of Apache ZooKeeper 3.4 may have an epoch and no snapshot.
+    pub(crate) fn belongs_together(&self) -> bool {
+        let Storage { data, txlog, .. } = self;
+        let has_other_number =
+            data.database.is_some() && txlog.database.is_some() && data.database != txlog.database;
+        let lacks_snapshots = txlog.has_txns && !(data.has_snapshot || data.has_txns || data.has_epoch());
+        !has_other_number && !lacks_snapshots
+    }
+
+    /// Both directories of a node, each with its path.
+    pub(crate) fn directories<'a>(&'a self, node: &'a Node) -> [(&'a str, &'a Directory); 2] {
+        [(&node.paths.data, &self.data), (&node.paths.txlog, &self.txlog)]
+    }
+}
+
+impl Directory {
+    /// Whether its server has ever had a leader.
+    pub(crate) fn has_epoch(&self) -> bool {
+        self.epoch > 0
+    }
+
+    fn read(&mut self, key: &str, value: &str) {
+        match key {
+            "files" => self.has_files = true,
+            "snapshot" => self.has_snapshot = true,
+            "txns" => self.has_txns = true,
+            "epoch" => self.epoch = value.parse().unwrap_or(0),
+            "untrusted" => self.is_untrusted = true,
+            "awaits_log" => self.awaits_log = true,
+            "database" => self.database = Some(value.to_owned()),
+            "used_by_owner" => self.is_used_by_owner = true,
+            "user" => {
+                let (pid, config) = value.split_once(' ').unwrap_or((value, ""));
+                let (pid, config) = (pid.parse().unwrap_or(0), config.to_owned());
+                self.user = Some(DirectoryUser { pid, config, cluster: None });
+            }
+            "user_cluster" => self.user.iter_mut().for_each(|user| user.cluster = Some(value.to_owned())),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,27 @@
+# Renames a database, and leaves empty directories with the node's mark. `$1` dataDir, `$2` dataLogDir, `$3` the new name, `$4` the
+# mark, `$5` the node's id. The log goes first: a server does not vote with what is left if this is interrupted.
+set -e
+require_mounted "$1/version-2"
+require_mounted "$2/version-2"
+require_unused "$1" "$2"
+rm -rf "$(restore_dir "$1")"
+for dir in "$2" "$1"; do
+  if [ -e "$dir/$3" ]; then continue; fi
+  if ! [ -d "$dir/version-2" ]; then
+    # The agent gives both to the server's user.
+    (umask 022 && mkdir -p "${dir%/*}/")
+    [ -d "$dir" ] || mkdir -m 750 "$dir"
+    mkdir -m 750 "$dir/version-2"
+  elif is_elsewhere "$dir/version-2"; then
+    move_below "$dir" "$3"
+    rm -f "$dir/version-2/zkctl.members"
+  else
+    mv "$dir/version-2" "$dir/$3"
+    make_like "$dir/version-2" "$dir/$3"
+  fi
+  write_owner "$dir" "$4"
+done
+sync
+if [ -e "$1/myid.before-restore" ]; then mv -f "$1/myid.before-restore" "$1/myid"; fi
+correct_id "$1" "$5"
+sync

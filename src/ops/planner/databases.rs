@@ -1,0 +1,134 @@
+//! Which nodes have a database that can vote, and what the operator can do when too few have one.
+
+use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::agent::{Storage, configuration};
+use crate::hosts::facts::{Lack, NodeView, Service};
+use crate::inventory::Engine;
+use zkctl_proto::config::MemberList;
+use zkctl_proto::ids::Sid;
+
+/// Whether the node's server would refuse to start, because its logs are there without their snapshots.
+pub(crate) fn has_stray_logs(view: &NodeView) -> bool {
+    !view.is_running() && view.storage().is_some_and(|storage| !storage.belongs_together())
+}
+
+pub(crate) fn stray_logs(view: &NodeView, set_aside: Advice) -> Option<Finding> {
+    let lack = Lack::of(view).filter(|_| has_stray_logs(view))?;
+    let fix = advice!(
+        "mount the disk; if it is permanently lost, {}, so that the server takes the database from the others",
+        set_aside
+    );
+    Some(Finding::error(lack.describe(view), fix).on(&view.node.name))
+}
+
+/// Whether the voters with a complete database, among those for which `counts` holds, are a quorum. A node that could not be
+/// asked may have one.
+pub(crate) fn can_elect(list: &MemberList, views: &[NodeView], counts: impl Fn(Sid) -> bool) -> bool {
+    let lacks = |sid| views.iter().any(|view| view.node.sid == sid && Lack::of(view).is_some());
+    list.is_quorum(|sid| counts(sid) && !lacks(sid))
+}
+
+/// Whether the reachable voters beside this half restored node can elect a leader, from which it takes the database.
+pub(crate) fn can_rejoin(view: &NodeView, list: &MemberList, views: &[NodeView]) -> bool {
+    let is_reachable = |sid| views.iter().any(|view| view.node.sid == sid && view.is_deployed());
+    view.is_half_restored() && !view.is_running() && can_elect(list, views, is_reachable)
+}
+
+/// The finding if no server serves, and the voters of `list` can elect no leader because too many have lost their databases.
+/// `is_gone` names the members that the operator has declared lost. `flags` are those of the deploy that has found this.
+pub(crate) fn shortage(
+    list: &MemberList,
+    views: &[NodeView],
+    is_gone: impl Fn(Sid) -> bool,
+    flags: &[String],
+) -> Option<Finding> {
+    let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
+    let is_new = views
+        .iter()
+        .all(|view| view.facts.is_err() || Lack::of(view) == Some(Lack::NeverHadOne) || is_unused(view));
+    if serves || is_new || can_elect(list, views, |sid| !is_gone(sid)) {
+        return None;
+    }
+    let voters = || views.iter().filter(|view| list.get(view.node.sid).is_some_and(|member| member.votes()));
+    let lacking: Vec<(&NodeView, Lack)> = voters().filter_map(|view| Some((view, Lack::of(view)?))).collect();
+    if lacking.is_empty() {
+        return None;
+    }
+    if lacking.iter().any(|(_, lack)| *lack == Lack::HalfRestored) {
+        let fix = advice!("run the same `{}` again, which completes it", zkctl!("restore"; "FILE"));
+        return Some(Finding::error("no leader can be elected: a restore was interrupted", fix));
+    }
+    let line = |(view, lack): &(&NodeView, Lack)| format!("\n  {}: {}", view.place(), lack.describe(view));
+    let lines: String = lacking.iter().map(line).collect();
+    let what = format!("no leader can be elected, because too few voters have a complete database:{lines}\n");
+    let mount = advice!("If disks are not mounted, mount them and run `{}`", zkctl!("restart"));
+    let survivors = views.iter().filter(|view| view.has_data() && Lack::of(view).is_none());
+    let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
+    if survivors.is_empty() {
+        return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, flags))));
+    }
+    let is_lost = |sid: &Sid| {
+        !views.iter().any(|view| view.node.sid == *sid && view.facts.is_ok() && Lack::of(view).is_none())
+    };
+    let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
+    let deploy =
+        zkctl!("deploy").args(flags).args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
+    let fix = advice!(
+        "{}. If those databases are permanently lost, `{}` goes on with that of {survivors}, without the writes that only the \
+         others had",
+        mount,
+        deploy
+    );
+    Some(Finding::error(what, fix))
+}
+
+/// What to do if no reachable node has a complete database, and no disk comes back.
+pub(super) fn without_survivors(views: &[NodeView], flags: &[String]) -> Advice {
+    let names = |is_wanted: fn(&&NodeView) -> bool, separator| {
+        views.iter().filter(is_wanted).map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(separator)
+    };
+    let away = names(|view| view.facts.is_err(), ", ");
+    if !away.is_empty() {
+        return format!("Otherwise bring back {away}, where the last database may be").into();
+    }
+    let lacking = names(|view| view.in_inventory && Lack::of(view).is_some_and(Lack::is_loss), ",");
+    advice!(
+        "If the data is permanently lost, `{}` keeps what is left under another name, and begins an empty ensemble for a restore. \
+         docs/operating/disaster-recovery.md says how to go on with incomplete databases instead",
+        zkctl!("deploy").args(flags).args(["--set-aside", &lacking])
+    )
+}
+
+/// Whether the node has the empty database with which an ensemble begins.
+fn is_unused(view: &NodeView) -> bool {
+    Lack::of(view).is_none() && !view.has_data()
+}
+
+/// What `status` says about a node's database.
+pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
+    let Storage { data, txlog, .. } = view.storage()?;
+    if view.is_running() && data.awaits_log && txlog.database.is_some() {
+        let fix = advice!("`{}` lets it use them", zkctl!("restart", view.node.name));
+        return Some(Finding::warning("it has started without its txn logs, which are back", fix));
+    }
+    if !matches!(view.service(), Service::As(_)) {
+        let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
+        return view.is_deployed().then(|| Finding::warning(lack.describe(view), ""));
+    }
+    // The directories were looked at before the server was asked. Its lock files are there from its start.
+    let process =
+        view.process().filter(|process| process.engine == Engine::Zkctl && process.up_ms > SURVEY_MS)?;
+    let (config, paths) = (configuration(view.zoo_cfg())?, &view.node.paths);
+    let is_as_configured = config.data_dir == paths.data && config.data_log_dir == paths.txlog;
+    let gone = [(&paths.data, data), (&paths.txlog, txlog)]
+        .into_iter()
+        .find(|(_, directory)| !directory.has_files)?
+        .0;
+    let what = format!("its files in {gone} are gone, and process {} serves from memory", process.pid);
+    is_as_configured
+        .then(|| Finding::warning(what, "mount the disk again, or restart the server while the others serve"))
+}
+
+/// Longest time between the first and the last fact of one survey on a host that is not overloaded, in milliseconds.
+const SURVEY_MS: u64 = 2000;

@@ -1,0 +1,77 @@
+//! Chooses the database with which an ensemble goes on after the permanent loss of its quorum.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::facts::{Lack, NodeView};
+use zkctl_proto::ids::Sid;
+use zkctl_proto::zxid::Zxid;
+
+/// What a survivor's files show.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LastTxn {
+    pub(crate) zxid: Zxid,
+    /// The survivors whose last txn its logs prove to be missing from its history. Logs that do not reach back prove nothing.
+    pub(crate) lacks_that_of: BTreeSet<Sid>,
+}
+
+/// By survivor: its last txn, or why that is unknown. Empty if the files were not read.
+pub(crate) type Histories = BTreeMap<Sid, Result<LastTxn, String>>;
+
+/// The nodes that have a complete database.
+pub(crate) fn survivors(views: &[NodeView]) -> impl Iterator<Item = &NodeView> {
+    views.iter().filter(|view| view.has_data() && Lack::of(view).is_none())
+}
+
+/// A line for each survivor, with its last zxid.
+pub(super) fn describe(histories: &Histories, views: &[NodeView]) -> Vec<String> {
+    let line = |view: &NodeView| {
+        let last = match histories.get(&view.node.sid)? {
+            Ok(last) => format!("ends with zxid {}", last.zxid),
+            Err(why) => format!("could not be read: {why}"),
+        };
+        Some(format!("{}: the database in {} {last}", view.place(), view.database_dirs()))
+    };
+    survivors(views).filter_map(line).collect()
+}
+
+/// The survivor that the operator has `named`, or else the one whose history contains those of all others. Among equal ones, it is
+/// one that `is_preferred`. `flags` are those of the deploy.
+pub(super) fn choose<'a>(
+    histories: &Histories,
+    views: &'a [NodeView],
+    (named, flags): (Option<&str>, &[String]),
+    is_preferred: impl Fn(Sid) -> bool,
+) -> Result<&'a NodeView, Box<Finding>> {
+    let refuse = |cause: String| {
+        let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
+        let deploy = zkctl!("deploy").args(flags).args(["--survivor", "NODE"]);
+        let fix =
+            advice!("Choose the database that goes on: `{}`. The writes that it lacks are lost", deploy);
+        Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
+    };
+    if let Some(name) = named {
+        let chosen = survivors(views).find(|view| view.in_inventory && view.node.name == name);
+        return chosen
+            .ok_or_else(|| refuse(format!("--survivor {name} is none of the inventory's survivors")));
+    }
+    let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
+    let rank =
+        |view: &&NodeView| (last(view).map(|last| last.zxid), view.in_inventory, is_preferred(view.node.sid));
+    let newest =
+        survivors(views).max_by_key(rank).ok_or_else(|| refuse("no database has survived".into()))?;
+    if survivors(views).count() > 1 && survivors(views).any(|view| last(view).is_none()) {
+        return Err(refuse("which survivor has the newest data is not known".into()));
+    }
+    if last(newest).is_some_and(|last| !last.lacks_that_of.is_empty()) {
+        return Err(refuse("the survivors have diverged, so none has all of their writes".into()));
+    }
+    if !newest.in_inventory {
+        let name = &newest.node.name;
+        return Err(refuse(format!(
+            "{name} has the newest data, and can go on only if it is added to the inventory"
+        )));
+    }
+    Ok(newest)
+}

@@ -1,0 +1,107 @@
+//! Marks directories with their owner, and executes the steps that give a node an empty directory or another's database.
+
+use super::{CONTROL, Executor};
+use crate::base::clock::utc_now;
+use crate::base::failure::{Failure, exit};
+use crate::hosts::agent::Owner;
+use crate::hosts::agent::protocol::{FileSpec, NodeSpec, Request};
+use crate::hosts::database;
+use crate::hosts::facts::{NodeView, cluster_id};
+use crate::hosts::transport::{Command, Output};
+use crate::planner::ownership::{Ownership, unmarked};
+use crate::runner::event::Event;
+use zkctl_proto::format::files::OWNER;
+
+impl Executor {
+    /// `None` for a cluster that has no id yet, and gets none from this command.
+    fn cluster_id(&self, views: &[NodeView]) -> Option<String> {
+        self.goal
+            .as_ref()
+            .map(|goal| goal.cluster_id.clone())
+            .or_else(|| cluster_id(&self.ensemble.name, views))
+    }
+
+    /// Marks the directories that are the cluster's, and do not say so yet. A disk that takes no mark keeps no command from running.
+    pub(crate) async fn mark_directories(&self, views: &[NodeView]) {
+        let Some(id) = self.cluster_id(views) else { return };
+        let ownership = Ownership::new(&self.ensemble.name, views);
+        let is_own = |view: &&NodeView| {
+            (view.is_deployed() || self.goal.is_some()) && ownership.conflict(view).is_none()
+        };
+        for view in views.iter().filter(is_own) {
+            let owner = Owner::new(&self.ensemble.name, &id, &view.node);
+            let directories = unmarked(view, &owner);
+            if !directories.is_empty()
+                && let Err(why) = self.run_script(view, database::mark(&owner, &directories)).await
+            {
+                let text =
+                    format!("{}: its directories could not be marked as its own: {why}", view.node.name);
+                self.reporter.report(&Event::Warning(text));
+            }
+        }
+    }
+
+    pub(super) async fn set_databases_aside(
+        &self,
+        nodes: &[NodeView],
+        views: &[NodeView],
+    ) -> Result<(), Failure> {
+        let aside = format!("version-2.set-aside-{}", utc_now().replace([':', '-'], ""));
+        for view in nodes {
+            let command = database::set_aside(&view.node, &aside, &self.owner_of(view, views)?);
+            let done = self.run_script(view, command).await;
+            done.map_err(|why| self.failure_on(&view.node, "its database could not be set aside", why))?;
+            let text = format!("the old database is beside the new one, as {aside}");
+            self.reporter.report(&Event::Done { node: view.node.name.clone(), text });
+        }
+        Ok(())
+    }
+
+    pub(super) async fn adopt_databases(
+        &self,
+        nodes: &[NodeView],
+        views: &[NodeView],
+    ) -> Result<(), Failure> {
+        for view in nodes {
+            let failed = |why| self.failure_on(&view.node, "its database could not be adopted", why);
+            if view.is_deployed() {
+                self.retire_copied_node(view).await.map_err(failed)?;
+            }
+            self.run_script(view, database::adopt(&view.node, &self.owner_of(view, views)?))
+                .await
+                .map_err(failed)?;
+            self.reporter.report(&Event::Done { node: view.node.name.clone(), text: "adopted".into() });
+        }
+        Ok(())
+    }
+
+    /// A cloned host has the configuration and the unit of the node from which it was cloned.
+    async fn retire_copied_node(&self, view: &NodeView) -> Result<(), String> {
+        let mut node = NodeSpec::of(&self.ensemble, &view.node);
+        let node_file = view.facts.as_ref().ok().and_then(|facts| facts.node_file.as_deref());
+        if let Some(copied) = node_file.and_then(NodeSpec::from_node_file) {
+            node =
+                NodeSpec { unit: copied.unit, user_unit: copied.user_unit, systemd: copied.systemd, ..node };
+        }
+        self.fleet.ask(&self.ensemble, &view.node, &Request::Retire(node), CONTROL).await.map(drop)
+    }
+
+    fn owner_of(&self, view: &NodeView, views: &[NodeView]) -> Result<Owner, Failure> {
+        let id = self
+            .cluster_id(views)
+            .ok_or_else(|| Failure::new(exit::FAILED, "no node knows the cluster's id"))?;
+        Ok(Owner::new(&self.ensemble.name, &id, &view.node))
+    }
+
+    async fn run_script(&self, view: &NodeView, command: Command) -> Result<String, String> {
+        self.fleet.run(&self.ensemble, &view.node, command).await.and_then(Output::into_text)
+    }
+}
+
+/// The marks for the directories of a node that hold nothing yet.
+pub(super) fn first_marks(view: &NodeView, owner: &Owner) -> Vec<FileSpec> {
+    let directories = view.storage().into_iter().flat_map(|storage| storage.directories(&view.node));
+    let mark =
+        |path| FileSpec { path: format!("{path}/version-2/{OWNER}"), content: owner.to_text(), mode: 0o644 };
+    directories.filter(|(_, directory)| !directory.has_files).map(|(path, _)| mark(path)).collect()
+}

@@ -1,0 +1,36 @@
+//! Remembers in the project that a `move` has begun. Until it is complete, neither of its inventories describes the ensemble.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::base::advice::{Arguments, advice, zkctl};
+use crate::base::durable;
+use crate::base::finding::Finding;
+use crate::inventory::{create_state_dir, state_dir};
+
+fn file(directory: &Path, cluster: &str) -> PathBuf {
+    state_dir(directory).join(format!("move-of-{cluster}"))
+}
+
+/// `arguments` are those after `zkctl move`.
+pub(crate) fn begin(directory: &Path, cluster: &str, arguments: &Arguments) -> io::Result<()> {
+    create_state_dir(directory)?;
+    durable::rewrite(&file(directory, cluster), arguments.join("\n"))
+}
+
+pub(crate) fn end(directory: &Path, cluster: &str) {
+    let _ = fs::remove_file(file(directory, cluster));
+}
+
+pub(crate) fn finding(directory: &Path, cluster: &str) -> Option<Finding> {
+    let file = file(directory, cluster);
+    let arguments = fs::read_to_string(&file).ok()?;
+    let arguments: Vec<&str> = arguments.lines().collect();
+    let [new, "--from", old, flags @ ..] = arguments.as_slice() else { return None };
+    let file = file.display();
+    let fix = advice!(
+        "`{}` completes it. If that was done from another directory, remove {file}",
+        zkctl!("move", new, "--from", old).args(flags)
+    );
+    Some(Finding::error(format!("a move of cluster `{cluster}` is unfinished"), fix))
+}
