@@ -7,6 +7,7 @@ mod apache_reconfig;
 mod apache_settings;
 mod apache_top;
 mod backup;
+mod bad_days;
 mod default_ports;
 mod hosts;
 mod lifecycle;

@@ -366,6 +366,30 @@ impl SshHosts {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
+    /// A host's root directory, as this process can reach it.
+    pub(crate) fn root_of(&self, name: &str) -> PathBuf {
+        format!("/proc/{}/root", self.host(name).sshd.as_ref().unwrap().id()).into()
+    }
+
+    /// The processes of a host, with their ids on this machine and their arguments.
+    pub(crate) fn processes_on(&self, name: &str) -> Vec<(u32, Vec<String>)> {
+        let namespace = |process: &Path| fs::read_link(process.join("ns/net")).ok();
+        let own = namespace(self.root_of(name).parent().unwrap());
+        let describe = |process: fs::DirEntry| {
+            let pid =
+                process.file_name().to_str()?.parse().ok().filter(|_| namespace(&process.path()) == own)?;
+            let line = fs::read_to_string(process.path().join("cmdline")).ok()?;
+            Some((pid, line.split_terminator('\0').map(str::to_owned).collect()))
+        };
+        fs::read_dir("/proc").unwrap().flatten().filter_map(describe).collect()
+    }
+
+    /// Lets the calling thread, and the threads that it starts, reach the hosts as the operator does.
+    pub(crate) fn join_operators_network(&self) {
+        let namespace = fs::File::open(format!("/run/netns/{}", self.operator())).unwrap();
+        move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+    }
+
     /// Starts something on a host that ends with the host.
     pub(crate) fn start_on(&mut self, name: &str, script: &str) {
         let child = self.spawn(self.enter(name, script).stdout(Stdio::null()).stderr(Stdio::null()));

@@ -253,6 +253,7 @@ fn migrations(site: &mut Site, installation: &Installation) {
 }
 
 #[test]
+#[ignore = "restarts JVMs many times: make soak-installations"]
 fn kafka_s_bundle_is_taken_over_and_its_broker_runs() {
     life(&CATALOGUE[0], 1);
 }

@@ -1,0 +1,327 @@
+//! Bad days that were reported or found. The explorer's rules are asserted after each of their commands too.
+
+use std::fs;
+
+use super::day::Day;
+use super::in_world;
+use super::story::Checkout::{Copy, Fresh, Main, Stale};
+use super::story::Disks::{Both, Data, Log};
+use super::story::Event::{Away, Clone, Fill, Leftovers, Lose, Mend, Unmount};
+use super::story::Move::{Happens, Interrupts, Runs};
+use super::story::Verb;
+use super::world::{PORTS, address, inventory};
+
+/// The days share a world, which takes longer to build than a day lasts.
+fn tell(days: &[fn(&mut Day<'_>)]) {
+    in_world(|world| days.iter().for_each(|day| day(&mut Day::begin(world))));
+}
+
+#[track_caller]
+fn assert_says(said: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(said.contains(part), "{part} in\n{said}"));
+}
+
+/// As if an earlier release had deployed the ensemble.
+fn remove_marks(day: &Day<'_>) {
+    (1..=3).for_each(|host| drop(day.world.on(host, "rm /data/disk[12]/zk*/version-2/zkctl-owner")));
+}
+
+#[test]
+fn no_command_takes_what_is_anothers() {
+    tell(&[copies_of_the_inventory, hosts_with_other_data]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn unmarked_and_copied_disks_have_owners_too() {
+    tell(&[
+        directories_of_an_earlier_release,
+        swapped_disks,
+        leftovers_on_the_new_host,
+        only_leftovers_survive,
+        copied_disks,
+    ]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn recovery_keeps_the_newest_data() {
+    tell(&[
+        disks_that_are_not_mounted,
+        stale_voter_and_current_observer,
+        two_data_disks_are_lost,
+        diverged_survivors,
+        all_data_disks_are_lost,
+    ]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn interrupted_commands_lose_nothing() {
+    tell(&[
+        old_inventory_in_an_unfinished_replace,
+        full_disk_and_lost_host,
+        old_inventory_after_a_move,
+        restore_without_one_host,
+        kept_directory,
+        rollback_after_an_addition,
+    ]);
+}
+
+fn copies_of_the_inventory(day: &mut Day<'_>) {
+    let shares_logs = Copy { base: true, ports: true, data: true, txlog: false };
+    let owner = "/data/disk2/zk1 is in use by another server of cluster `prod`";
+    for (line, code) in [("check", 8), ("deploy --allow-move zk1", 1), ("destroy --data", 8)] {
+        assert_says(&day.expect_in(shares_logs, line, code), &[owner]);
+    }
+    day.expect("stop zk1", 0);
+    let said = day.expect_in(shares_logs, "deploy --set-aside zk1", 1);
+    assert_says(
+        &said,
+        &["/data/disk2/zk1 belongs to zk1 of cluster `prod`, which is deployed in /data/server/zk1"],
+    );
+    day.expect("start", 0);
+
+    let renamed = Copy { base: false, ports: false, data: false, txlog: false };
+    for line in
+        ["backup --to .", "data copy /acknowledged-000000 /x --prune", "data export /x --before-delete"]
+    {
+        assert_says(&day.expect_in(renamed, line, 8), &["belongs to cluster `prod`, not to `staging`"]);
+    }
+    let said = day.expect(&format!("replace zk3 --host {}", address(4)), 1);
+    assert_says(&said, &["belongs to cluster `bystander`", "nothing was changed"]);
+}
+
+fn hosts_with_other_data(day: &mut Day<'_>) {
+    for (marked, cause) in
+        [(true, "holds the database of zk1 of cluster `test`"), (false, "a database of unknown origin")]
+    {
+        day.happen(Leftovers { host: 3, marked });
+        let said = day.expect("deploy --allow-move zk3", 1);
+        assert_says(&said, &[cause, "--set-aside zk3"]);
+        assert!(!said.contains("zoo.cfg"), "the refusal comes with no diff:\n{said}");
+        day.expect("destroy --data --dry-run", 8);
+        day.expect("deploy --set-aside zk3", 0);
+        day.world.on(3, "ls /data/disk2/zk3/version-2.set-aside-*/log.*");
+    }
+    day.assert_whole();
+}
+
+fn disks_that_are_not_mounted(day: &mut Day<'_>) {
+    for disks in [Both, Log] {
+        day.happen(Unmount(&[1, 2, 3], disks));
+        assert_says(&day.expect_in(Fresh, "deploy", 1), &["an empty ensemble would begin"]);
+        assert_says(&day.expect("restart", 1), &["mount them"]);
+        day.happen(Mend);
+        day.assert_whole();
+    }
+}
+
+fn stale_voter_and_current_observer(day: &mut Day<'_>) {
+    day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+    day.expect("stop zk1", 0);
+    day.write();
+    day.happen(Away(&[2, 3]));
+    let line = day.give_up_hosts().unwrap();
+    let said = day.expect(&line, 0);
+    assert_says(&said, &["goes on with the database of zk4", "ends with zxid 0x", "a second ensemble"]);
+    day.assert_whole();
+
+    day.happen(Mend);
+    harness::wait::until("the lost servers lead again", || {
+        !day.world.command("main", &["status"]).output().unwrap().status.success()
+    });
+    for (line, code) in [("status", 10), ("check", 8)] {
+        assert_says(&day.expect(line, code), &["was declared lost, and has come back"]);
+    }
+}
+
+fn two_data_disks_are_lost(day: &mut Day<'_>) {
+    day.happen(Lose(&[2, 3], Data));
+    assert_says(
+        &day.expect("deploy", 5),
+        &["its database in /data/disk1/zk2 is gone", "`zkctl deploy --gone 2 --gone 3`"],
+    );
+    day.expect("deploy --gone 2 --gone 3", 0);
+    day.assert_whole();
+}
+
+/// A host that keeps its configuration gets the disks of a test cluster, whose epoch is higher.
+fn swapped_disks(day: &mut Day<'_>) {
+    day.expect("stop", 0);
+    let from = day.world.hosts.dir.join("leftovers").display().to_string();
+    day.world
+        .on(1, &format!("for n in 1 2; do rm -r /data/disk$n/zk1; cp -a {from}/$n /data/disk$n/zk1; done"));
+    let said = day.world.on(1, "! /data/server/zk1/bin/zkServer.sh start 2>&1");
+    assert_says(&said, &["holds the database of zk1 of cluster `test`"]);
+    day.world.on(1, "rm /data/disk[12]/zk1/version-2/zkctl-owner");
+    assert_says(&day.expect("deploy", 1), &["no leader of cluster `prod` has had its epoch"]);
+    day.expect("deploy --set-aside zk1", 0);
+    day.assert_whole();
+}
+
+/// Seed 85: the old server was started, and the command waited for a leader that rejected it.
+fn old_inventory_in_an_unfinished_replace(day: &mut Day<'_>) {
+    day.tell(&[Interrupts(Verb::Replace { node: 1, host: 5 }, 4)]);
+    assert_says(&day.expect_in(Stale, "deploy", 1), &["has given id 2 to another server"]);
+    day.expect(&format!("replace zk2 --host {}", address(5)), 0);
+    day.assert_whole();
+}
+
+fn leftovers_on_the_new_host(day: &mut Day<'_>) {
+    day.happen(Leftovers { host: 5, marked: true });
+    let line = format!("replace zk3 --host {}", address(5));
+    assert_says(&day.expect(&line, 1), &["begin without it, run the command again with --set-aside zk3"]);
+    day.expect(&format!("{line} --set-aside zk3"), 0);
+    day.assert_whole();
+}
+
+/// Seed 135: the restart waited a minute for a write that the leader refused.
+fn full_disk_and_lost_host(day: &mut Day<'_>) {
+    day.tell(&[Happens(Fill(2, Log)), Happens(Away(&[3]))]);
+    assert_says(&day.expect("restart", 1), &["disks are full; make room"]);
+}
+
+/// Seed 128: the advice was to go on with a test cluster's database.
+fn only_leftovers_survive(day: &mut Day<'_>) {
+    day.tell(&[Happens(Leftovers { host: 2, marked: false }), Happens(Lose(&[1, 3], Both))]);
+    assert_says(&day.expect("deploy --gone 1 --gone 3", 1), &["a database of unknown origin"]);
+    day.tell(&[Runs(Main, Verb::Deploy)]);
+}
+
+/// Seed 43: the advice was to mount the disks, and nothing else.
+fn all_data_disks_are_lost(day: &mut Day<'_>) {
+    day.tell(&[Happens(Lose(&[1, 2, 3], Data)), Runs(Main, Verb::Deploy)]);
+    day.world.prepare("main", "status");
+}
+
+/// The old leader has logged a write that the others lack, and these have gone on without it.
+fn diverged_survivors(day: &mut Day<'_>) {
+    day.expect(&format!("add-observer zk4 --host {}", address(5)), 0);
+    day.expect("lead zk1", 0);
+    day.expect("stop zk4", 0);
+    day.world.log_alone(1, &[2, 3]);
+    day.expect("start zk2 zk3 zk4", 0);
+    day.happen(Away(&[2, 3]));
+    let line = day.give_up_hosts().unwrap();
+    assert_says(&day.expect(&line, 5), &["the survivors have diverged", "--survivor NODE"]);
+    assert_says(&day.expect(&format!("{line} --survivor zk1"), 0), &["goes on with the database of zk1"]);
+    day.world.on(5, "ls /data/disk[12]/zk4/version-2/zkctl.truncated.1");
+    day.world.prepare("main", "shell stat /acknowledged-000001");
+}
+
+fn old_inventory_after_a_move(day: &mut Day<'_>) {
+    day.tell(&[Interrupts(Verb::Move { keep_old: true }, 3)]);
+    let said = day.expect("deploy", 1);
+    assert_says(
+        &said,
+        &["is unfinished", "`zkctl move inventories/moved.yaml --from inventories/prod.yaml --keep-old`"],
+    );
+    day.tell(&[Runs(Main, Verb::Move { keep_old: true })]);
+    let said = day.expect_in(Stale, "destroy --data", 0);
+    assert_says(
+        &said,
+        &[
+            "zk1 on 192.168.10.11: /data/server/zk1 is removed",
+            "zk6 on 192.168.10.13 is not in the inventory",
+        ],
+    );
+    day.expect("deploy", 0);
+    day.assert_whole();
+}
+
+fn restore_without_one_host(day: &mut Day<'_>) {
+    day.expect("backup --to .", 0);
+    day.happen(Away(&[3]));
+    // The first run has ended after it had barred this server.
+    day.world
+        .on(3, "cd /data/disk1/zk3; cp myid myid.before-restore; echo an unfinished zkctl restore >myid");
+    day.expect(&format!("restore {}", day.world.newest_backup("main").unwrap()), 0);
+    day.happen(Mend);
+    assert_says(&day.expect("status", 10), &["`zkctl start zk3` lets it take the database from the others"]);
+    day.expect("start zk3", 0);
+    day.assert_whole();
+}
+
+fn kept_directory(day: &mut Day<'_>) {
+    day.expect("backup --to .", 0);
+    let backup = day.world.newest_backup("main").unwrap();
+    let said = day.expect(&format!("restore {backup} --to-time 2099-01-01T00:00:00Z"), 0);
+    assert_says(
+        &said,
+        &[
+            "warning: the backup was taken at",
+            "the database in /data/disk1/zk1 and /data/disk2/zk1 is replaced",
+        ],
+    );
+    let node = day.world.hosts.dir.join("main/zk1").display().to_string();
+    day.world.on(
+        1,
+        &format!("mkdir {node}; cp -a /data/disk1/zk1 {node}/data; cp -a /data/disk2/zk1 {node}/elsewhere"),
+    );
+    let name = day.world.on(1, "cd /data/disk1/zk1; printf %s version-2.before-restore-*");
+    let restore = format!("restore {node}/data/{name}");
+    assert_says(&day.expect(&restore, 1), &["its txn logs are not beside it"]);
+    day.expect(&format!("{restore} --log-dir {node}/elsewhere --dry-run"), 0);
+    fs::rename(format!("{node}/elsewhere"), format!("{node}/txlog")).unwrap();
+    day.expect(&restore, 0);
+    day.world.prepare("main", "shell stat /acknowledged-000001");
+    day.assert_whole();
+}
+
+fn rollback_after_an_addition(day: &mut Day<'_>) {
+    day.tell(&[Runs(Main, Verb::Upgrade)]);
+    day.expect(
+        &format!("add zk4 --host {} --binary {}/next-release", address(5), day.world.hosts.dir.display()),
+        0,
+    );
+    assert_says(&day.expect("rollback", 0), &["zk4: it stays on release", "zkctl upgrade zk4 --binary FILE"]);
+    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["it names current voters: zk1, zk2, zk3"]);
+}
+
+fn copied_disks(day: &mut Day<'_>) {
+    day.expect("stop zk1", 0);
+    day.happen(Clone(1));
+    day.expect("start", 0);
+    let text = inventory("drill", &[(1, 5)], PORTS[0]);
+    day.world.hosts.write("main/drill/inventories/drill.yaml", &text);
+    let run = |day: &Day<'_>, line: &str| {
+        let output = day.world.command("main/drill", &line.split(' ').collect::<Vec<_>>()).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    for (line, code, part) in [
+        ("deploy --yes --allow-move zk1", 1, "pass --adopt"),
+        ("deploy --yes --adopt", 9, "--confirm drill"),
+        ("deploy --adopt --confirm drill", 0, "takes over the database"),
+        ("shell stat /acknowledged-000001", 0, ""),
+        ("deploy --yes", 0, "nothing to change"),
+    ] {
+        let (exit, said) = run(day, line);
+        assert!(exit == code && said.contains(part), "zkctl {line}: exit {exit}\n{said}");
+    }
+    day.world.prepare("main/drill", "stop --yes");
+    day.assert_whole();
+}
+
+fn directories_of_an_earlier_release(day: &mut Day<'_>) {
+    remove_marks(day);
+    let is_marked = |day: &Day<'_>| day.world.path(1, "/data/disk2/zk1/version-2/zkctl-owner").exists();
+    for line in ["status", "check", "deploy --dry-run --exit-code", "deploy"] {
+        day.expect(line, 0);
+        assert!(!is_marked(day), "after {line}");
+    }
+    day.expect("destroy", 0);
+    assert!(is_marked(day));
+    day.expect("deploy", 0);
+    day.expect("stop", 0);
+    remove_marks(day);
+    let shares_disks = Copy { base: true, ports: true, data: false, txlog: false };
+    for (line, code) in [("check", 8), ("deploy", 1), ("destroy --data", 8)] {
+        assert_says(&day.expect_in(shares_disks, line, code), &["a database of unknown origin"]);
+    }
+    day.expect("start", 0);
+    day.expect("remove zk3", 0);
+    remove_marks(day);
+    day.expect(&format!("add zk3 --host {}", address(3)), 0);
+    day.assert_whole();
+}
