@@ -395,7 +395,8 @@ impl<'a> Day<'a> {
         let is_for_target = cluster == "prod";
         let (target_before, was_serving) = (self.state_of_target(), Day::session(&self.servers()).is_some());
         let has_traces = self.nodes().iter().any(|(node, server)| self.is_configured(node, *server));
-        let is_current = self.is_current(dir, file);
+        let is_current =
+            self.is_current(dir, file) || (checkout == Checkout::Stale && self.has_morning_members());
         let survivors = HOSTS
             .into_iter()
             .filter(|host| !self.damaged.contains(host) && !self.world.away.contains_key(host));
@@ -446,6 +447,18 @@ impl<'a> Day<'a> {
     fn is_current(&self, dir: &str, file: &str) -> bool {
         let read = |dir: &str, file: &str| self.world.hosts.read(&format!("{dir}/{file}"));
         read(dir, file) == read("main", self.current)
+    }
+
+    /// Whether the first servers still have the first members, as after a command that was killed before its first change (seed 169).
+    fn has_morning_members(&self) -> bool {
+        let members = |host: usize, base: &str| {
+            let state = fs::read(self.world.path(host, &format!("{base}/zk{host}/run/server.json"))).ok()?;
+            Some(serde_json::from_slice::<serde_json::Value>(&state).ok()?["members"].as_str()?.to_owned())
+        };
+        (1..=3).all(|host| {
+            let now = members(host, "/data/server");
+            now.is_some() && now == members(host, "/data/morning/server")
+        })
     }
 
     fn is_configured(&self, node: &str, server: SocketAddr) -> bool {
