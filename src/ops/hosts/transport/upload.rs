@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use memchr::memmem;
-use sha2::{Digest, Sha256};
 use thiserror::Error;
 
 use super::command::{Command, Input};
@@ -62,14 +62,15 @@ struct Content {
 
 impl Content {
     fn read(source: &mut dyn Read) -> io::Result<Content> {
-        let (mut hash, mut bytes, mut head) = (Sha256::new(), 0, Vec::new());
+        // Every command hashes its own binary. This library is fast also on processors without SHA instructions.
+        let (mut hash, mut bytes, mut head) = (Context::new(&SHA256), 0, Vec::new());
         let (mut is_zkctl, mut window) = (false, Vec::new());
         loop {
             // The marker may span two reads.
             window.drain(..window.len().saturating_sub(MARK.len()));
             let kept = window.len();
             if source.take(HEAD as u64).read_to_end(&mut window)? == 0 {
-                return Ok(Content { sha256: hex::encode(hash.finalize()), bytes, head, is_zkctl });
+                return Ok(Content { sha256: hex::encode(hash.finish()), bytes, head, is_zkctl });
             }
             if bytes == 0 {
                 head.clone_from(&window);
