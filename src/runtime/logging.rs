@@ -2,13 +2,15 @@
 //! the journal as well.
 //!
 //! The file is rotated each day and when it is too large; a limited number of old files is kept. A restarted server
-//! appends to the current file. Deliberately absent: what is logged (`server`).
+//! appends to the current file, and so does one whose file logrotate has renamed.
+//! Deliberately absent: what is logged (`server`).
 
 use crate::clock;
 use crate::file_system;
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::UNIX_EPOCH;
@@ -179,6 +181,8 @@ struct LogFile {
     dir: PathBuf,
     name: &'static str,
     file: File,
+    /// Device and inode of the file.
+    id: (u64, u64),
     /// Size of the file.
     bytes: u64,
     /// The day of the lines in the file, in days since 1970.
@@ -196,6 +200,11 @@ fn set_aside(dir: &Path, name: &str) -> io::Result<()> {
     fs::rename(dir.join(name), dir.join(format!("{name}.{stamp}")))
 }
 
+/// Whether `set_aside` has added this suffix. Files with the numbers or dates of logrotate are not the server's to delete.
+fn is_time_stamp(suffix: &str) -> bool {
+    suffix.strip_prefix('.').is_some_and(|rest| rest.bytes().take_while(u8::is_ascii_digit).count() == 13)
+}
+
 impl LogFile {
     fn open(dir: &Path, name: &'static str) -> io::Result<LogFile> {
         let path = dir.join(name);
@@ -209,7 +218,23 @@ impl LogFile {
         // If the file was last written on an earlier day, the first line of today rotates it.
         let written = meta.modified().ok().and_then(|m| m.duration_since(UNIX_EPOCH).ok());
         let day = written.filter(|_| meta.len() > 0).map_or(today(), |d| d.as_secs() / 86_400);
-        Ok(LogFile { dir: dir.to_path_buf(), name, file, bytes: meta.len(), day })
+        Ok(LogFile {
+            dir: dir.to_path_buf(),
+            name,
+            file,
+            id: (meta.dev(), meta.ino()),
+            bytes: meta.len(),
+            day,
+        })
+    }
+
+    /// Notices if another program has renamed, deleted or truncated the file.
+    fn follow_name(&mut self) -> io::Result<()> {
+        match fs::metadata(self.dir.join(self.name)) {
+            Ok(meta) if (meta.dev(), meta.ino()) == self.id => self.bytes = meta.len(),
+            _ => *self = LogFile::open(&self.dir, self.name)?,
+        }
+        Ok(())
     }
 
     /// Sets the current file aside, begins a new one, and deletes surplus old files.
@@ -224,7 +249,7 @@ impl LogFile {
         self.day = today();
         let mut old: Vec<_> = fs::read_dir(&self.dir)?
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-            .filter(|file| file.strip_prefix(name).is_some_and(|rest| rest.starts_with('.')))
+            .filter(|file| file.strip_prefix(name).is_some_and(is_time_stamp))
             .collect();
         old.sort();
         let surplus = old.len().saturating_sub(FILES_KEPT);
@@ -239,6 +264,7 @@ impl Write for LogFile {
     /// Writes a line; rotates the file first if the day has changed or the line would make the file too large. If that
     /// fails, the line is written to the old file, and the next line tries again.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let _ = self.follow_name();
         if self.bytes > 0 && (self.day != today() || self.bytes + bytes.len() as u64 > FILE_BYTES_MAX) {
             let _ = self.rotate();
         }
@@ -266,17 +292,37 @@ mod tests {
     fn files_rotate_by_size_and_old_ones_go() {
         let dir = empty_dir("rotation");
         for n in 0..20 {
-            fs::write(dir.join(format!("{NAME}.{n:03}")), b"old").unwrap();
+            fs::write(dir.join(format!("{NAME}.{n:013}")), b"old").unwrap();
         }
         let mut current = LogFile::open(&dir, NAME).unwrap();
         current.write_all(b"first\n").unwrap();
-        current.bytes = FILE_BYTES_MAX;
+        current.file.set_len(FILE_BYTES_MAX).unwrap();
+        let of_logrotate = dir.join(format!("{NAME}.0.gz"));
+        fs::write(&of_logrotate, b"old").unwrap();
         current.write_all(b"second\n").unwrap();
         assert_eq!(fs::read(dir.join(NAME)).unwrap(), b"second\n");
+        fs::remove_file(of_logrotate).unwrap();
         assert_eq!(fs::read_dir(&dir).unwrap().count(), FILES_KEPT + 1);
         let reopened = LogFile::open(&dir, NAME).unwrap();
         assert_eq!(reopened.bytes, 7, "a restart appends");
         fs::remove_dir_all(&dir).unwrap();
+    }
+
+    #[test]
+    fn lines_go_to_the_new_file_after_logrotate() {
+        for creates in [true, false] {
+            let dir = empty_dir("logrotate");
+            let (path, old) = (dir.join(NAME), dir.join(format!("{NAME}.1")));
+            let mut current = LogFile::open(&dir, NAME).unwrap();
+            current.write_all(b"first\n").unwrap();
+            fs::rename(&path, &old).unwrap();
+            if creates {
+                fs::write(&path, b"").unwrap();
+            }
+            current.write_all(b"second\n").unwrap();
+            assert_eq!([old, path].map(|file| fs::read_to_string(file).unwrap()), ["first\n", "second\n"]);
+            fs::remove_dir_all(&dir).unwrap();
+        }
     }
 
     #[test]
