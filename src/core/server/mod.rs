@@ -435,6 +435,7 @@ impl Server {
             self.peers.abort_transfer(peer_ctx!(self, now, out), link, "it receives too slowly");
             self.drain(now, out);
         }
+        self.db.review_needed_files(now.mono, self.replica.zab(), self.replica.is_stopping(), out);
         self.db.continue_snapshot(self.replica.is_stopping(), self.settings.slice, &mut self.metrics, out);
         self.peers.flush(out);
         self.connections.limit_watches(ctx!(self, now, out));
@@ -460,7 +461,9 @@ impl Server {
 
     /// Stops in order: closes all clients, and exits once everything is on disk.
     fn stop(&mut self, now: Now, out: &mut Vec<Action>) {
-        self.db.abandon_snapshot();
+        if !self.db.storage().lacks_file() {
+            self.db.abandon_snapshot();
+        }
         self.replica.stop(now);
         self.connections.close_all(ctx!(self, now, out));
     }

@@ -190,6 +190,7 @@ impl Server {
             }
             Service::Following { .. } | Service::Observing { .. } => {}
         }
+        ctx.db.on_synchronized();
         ctx.replica.assume_role();
         let members = ctx.replica.zab().members();
         if service != Service::Standalone && !members.is_outdated() {

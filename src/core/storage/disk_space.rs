@@ -169,6 +169,11 @@ impl DiskSpaceGauge {
         (len > 0).then_some(len)
     }
 
+    /// The bytes that a segment can take without bringing the disk near a threshold; `None` if that is unknown.
+    pub(super) fn plenty(&self) -> Option<u64> {
+        self.above_reserve.map(|free| free / 16)
+    }
+
     pub(super) fn on_measured(&mut self, spaces: &Spaces, sizes: FileSizes) {
         self.measuring = false;
         self.has_failed = false;

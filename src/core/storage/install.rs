@@ -25,10 +25,7 @@ impl OldFiles {
 
 /// Replaces the database by the received snapshot, which is complete and synced.
 pub(super) fn install(disk: &mut dyn Disk, zxid: Zxid, old: OldFiles) -> Result<(), DiskError> {
-    match old {
-        OldFiles::Delete => safety_copy::keep(disk, zxid, Rest::Replaced)?,
-        OldFiles::SetAside => safety_copy::remove_mark(disk)?,
-    }
+    safety_copy::keep_before_install(disk, zxid, old)?;
     let name = format!("{}.{:x}", old.prefix(), zxid.0);
     disk.rename(Dir::Data, snapshot_file::INCOMING, &name)?;
     disk.sync_dir(Dir::Data)?;

@@ -8,6 +8,7 @@
 use super::disk::{Dir, Disk, DiskError, FileRef};
 use super::log_reader::LogReader;
 use super::names;
+use super::needed_files::Listing;
 use crate::zab::{CommonTxn, History, Proposal};
 use zkctl_proto::mutant;
 use zkctl_proto::zxid::Zxid;
@@ -23,8 +24,12 @@ pub struct LogPosition {
     is_own: bool,
     /// The last txn up to `after` that this log holds.
     pub(crate) common: Option<CommonTxn>,
-    /// Why reading cannot go on. It is reported with the next part, so that `common` is not lost.
+    /// The log proves that the learner's txns after this one are not in this server's history.
+    pub(crate) last_shared: Option<Zxid>,
+    /// Why reading cannot go on. It is reported with the next part, so that `common` and `last_shared` are not lost.
     failure: Option<String>,
+    /// If present, a read only fills in this list of the database's files.
+    pub(super) listing: Option<Box<Listing>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +41,20 @@ pub struct LogPart {
 
 impl LogPosition {
     pub fn after(zxid: Zxid) -> LogPosition {
-        LogPosition { after: zxid, last: None, segment: None, is_own: false, common: None, failure: None }
+        LogPosition {
+            after: zxid,
+            last: None,
+            segment: None,
+            is_own: false,
+            common: None,
+            last_shared: None,
+            failure: None,
+            listing: None,
+        }
+    }
+
+    pub(super) fn for_listing() -> LogPosition {
+        LogPosition { listing: Some(Box::default()), ..LogPosition::after(Zxid::ZERO) }
     }
 
     pub fn has_reached(&self, upto: Zxid) -> bool {
@@ -46,19 +64,27 @@ impl LogPosition {
     /// Checks that no txn is missing before `next`. If it is the first record of its segment, `segment_after` is the txn that
     /// the header names.
     fn check(&self, next: Zxid, segment_after: Option<Option<Zxid>>) -> Result<(), String> {
-        let last = self.last.unwrap_or_default();
-        // A learner that has entered an epoch without a txn of it has everything before.
-        let is_shared =
-            mutant!(last >= self.after || self.after.counter() == 0, DivergedLearnerGetsLog => true);
-        if !is_shared || self.last.is_none() {
+        let last = self.last.ok_or_else(|| format!("the log does not lead from {} to {next}", self.after))?;
+        if mutant!(self.lacks_learners_txn(), DivergedLearnerGetsLog => false) {
             return Err(format!("the log does not hold {}", self.after));
         }
-        let is_proved = next.epoch() == last.epoch()
-            || (self.is_own && segment_after.is_none_or(|after| after == self.last));
-        if mutant!(is_proved, LogReadOverSnapHole => true) && History::follows(last, next) {
+        if self.is_followed_by(next, segment_after) {
             return Ok(());
         }
         Err(format!("txns may be missing in the log between {last} and {next}"))
+    }
+
+    /// A learner that has entered an epoch without a txn of it has everything before.
+    fn lacks_learners_txn(&self) -> bool {
+        self.last < Some(self.after) && self.after.counter() > 0
+    }
+
+    /// Whether the log proves that this server's history has no txn between the last one read and `next`.
+    fn is_followed_by(&self, next: Zxid, segment_after: Option<Option<Zxid>>) -> bool {
+        let Some(last) = self.last else { return false };
+        let is_proved = next.epoch() == last.epoch()
+            || (self.is_own && segment_after.is_none_or(|after| after == self.last));
+        mutant!(is_proved, LogReadOverSnapHole => true) && History::follows(last, next)
     }
 }
 
@@ -73,10 +99,14 @@ pub(super) fn read(
     bytes: usize,
 ) -> Result<LogPart, String> {
     position.failure.take().map_or(Ok(()), Err)?;
+    if let Some(listing) = &mut position.listing {
+        **listing = Listing::read(disk).map_err(|error| error.to_string())?;
+        return Ok(LogPart { txns: Vec::new(), next: position });
+    }
     let known = position.common;
     match read_txns(disk, &mut position, upto, bytes) {
         Ok(txns) => Ok(LogPart { txns, next: position }),
-        Err(why) if position.common == known => Err(why),
+        Err(why) if position.common == known && position.last_shared.is_none() => Err(why),
         Err(why) => Ok(LogPart { txns: Vec::new(), next: LogPosition { failure: Some(why), ..position } }),
     }
 }
@@ -107,7 +137,7 @@ fn read_txns(
             }
             let next = match position.segment {
                 Some((current, _)) => logs.iter().find(|first| **first > current),
-                None => logs.iter().rfind(|first| **first <= position.after),
+                None => logs.iter().rfind(|first| **first <= position.after).or(logs.first()),
             };
             let first =
                 *next.ok_or_else(|| format!("the log does not lead from {} to {upto}", position.after))?;
@@ -121,6 +151,12 @@ fn read_txns(
         read += record.bytes.len();
         let after = segment_after.take();
         if record.zxid > position.after {
+            if position.lacks_learners_txn() {
+                // A segment's header names the txn before it, also if that one came with a snapshot or has been purged.
+                let before =
+                    if position.is_followed_by(record.zxid, after) { position.last } else { after.flatten() };
+                position.last_shared = before.filter(|before| *before < position.after);
+            }
             position.check(record.zxid, after)?;
             txns.push(Proposal { zxid: record.zxid, bytes: record.bytes });
         } else {

@@ -196,10 +196,29 @@ impl LogReader {
         }
     }
 
-    /// The file from the damage at `offset` on. `None` if that is too much, or if the disk cannot read it: a crash does not make
+    /// An offset after which the file has only zeros, `from` at least. A preallocated file may be larger than the server's memory.
+    fn end_of_content(&self, disk: &mut dyn Disk, from: u64) -> Result<u64, DiskError> {
+        let (mut offset, mut end) = (from, from);
+        let mut chunk = vec![0; read_size(disk, &self.file, offset)?];
+        loop {
+            let read = disk.read(&self.file, offset, &mut chunk)?;
+            if read == 0 {
+                return Ok(end);
+            }
+            offset += read as u64;
+            if !txn_log::is_zero(&chunk[..read]) {
+                end = offset;
+            }
+        }
+    }
+
+    /// The content from the damage at `offset` on. `None` if that is too much, or if the disk cannot read it: a crash does not make
     /// a part of a file unreadable, so the worst is assumed, which is that records follow.
     fn rest(&self, disk: &mut dyn Disk, offset: u64) -> Result<Option<Vec<u8>>, DiskError> {
-        let len = disk.len(&self.file)?.unwrap_or(0).saturating_sub(offset);
+        let len = match self.end_of_content(disk, offset) {
+            Err(DiskError::Unreadable { .. }) => return Ok(None),
+            end => end? - offset,
+        };
         if len > SEARCH_MAX {
             return Ok(None);
         }

@@ -22,6 +22,7 @@ mod log_part;
 mod log_reader;
 mod member_file;
 mod names;
+mod needed_files;
 mod operation;
 mod purge;
 mod read_ahead;
@@ -31,6 +32,7 @@ mod recovery_error;
 mod repair;
 mod safety_copy;
 mod segment;
+mod small_files;
 mod snapshot_file;
 mod snapshot_reader;
 mod snapshots;
@@ -55,7 +57,9 @@ pub use snapshot_file::SnapshotSink;
 
 use crate::zab::{DiskSpace, Proposal, Ticket};
 use disk_space::{DiskSpaceGauge, FileSizes};
+use needed_files::Listing;
 use segment::{LogEnd, Spare};
+use small_files::{SmallFiles, epoch_file};
 use std::collections::VecDeque;
 use zkctl_proto::format::compressed::Compression;
 use zkctl_proto::ids::LinkId;
@@ -71,6 +75,8 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 const MARK_EVERY_MS: u64 = 1000;
 /// Zeros written per bulk batch while a segment is preallocated, so that other bulk work need not wait long.
 const ZERO_SLICE: u64 = 4 << 20;
+/// The longest spare, unless `preAllocSize` is larger. Earlier releases take a torn tail before more zeros for corruption.
+const SPARE_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(Clone, Debug)]
 pub struct StorageOptions {
@@ -81,7 +87,7 @@ pub struct StorageOptions {
     pub snap_bytes: u64,
     /// Log bytes after which a new segment begins. `None`: only when the segment is full or a snapshot begins.
     pub log_bytes: Option<u64>,
-    /// Length of preallocated (zeroed) log segments; 0 turns preallocation off.
+    /// Least length of preallocated (zeroed) log segments; 0 turns preallocation off.
     pub prealloc_bytes: u64,
     /// How snapshots of this server's tree are compressed. One that a leader sends is written as it arrives.
     pub compression: Option<Compression>,
@@ -139,7 +145,8 @@ pub enum StorageEvent {
 #[derive(Debug)]
 struct LogInFlight {
     id: u64,
-    ticket: Ticket,
+    /// `None` for a batch that only replaces deleted files.
+    ticket: Option<Ticket>,
     bytes: u64,
     /// How far the log is durable when the batch is done.
     mark: Option<DurableMark>,
@@ -160,6 +167,8 @@ enum BulkWork {
     Purge,
     Measure,
     ReadLog(LinkId),
+    /// List the snapshots and log segments.
+    List,
 }
 
 #[derive(Debug)]
@@ -200,7 +209,14 @@ pub struct Storage {
     queued_incoming_bytes: usize,
     /// The log since the newest snapshot was begun, in earlier runs of the server too.
     since_snapshot: LogAmount,
+    /// The log bytes between the last two snapshots.
+    last_interval: u64,
     is_snapshot_ordered: bool,
+    /// Needed files that have vanished, until the server has logged that.
+    vanished: Vec<String>,
+    /// The last txn that may have been in a vanished file.
+    vanished_upto: Zxid,
+    small_files: SmallFiles,
     /// The next snapshot is due at this fraction of the limits, in 1024ths.
     snapshot_share: u64,
     next_purge: Millis,
@@ -217,7 +233,13 @@ impl Storage {
     pub fn new(options: StorageOptions, recovered: &Recovered) -> Storage {
         let Recovered { segment, mark, replayed, .. } = *recovered;
         let storage = Storage::begin(options, recovered.zab.last, segment, mark, replayed);
-        Storage { purge_waits: recovered.has_damaged_snapshots, ..storage }
+        let small_files = SmallFiles {
+            accepted_epoch: recovered.zab.accepted_epoch,
+            current_epoch: recovered.zab.current_epoch,
+            members: recovered.members.clone(),
+            are_due: false,
+        };
+        Storage { small_files, purge_waits: recovered.has_damaged_snapshots, ..storage }
     }
 
     fn begin(
@@ -256,7 +278,11 @@ impl Storage {
             queued_txn_bytes: 0,
             queued_incoming_bytes: 0,
             since_snapshot: replayed,
+            last_interval: 0,
             is_snapshot_ordered: false,
+            vanished: Vec::new(),
+            vanished_upto: Zxid::ZERO,
+            small_files: SmallFiles::default(),
             snapshot_share,
             next_purge: Millis(0),
             purge_waits: false,
@@ -289,7 +315,7 @@ impl Storage {
     }
 
     pub fn flush(&mut self, now: Millis, out: &mut Vec<Batch>) {
-        if self.log_in_flight.is_none() && !self.queue.is_empty() {
+        if self.log_in_flight.is_none() && (!self.queue.is_empty() || self.small_files.are_due) {
             self.flush_log(out);
         }
         self.spare_from.take_if(|from| now >= *from);
@@ -306,6 +332,7 @@ impl Storage {
                 .push_back((BulkWork::Purge, vec![DiskOp::Purge { retain: self.options.purge.0 }]));
         }
         self.measure(now);
+        self.list_files(now);
         if !self.truncating {
             self.flush_bulk(out);
         }
@@ -333,7 +360,12 @@ impl Storage {
     pub fn next_deadline(&self) -> Option<Millis> {
         let mark = (self.durable != self.written_mark).then_some(self.next_mark);
         let measure = self.gauge.as_ref().and_then(DiskSpaceGauge::next_deadline);
-        mark.into_iter().chain(self.next_purge()).chain(measure).chain(self.spare_from).min()
+        mark.into_iter()
+            .chain(self.next_purge())
+            .chain(measure)
+            .chain(self.spare_from)
+            .chain(self.next_listing())
+            .min()
     }
 
     fn next_purge(&self) -> Option<Millis> {
@@ -345,6 +377,8 @@ impl Storage {
         let mut bytes = 0;
         let mut last = None;
         let segment_before = self.log.segment.map(|s| s.first);
+        self.small_files.write_if_due(self.options.recovery.seed, &mut ops);
+        self.log.is_space_low = self.disk_space() != DiskSpace::Ample;
         while bytes < BATCH_BYTES_MAX {
             if self.queue.front().is_some_and(|(_, item)| self.must_wait(item)) {
                 break;
@@ -356,7 +390,9 @@ impl Storage {
             }
             self.push_ops(item, &mut ops);
         }
-        let Some(ticket) = last else { return };
+        if last.is_none() && ops.is_empty() {
+            return;
+        }
         self.queued_txn_bytes -= bytes;
         self.log.write_pending(&mut ops);
         if self.log.segment.map(|s| s.first) != segment_before
@@ -366,8 +402,12 @@ impl Storage {
         }
         let id = self.next_log_id;
         self.next_log_id += 1;
-        self.log_in_flight =
-            Some(LogInFlight { id, ticket, bytes: bytes as u64, mark: self.log.segment.map(|s| s.mark()) });
+        self.log_in_flight = Some(LogInFlight {
+            id,
+            ticket: last,
+            bytes: bytes as u64,
+            mark: self.log.segment.map(|s| s.mark()),
+        });
         out.push(Batch { lane: Lane::Log, id, ops });
     }
 
@@ -375,22 +415,20 @@ impl Storage {
     ///
     /// A received snapshot is installed when all of it is in its temporary file. Files are deleted only while the bulk
     /// lane does nothing that conflicts with it: a snapshot that gets its name after the deletion would bring deleted
-    /// txns back (ZOOKEEPER-4837), the durable mark would point to deleted records, and a purge would count snapshots
-    /// that are being deleted.
+    /// txns back (ZOOKEEPER-4837), the durable mark would point to deleted records, and a purge or a listing would count
+    /// files that are being deleted.
     fn must_wait(&self, item: &LogItem) -> bool {
         let installs = matches!(item, LogItem::Install { .. });
         let deletes = installs || matches!(item, LogItem::Truncate { .. });
         let is_naming_snapshot = self.snapshot.as_ref().is_some_and(SnapshotSink::is_ended);
-        let conflicts =
-            self.bulk_in_flight.iter().any(|(_, work)| matches!(work, BulkWork::Mark | BulkWork::Purge));
+        let conflicts = self
+            .bulk_in_flight
+            .iter()
+            .any(|(_, work)| matches!(work, BulkWork::Mark | BulkWork::Purge | BulkWork::List));
         (deletes && (is_naming_snapshot || conflicts)) || (installs && !self.incoming_ready)
     }
 
     fn push_ops(&mut self, item: LogItem, ops: &mut Vec<DiskOp>) {
-        let epoch_file = |name: &str, epoch: Epoch| DiskOp::Replace {
-            file: FileRef::data(name),
-            bytes: epoch.to_string().into_bytes().into(),
-        };
         // All other changes come after the records that were submitted before them.
         let is_record = matches!(item, LogItem::Append(_));
         if mutant!(!is_record, EpochBeforeHistory => !is_record && !matches!(item, LogItem::CurrentEpoch(_)))
@@ -403,9 +441,13 @@ impl Storage {
                 self.log.append(&proposal, ops);
             }
             LogItem::AcceptedEpoch(epoch) => {
+                self.small_files.accepted_epoch = epoch;
                 mutant!(ops.push(epoch_file(names::ACCEPTED_EPOCH, epoch)), AcceptedEpochNotWritten => ())
             }
-            LogItem::CurrentEpoch(epoch) => ops.push(epoch_file(names::CURRENT_EPOCH, epoch)),
+            LogItem::CurrentEpoch(epoch) => {
+                self.small_files.current_epoch = epoch;
+                ops.push(epoch_file(names::CURRENT_EPOCH, epoch));
+            }
             LogItem::Truncate { to, reload } => {
                 let seed = self.options.recovery.seed;
                 if std::mem::take(&mut self.only_reads_back) {
@@ -419,7 +461,10 @@ impl Storage {
             }
             LogItem::Install { zxid, untrusted } => self.install(zxid, untrusted, ops),
             LogItem::Initialise => ops.push(DiskOp::Initialise { seed: self.options.recovery.seed }),
-            LogItem::Members(text) => ops.push(member_file::write(&text)),
+            LogItem::Members(text) => {
+                ops.push(member_file::write(&text));
+                self.small_files.members = Some(text);
+            }
             LogItem::ClearUntrusted => {
                 ops.push(DiskOp::Remove(FileRef::data(names::UNTRUSTED)));
                 ops.push(DiskOp::SyncDir(Dir::Data));
@@ -432,6 +477,7 @@ impl Storage {
             ops.push(DiskOp::MarkUntrusted);
         }
         ops.extend(self.alone.before_install());
+        ops.extend(self.alone.note_last_shared());
         self.begin_cut(zxid, ops);
         let sink = self.incoming.take();
         assert!(sink.is_some_and(|s| s.name().zxid == zxid), "the snapshot that arrived is installed");
@@ -452,8 +498,10 @@ impl Storage {
         self.log.close(after, ops);
         self.durable = None;
         self.written_mark = None;
-        self.bulk_queue.retain(|(work, _)| !matches!(work, BulkWork::Mark | BulkWork::Purge));
+        self.bulk_queue
+            .retain(|(work, _)| !matches!(work, BulkWork::Mark | BulkWork::Purge | BulkWork::List));
         self.truncating = true;
+        self.vanished_upto = Zxid::ZERO;
     }
 
     fn queue_mark(&mut self) {
@@ -500,7 +548,7 @@ impl Storage {
         if self.preparing_spare || self.log.spare.is_some() || self.options.prealloc_bytes == 0 {
             return;
         }
-        let wanted = self.options.prealloc_bytes;
+        let wanted = self.wanted_spare_len();
         let len = self.gauge.as_ref().map_or(Some(wanted), |g| g.preallocation(wanted));
         let Some(len) = len else { return };
         self.preparing_spare = true;
@@ -508,6 +556,15 @@ impl Storage {
         self.spare_is_reserved = reserve;
         self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
         self.continue_spare(0);
+    }
+
+    /// A segment should hold the log between two snapshots, as long as the disk has plenty of space for that.
+    fn wanted_spare_len(&self) -> u64 {
+        let interval = self.last_interval.max(self.since_snapshot.bytes);
+        let plenty = self.gauge.as_ref().and_then(DiskSpaceGauge::plenty);
+        let bounds = [plenty, self.options.log_bytes, Some(SPARE_BYTES_MAX)];
+        let len = bounds.into_iter().flatten().fold(interval, u64::min);
+        (len - len % ZERO_SLICE).max(self.options.prealloc_bytes)
     }
 
     /// Queues the next part of a spare of which `done` bytes are written. When all are written, the log can use it.
@@ -558,7 +615,7 @@ impl Storage {
                     self.purge_waits = recovered.has_damaged_snapshots;
                     events.push(StorageEvent::Reloaded(recovered));
                 }
-                events.push(StorageEvent::Done(batch.ticket));
+                events.extend(batch.ticket.map(StorageEvent::Done));
             }
             Lane::Bulk => {
                 let Some((id, work)) = self.bulk_in_flight.pop_front() else { return };
@@ -574,6 +631,7 @@ impl Storage {
             BulkWork::SnapshotEnd(zxid) => {
                 self.snapshot = None;
                 self.purge_waits = false;
+                self.replace_needed_files(zxid);
                 events.push(StorageEvent::SnapshotWritten(zxid));
             }
             BulkWork::IncomingEnd(stream) => {
@@ -590,7 +648,96 @@ impl Storage {
                     events.push(StorageEvent::LogRead { link, part });
                 }
             }
+            BulkWork::List => {
+                if let Some(Found::Log(Ok(part))) = found
+                    && let Some(listing) = part.next.listing
+                {
+                    self.on_listing(&listing);
+                }
+            }
             BulkWork::Snapshot | BulkWork::Incoming(_) | BulkWork::Mark | BulkWork::Purge => {}
+        }
+    }
+
+    // --- needed files ---
+
+    pub(crate) fn watch_needed_files(&mut self) {
+        self.log.needed.watch();
+    }
+
+    fn is_listing(&self) -> bool {
+        let queued = self.bulk_queue.iter().map(|(work, _)| work);
+        queued.chain(self.bulk_in_flight.iter().map(|(_, work)| work)).any(|work| *work == BulkWork::List)
+    }
+
+    fn next_listing(&self) -> Option<Millis> {
+        self.log.needed.next_listing().filter(|_| !self.is_listing())
+    }
+
+    /// The server is stopping. Its tree may be the last copy of what deleted files held.
+    pub(crate) fn check_files_before_stop(&mut self) {
+        self.log.needed.begin_stop();
+    }
+
+    /// Whether that check, or the snapshot that follows from it, is under way.
+    pub(crate) fn is_checking_files(&self) -> bool {
+        self.log.needed.next_listing().is_some()
+            || self.is_listing()
+            || (self.lacks_file() && self.snapshot.is_some())
+    }
+
+    pub(crate) fn lacks_file(&self) -> bool {
+        self.log.needed.lacks_file()
+    }
+
+    fn list_files(&mut self, now: Millis) {
+        if self.next_listing().is_some_and(|at| now >= at) {
+            self.log.needed.begin_listing(now, self.durable.map(|mark| mark.segment));
+            let list = DiskOp::ReadLog { from: LogPosition::for_listing(), upto: Zxid::ZERO, bytes: 0 };
+            self.bulk_queue.push_back((BulkWork::List, vec![list]));
+        }
+    }
+
+    fn on_listing(&mut self, listing: &Listing) {
+        let vanished = self.log.needed.on_listing(listing);
+        if !vanished.is_empty() {
+            // The next record begins a new segment, since this one may have no name any more.
+            self.log.segment = None;
+            self.vanished_upto = self.log.last;
+            self.vanished.extend(vanished);
+        } else if self.log.segment.is_none() && !self.log.needed.lacks_file() {
+            self.log.needed.on_log_closed(self.log.last);
+        }
+    }
+
+    /// Has a snapshot written if needed files are missing or too many. `applied` is the tree's last txn. Returns the names of the
+    /// files that have vanished since the last call.
+    pub(crate) fn review_needed_files(&mut self, now: Millis, applied: Zxid) -> Vec<String> {
+        let needed = &mut self.log.needed;
+        let can_replace = needed.lacks_file() && applied >= self.vanished_upto;
+        // With `txnLogSizeLimitInKb` the operator has asked for many segments.
+        let are_many = self.options.log_bytes.is_none()
+            && needed.has_too_many_segments(self.log.segment.is_none().into());
+        if (can_replace || are_many) && self.snapshot.is_none() && needed.admit_snapshot(now) {
+            self.is_snapshot_ordered = true;
+        }
+        std::mem::take(&mut self.vanished)
+    }
+
+    /// The snapshot of `zxid` is on disk.
+    fn replace_needed_files(&mut self, zxid: Zxid) {
+        let had_lost_files = self.log.needed.lacks_file();
+        self.log.needed.on_snapshot_written(zxid);
+        self.small_files.are_due |= had_lost_files;
+        if self.log.segment.is_some() {
+            return;
+        }
+        self.log.needed.on_log_closed(self.log.last);
+        if had_lost_files && !self.log.needed.lacks_file() {
+            // No record has come since. At the next start, the mark would report its segment as lost.
+            (self.durable, self.written_mark) = (None, None);
+            let ops = vec![DiskOp::Remove(FileRef::log(names::DURABLE)), DiskOp::SyncDir(Dir::Log)];
+            self.bulk_queue.push_back((BulkWork::Mark, ops));
         }
     }
 
@@ -689,6 +836,7 @@ impl Storage {
         let is_preallocated = self.log.segment.is_some_and(|segment| segment.zeroed.is_some());
         let is_due_by_size = self.since_snapshot.bytes >= self.share_of(limits::SNAPSHOT_LOG_MIN);
         self.log.roll |= self.is_snapshot_demanded() || !is_due_by_size || !is_preallocated;
+        self.last_interval = self.since_snapshot.bytes;
         self.reset_snapshot_counters();
         self.is_snapshot_ordered = false;
         let name = SnapshotName { zxid, compression: self.options.compression };
@@ -869,11 +1017,13 @@ mod tests {
     #[test]
     fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_small() {
         let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
-        // Appends a record, carries out all batches, and returns the operations that prepared a spare.
+        // Appends a record after a snapshot, carries out all batches, and returns the operations that prepared a spare.
         let mut zxid = 0;
         let mut write = |bytes: usize| {
             zxid += 1;
             let record = Proposal { zxid: Zxid(zxid), bytes: vec![1; bytes].into() };
+            storage.reset_snapshot_counters();
+            storage.replace_needed_files(Zxid(zxid - 1));
             storage.submit(Ticket(zxid), LogItem::Append(record));
             let mut prepared = Vec::new();
             loop {
@@ -916,6 +1066,16 @@ mod tests {
             storage.since_snapshot = LogAmount { txns: 100, bytes: 64 * MB };
             storage.begin_snapshot(Zxid(1));
             assert_eq!(storage.log.roll, rolls, "{snap_count:?}, {is_ordered}, {zeroed:?}");
+        }
+    }
+
+    #[test]
+    fn a_spare_holds_the_log_between_two_snapshots() {
+        for (interval, len) in [(MB, 64 * MB), (301 * MB, 300 * MB), (1024 * MB, 512 * MB)] {
+            let mut storage = begin(StorageOptions { prealloc_bytes: 64 * MB, ..storage(None).options });
+            storage.since_snapshot.bytes = interval;
+            storage.begin_snapshot(Zxid(1));
+            assert_eq!(storage.wanted_spare_len(), len);
         }
     }
 

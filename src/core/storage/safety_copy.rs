@@ -6,7 +6,7 @@
 use super::disk::{CopiedFile, Dir, Disk, DiskError, FileRef, SafetyCopy, read_small};
 use super::log_reader::LogReader;
 use super::names::{self, SnapshotName};
-use super::operation::{DiskOp, Rest};
+use super::operation::{DiskOp, OldFiles, Rest};
 use std::collections::BTreeSet;
 use zkctl_proto::format::txn_log::HEADER_LEN;
 use zkctl_proto::ids::SessionId;
@@ -38,12 +38,20 @@ pub(crate) struct AloneState {
     pub(crate) incoming_is_same: bool,
     /// It is of a history with other txns under this server's zxids.
     pub(crate) has_diverged: bool,
+    /// Its history is known to lack this server's txns after this one.
+    pub(crate) last_shared: Option<Zxid>,
 }
 
 impl AloneState {
     pub(super) fn before_append(&mut self, zxid: Zxid) -> Option<DiskOp> {
         let alone = self.is_alone.then(|| (zxid.epoch(), self.marked.map_or(zxid, |(_, first)| first)));
         (std::mem::replace(&mut self.marked, alone) != alone).then(|| mark_alone(alone))
+    }
+
+    /// Leaves `last_shared` for `keep_before_install`.
+    pub(super) fn note_last_shared(&mut self) -> Option<DiskOp> {
+        let zxid = self.last_shared.take().filter(|_| !self.incoming_is_same)?;
+        Some(DiskOp::Replace { file: last_shared_file(), bytes: zxid.0.to_string().into_bytes().into() })
     }
 
     pub(super) fn before_install(&mut self) -> Option<DiskOp> {
@@ -79,7 +87,7 @@ impl AloneMark {
 }
 
 /// Removes the mark, once the txns that it is about are safe.
-pub(super) fn remove_mark(disk: &mut dyn Disk) -> Result<(), DiskError> {
+fn remove_mark(disk: &mut dyn Disk) -> Result<(), DiskError> {
     let file = FileRef::data(names::ALONE);
     if disk.len(&file)?.is_none() {
         return Ok(());
@@ -153,6 +161,23 @@ fn segments_after(logs: &[Zxid], zxid: Zxid) -> &[Zxid] {
 fn copy_of(records: &Records, (first, offset): (Zxid, u64)) -> CopiedFile {
     let from = FileRef::log(names::log_name(records.first));
     CopiedFile { from, name: names::log_name(first), parts: vec![0..HEADER_LEN as u64, offset..records.end] }
+}
+
+fn last_shared_file() -> FileRef {
+    FileRef::data(format!("zkctl.shared{}", names::TEMPORARY))
+}
+
+/// Has the disk keep what is lost if the leader's snapshot of `zxid` replaces this server's history.
+pub(super) fn keep_before_install(disk: &mut dyn Disk, zxid: Zxid, old: OldFiles) -> Result<(), DiskError> {
+    let mut kept = zxid;
+    if let Some(text) = read_small(disk, &last_shared_file())? {
+        disk.remove(&last_shared_file())?;
+        kept = String::from_utf8_lossy(&text).parse().map_or(zxid, |shared| zxid.min(Zxid(shared)));
+    }
+    match old {
+        OldFiles::Delete => keep(disk, kept, Rest::Replaced),
+        OldFiles::SetAside => remove_mark(disk),
+    }
 }
 
 /// Has the disk keep what is lost if this server's history is cut to `after`, or replaced by the leader's snapshot of that zxid.

@@ -7,6 +7,7 @@
 use super::disk::{Dir, FileRef};
 use super::durable_mark::DurableMark;
 use super::names;
+use super::needed_files::NeededFiles;
 use super::operation::DiskOp;
 use crate::zab::{Proposal, TurnCapacity};
 use zkctl_proto::format::txn_log;
@@ -14,6 +15,9 @@ use zkctl_proto::limits;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::zxid::Zxid;
+
+/// The most bytes by which a full segment is lengthened at once. A file system that cannot reserve blocks writes as many zeros.
+const EXTENSION_MAX: u64 = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
@@ -63,8 +67,11 @@ pub(super) struct LogEnd {
     /// The spare that becomes the new segment in `pending`.
     spare_in_use: Option<Spare>,
     segment_is_reserved: bool,
-    /// The next record begins a new segment.
+    /// The next record begins a new segment, once `needed` has room for one.
     pub(super) roll: bool,
+    pub(super) needed: NeededFiles,
+    /// The disk has little space, so a full segment grows only by its records.
+    pub(super) is_space_low: bool,
     pub(super) force_sync: bool,
     /// A segment that has reached this offset gets no more records.
     bytes_max: Option<u64>,
@@ -107,9 +114,13 @@ impl LogEnd {
         let is_slow =
             self.spare.as_ref().is_some_and(|s| grows || self.segment_is_reserved && !s.is_reserved);
         let is_long = self.segment.is_some_and(|s| self.bytes_max.is_some_and(|max| s.offset >= max));
-        if self.roll || is_slow || is_long || !self.segment.is_some_and(|s| s.fits(size)) {
+        let is_full = self.segment.is_some_and(|s| !s.fits(size));
+        let should_roll = (self.roll || is_slow || is_full) && self.needed.has_room_for_segment();
+        if should_roll || is_long || self.segment.is_none() {
             self.write_pending(ops);
             self.begin(proposal.zxid);
+        } else if is_full {
+            self.extend(size, ops);
         }
         self.last = proposal.zxid;
         let Some(segment) = &mut self.segment else { return };
@@ -120,9 +131,23 @@ impl LogEnd {
         segment.offset += size;
     }
 
+    /// Makes room for a record of `size` bytes in the full segment.
+    fn extend(&mut self, size: u64, ops: &mut Vec<DiskOp>) {
+        let Some(segment @ Segment { zeroed: Some(end), .. }) = self.segment else { return };
+        if self.is_space_low || self.pending.is_new || segment.offset > end {
+            self.segment = Some(Segment { zeroed: None, ..segment });
+            return;
+        }
+        let len = size.next_multiple_of(end.min(EXTENSION_MAX));
+        ops.push(DiskOp::Reserve { file: FileRef::log(names::log_name(segment.first)), offset: end, len });
+        self.segment = Some(Segment { zeroed: Some(end + len), ..segment });
+        self.segment_is_reserved = true;
+    }
+
     /// Begins a new segment, in a preallocated file if one is ready.
     fn begin(&mut self, first: Zxid) {
         self.roll = false;
+        self.needed.on_segment_begun(first);
         self.spare_in_use = self.spare.take();
         self.segment_is_reserved = self.spare_in_use.as_ref().is_some_and(|spare| spare.is_reserved);
         let zeroed = self.spare_in_use.as_ref().map(|spare| spare.len);
@@ -181,6 +206,7 @@ impl LogEnd {
     pub(super) fn close(&mut self, last: Zxid, ops: &mut Vec<DiskOp>) {
         self.write_pending(ops);
         self.last = last;
+        self.needed.forget();
         if mutants::on(Mutant::AppendAtStaleOffset) {
             return;
         }

@@ -3,6 +3,9 @@
 //!
 //! Before DIFF, TRUNC or SNAP the leader sends a PING with the fingerprint of the last txn that both seem to have. A learner whose
 //! own txn differs asks for a SNAP, and copies its database before that replaces it.
+//!
+//! A SNAP does not show which of the learner's txns the leader lacks. A leader that knows it sends another PING first, and the
+//! learner keeps a copy of those txns as it does before a TRUNC.
 
 use super::message::Message;
 use super::shared::Shared;
@@ -11,6 +14,8 @@ use zkctl_proto::zxid::Zxid;
 
 /// Stands for a fingerprint among the (session, number) pairs of a leader's PING. No session has this id.
 const KEY: i64 = i64::MIN + 17;
+/// The same for the PING whose zxid is the last one that both histories can have in common.
+const LAST_SHARED_KEY: i64 = i64::MIN + 24;
 /// In place of a fingerprint: the leader does not have that txn in memory, and has been the only voter at that zxid or later.
 const OF_SOLE_VOTER: i32 = 0;
 
@@ -52,4 +57,17 @@ impl CommonTxn {
     pub(super) fn differs(self, shared: &Shared) -> bool {
         self.1 == OF_SOLE_VOTER || CommonTxn::in_memory(shared, self.0).is_some_and(|own| own != self)
     }
+}
+
+/// The leader's last txn before the learner's `last`, if the txns in memory prove that the leader lacks that one.
+pub(super) fn last_shared_in_memory(shared: &Shared, last: Zxid) -> Option<Zxid> {
+    shared.history.at_or_before(last).filter(|before| *before < last && last.counter() > 0)
+}
+
+pub(super) fn last_shared_message(zxid: Zxid) -> Message {
+    Message::Ping { zxid: zxid.wire(), touched: Some(notice(LAST_SHARED_KEY, 0)) }
+}
+
+pub(super) fn last_shared_of_ping(zxid: i64, body: &[u8]) -> Option<Zxid> {
+    read_notice(LAST_SHARED_KEY, body).and(Zxid::from_wire(zxid))
 }

@@ -10,7 +10,7 @@ mod timeouts;
 
 use super::action::{Action, LearnerPort, Service};
 use super::disk_space::DiskSpace;
-use super::divergence::CommonTxn;
+use super::divergence::{CommonTxn, last_shared_of_ping};
 use super::history::{Gap, Proposal};
 use super::learners::Learners;
 use super::message::Message;
@@ -116,6 +116,8 @@ pub(super) struct Learner {
     /// The leader's member lists from SNAP or NEWLEADER. The list of an Apache leader counts from UPTODATE on.
     member_list: String,
     common_txn: Option<CommonTxn>,
+    /// The leader has said that it lacks our txns after this one.
+    last_shared: Option<Zxid>,
     /// The bytes of the txns that have followed a DIFF or TRUNC, before NEWLEADER.
     diff_bytes: u64,
 }
@@ -151,6 +153,7 @@ impl Learner {
             snapshot_zxid: Zxid::ZERO,
             member_list: String::new(),
             common_txn: None,
+            last_shared: None,
             diff_bytes: 0,
         };
         if retry_at.is_none() {
@@ -281,6 +284,8 @@ impl Learner {
         if self.phase == Phase::Promised && self.leader_is_zkctl {
             self.common_txn = body.as_deref().and_then(|body| CommonTxn::of_ping(zxid, body));
             self.compare_txns(ctx.shared);
+            self.last_shared =
+                body.as_deref().and_then(|body| last_shared_of_ping(zxid, body)).or(self.last_shared);
         }
         if !matches!(self.phase, Phase::AwaitingUpToDate | Phase::Active) {
             return NextRole::Same;
@@ -366,6 +371,7 @@ impl Learner {
             (Phase::Promised, Message::Trunc(to)) => self.on_trunc(ctx, to),
             (Phase::Promised, Message::Snap { zxid, lists }) => {
                 self.phase = Phase::Loading(zxid);
+                ctx.shared.last_shared = self.last_shared.take().or(self.missing_trunc_point(ctx.shared));
                 self.member_list = String::from_utf8_lossy(&lists).into_owned();
                 ctx.out.push(Action::ReceiveSnapshot { link, zxid });
                 NextRole::Same

@@ -6,7 +6,7 @@
 mod joining;
 
 use super::action::Action;
-use super::divergence::CommonTxn;
+use super::divergence::{CommonTxn, last_shared_in_memory, last_shared_message};
 use super::history::Proposal;
 use super::members::MemberLists;
 use super::message::Message;
@@ -46,6 +46,14 @@ fn txn_to_compare(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) 
     }
     let last_common = if let SyncPlan::Trunc(to) = chosen { Some(to) } else { learner.last };
     last_common.and_then(|zxid| CommonTxn::of_leader(shared, zxid)).or(learner.logged_txn)
+}
+
+/// For a learner that gets a SNAP: the last txn that it can share with this server, if this server is known to lack its later ones.
+fn last_shared(shared: &Shared, learner: &LearnerProgress, chosen: SyncPlan) -> Option<Zxid> {
+    if chosen != SyncPlan::Snap || !learner.features.has(Features::ANNOUNCES) {
+        return None;
+    }
+    learner.last_shared.or_else(|| last_shared_in_memory(shared, learner.last?))
 }
 
 impl Learners {
@@ -286,6 +294,7 @@ impl Learners {
             .map_or("whose database is incomplete".into(), |last| format!("whose last txn is {last}"));
         let note = format!("server {}, {last}, is sent {chosen}", learner.sid);
         let common = txn_to_compare(ctx.shared, learner, chosen);
+        let last_shared = last_shared(ctx.shared, learner, chosen);
         let observer = learner.kind == Kind::Observer;
         learner.stage = Stage::Synchronizing;
         learner.gets_snap = chosen == SyncPlan::Snap;
@@ -309,6 +318,10 @@ impl Learners {
             messages.extend(outstanding.into_iter().map(Message::Propose));
         }
         ctx.out.push(Action::Note(note));
+        // A learner remembers a fingerprint only from the last PING.
+        if let Some(zxid) = last_shared {
+            ctx.send(link, last_shared_message(zxid));
+        }
         if let Some(txn) = common {
             ctx.send(link, txn.message());
         }

@@ -134,10 +134,16 @@ impl Zab {
         self.shared.has_diverged
     }
 
-    /// The search of the log for the learner on this link has found a txn that it should have too.
-    pub(crate) fn on_logged_txn(&mut self, link: LinkId, txn: CommonTxn) {
+    /// The txn after which the leader's snapshot is known to lack this learner's txns.
+    pub(crate) fn last_shared(&self) -> Option<Zxid> {
+        self.shared.last_shared
+    }
+
+    /// What the search of the log for the learner on this link has found so far: a txn that it should have too, and the zxid after
+    /// which its txns are not in this server's history.
+    pub(crate) fn on_log_found(&mut self, link: LinkId, txn: Option<CommonTxn>, last_shared: Option<Zxid>) {
         if let Some(learner) = self.role.learners().and_then(|learners| learners.by_link.get_mut(&link)) {
-            learner.logged_txn = Some(txn);
+            (learner.logged_txn, learner.last_shared) = (txn, last_shared);
         }
     }
 

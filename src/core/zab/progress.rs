@@ -86,6 +86,8 @@ pub(super) struct LearnerProgress {
     pub(super) log_is_usable: Option<bool>,
     /// What the search of the log has found of the learner's last txns.
     pub(super) logged_txn: Option<CommonTxn>,
+    /// The search has proved that this server lacks the learner's txns after this one.
+    pub(super) last_shared: Option<Zxid>,
     pub(super) gets_snap: bool,
     pub(super) acked: Zxid,
     /// Its link is closed at this time, unless it answers before.
@@ -121,6 +123,7 @@ impl LearnerProgress {
             last: None,
             log_is_usable: None,
             logged_txn: None,
+            last_shared: None,
             gets_snap: false,
             acked: Zxid::ZERO,
             deadline,

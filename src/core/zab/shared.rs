@@ -180,6 +180,8 @@ pub(super) struct Shared {
     pub(super) ran_alone: Option<std::ops::RangeInclusive<Zxid>>,
     /// A leader has other txns under the zxids of this server's.
     pub(super) has_diverged: bool,
+    /// The leader of the last SNAP is known to lack the txns that this server had after this one.
+    pub(super) last_shared: Option<Zxid>,
     /// The tree was dropped to make room for a snapshot that is still arriving.
     pub(super) lacks_tree: bool,
     pub(super) diff_bytes_max: u64,
@@ -215,6 +217,7 @@ impl Shared {
             alone_in: None,
             ran_alone: None,
             has_diverged: false,
+            last_shared: None,
             lacks_tree: false,
             diff_bytes_max: u64::MAX,
             refused: None,

@@ -288,6 +288,8 @@ impl Disk for FsDisk {
     }
 
     fn reserve(&mut self, file: &FileRef, offset: u64, len: u64) -> Result<(), DiskError> {
+        // A segment that is being written gets longer.
+        self.forget_appending(file);
         // On macOS each call would reserve the file's whole length once more.
         if !cfg!(target_os = "linux") {
             return self.zero(file, offset, len);

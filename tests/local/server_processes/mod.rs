@@ -1,6 +1,7 @@
 //! `zkctl serve` as processes on loopback: kills, pauses, sessions, limits and membership changes.
 
 mod catch_up;
+mod cleanup_jobs;
 mod clickhouse;
 mod corruption;
 mod health;

@@ -1,9 +1,13 @@
 //! A server that has run alone joins the others again, which lack its writes.
 
 use harness::client::{Client, get_body};
+use harness::command::must;
 use harness::ensemble::Ensemble;
 use harness::project::Project;
+use harness::run_dir::{freeze, signal};
+use harness::server::Server;
 use harness::wait::until;
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -93,6 +97,43 @@ fn writes_that_the_leader_lacks_are_kept_and_reported() {
         let mut ensemble = run_alone(kept);
         go_on_without_it(&mut ensemble, writes, bytes);
         assert!(rejoin(&mut ensemble).contains("as the only voter"));
+    }
+}
+
+/// The others write so much that only their logs show what they lack.
+#[test]
+fn writes_that_a_majority_has_lost_with_its_disks_are_kept_before_a_snap() {
+    let mut ensemble = Ensemble::three("reverted", "");
+    let mut client = Client::of(ensemble.servers[0].address());
+    client.create("/app", b"of all");
+    client.close();
+    let earlier = |server: &Server| server.data().with_file_name("earlier");
+    for server in &ensemble.servers[1..] {
+        Client::of(server.address()).sync();
+        freeze(server.pid());
+        must("cp", &["-a", server.database().to_str().unwrap(), earlier(server).to_str().unwrap()]);
+        signal(server.pid(), Signal::CONT);
+    }
+    let mut client = Client::of(ensemble.servers[0].address());
+    client.create("/app/alone", b"acknowledged");
+    client.close();
+    ensemble.servers.iter_mut().for_each(|server| server.kill());
+    for server in &ensemble.servers[1..] {
+        fs::remove_dir_all(server.database()).unwrap();
+        fs::rename(earlier(server), server.database()).unwrap();
+    }
+    go_on_without_it(&mut ensemble, 40, 1 << 19);
+    assert!(rejoin(&mut ensemble).contains("the leader lacks this server's"));
+
+    // A follower that only lags makes no copy.
+    ensemble.servers[0].stop();
+    Client::of(ensemble.servers[1].address()).set_many("/app", &vec![8; 1 << 19], 40);
+    ensemble.servers[0].start();
+    ensemble.wait_serving();
+    let leader = &ensemble.servers[ensemble.leader()];
+    until("the leader has logged both", || leader.log().matches("is sent a SNAP").count() >= 2);
+    for copy in ["zkctl.truncated.2", "zkctl.tail.1"] {
+        assert!(!ensemble.servers[0].database().join(copy).exists(), "{copy}");
     }
 }
 

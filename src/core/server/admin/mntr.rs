@@ -186,6 +186,7 @@ impl View<'_> {
         all.extend([
             counter("looking_count", stats.looking),
             counter("digest_mismatches_count", stats.digest_mismatches),
+            counter("digests_compared_count", self.db.digests_compared()),
             counter("stale_sessions_expired", stats.expired),
             counter("sessionless_connections_expired", stats.sessionless_expired),
             counter("connection_request_count", stats.connections),

@@ -15,7 +15,7 @@ use crate::storage::{
 };
 use crate::tree::shared::Shared;
 use crate::tree::{CursorId, DigestCheck, Events, Outcome, Tree};
-use crate::zab::{DiskSpace, Ticket, Zab};
+use crate::zab::{DatabaseState, DiskSpace, Ticket, Zab};
 use memory::Memory;
 use snapshots::Outline;
 use std::collections::VecDeque;
@@ -35,9 +35,10 @@ pub(crate) struct Database {
     /// Fronts read it between two events.
     tree: Shared<Tree, Notes>,
     sessions: SessionTable,
-    /// Whether the tree is consistent at one zxid. A snapshot from an Apache leader is fuzzy: until the txns after it
-    /// are applied, digest mismatches are expected and not reported.
+    /// Whether the tree is consistent at one zxid. A snapshot from an Apache leader is fuzzy: until a digest matches
+    /// or the synchronization ends, mismatches are expected and not reported.
     is_tree_exact: bool,
+    digests_compared: u64,
     mismatch_warning: RareWarning,
     /// Digests of the tree after certain zxids, as `hash` shows them.
     digests: VecDeque<(Zxid, u64)>,
@@ -55,11 +56,13 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    pub(crate) fn new(tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
+    pub(crate) fn new(tree: Tree, sessions: SessionTable, mut storage: Storage) -> Database {
+        storage.watch_needed_files();
         Database {
             tree: Shared::new(tree),
             sessions,
             is_tree_exact: true,
+            digests_compared: 0,
             mismatch_warning: RareWarning::new(MISMATCH_REPORT_MS),
             digests: VecDeque::new(),
             memory: Memory::new(),
@@ -111,6 +114,7 @@ impl Database {
         let outcome = self.tree.change().apply_with_acls(&record.header, &record.txn, record.digest, events);
         self.sessions.apply(&record.header, &record.txn);
         self.is_tree_exact |= outcome.digest == DigestCheck::Match;
+        self.digests_compared += u64::from(self.is_tree_exact && outcome.digest != DigestCheck::Absent);
         let zxid = record.header.zxid;
         if zxid.0.is_multiple_of(DIGEST_EVERY) {
             self.digests.push_back((zxid, self.tree.digest()));
@@ -119,6 +123,15 @@ impl Database {
             }
         }
         outcome
+    }
+
+    pub(crate) fn digests_compared(&self) -> u64 {
+        self.digests_compared
+    }
+
+    /// The server has applied all txns that its leader had committed while it sent the snapshot.
+    pub(crate) fn on_synchronized(&mut self) {
+        self.is_tree_exact = true;
     }
 
     /// Warns if the digest of the tree after `zxid` is not the leader's. It covers the whole tree, so the digest after
@@ -189,7 +202,7 @@ impl Database {
     ) -> bool {
         self.warn_of_memory(now.mono, false, out);
         self.storage.flush(now.mono, &mut self.batches);
-        if stopping && self.storage.is_idle() {
+        if stopping && self.storage.is_idle() && !self.storage.is_checking_files() {
             self.storage.stop(&mut self.batches);
             if self.batches.is_empty() {
                 return self.storage.bulk_is_idle();
@@ -200,6 +213,34 @@ impl Database {
         }
         out.extend(self.batches.drain(..).map(Action::Disk));
         false
+    }
+
+    /// Reports needed files that something else has deleted. Storage replaces them by a snapshot.
+    pub(crate) fn review_needed_files(
+        &mut self,
+        now: Millis,
+        zab: &Zab,
+        stopping: bool,
+        out: &mut Vec<Action>,
+    ) {
+        if stopping {
+            self.storage.check_files_before_stop();
+        }
+        // The mark of an incomplete database may be gone too. With new files, that database would look complete.
+        if zab.trust() != DatabaseState::Trusted {
+            return;
+        }
+        let vanished = self.storage.review_needed_files(now, self.tree.last_zxid());
+        if vanished.is_empty() {
+            return;
+        }
+        let text = format!(
+            "files that this server needs for its next start were deleted: {}. It begins a new log file and writes a snapshot. \
+             A cleanup job must keep the three newest snapshots and the three newest \
+             log files, or use `zkctl purge`",
+            vanished.join(", ")
+        );
+        out.push(Action::Log(Level::Warn, text));
     }
 
     pub(crate) fn preallocate_from(&mut self, from: Millis) {

@@ -131,6 +131,7 @@ impl Database {
         }
         self.storage.alone.incoming_is_same = own.last_zxid >= zab.durable() && own.digest == tree.digest();
         self.storage.alone.has_diverged = zab.has_diverged();
+        self.storage.alone.last_shared = zab.last_shared();
         self.replace(tree, sessions);
         self.is_tree_exact = zab.leader_is_zkctl();
     }
@@ -171,7 +172,8 @@ impl Database {
         self.requested_snapshot.take_if(|(_, from)| written >= *from).map(|(id, _)| id)
     }
 
-    /// Writes the next slice of this server's own snapshot. Begins one if it is due, unless the server is `stopping`.
+    /// Writes the next slice of this server's own snapshot. Begins one if it is due, unless the server is `stopping` and has
+    /// all its files.
     pub(crate) fn continue_snapshot(
         &mut self,
         stopping: bool,
@@ -180,7 +182,7 @@ impl Database {
         out: &mut Vec<Action>,
     ) {
         if self.snapshot_cursor.is_none()
-            && !stopping
+            && (!stopping || self.storage.lacks_file())
             && self.tree.last_zxid().0 > 0
             && self.storage.wants_snapshot(self.snapshot_bytes())
         {

@@ -148,9 +148,7 @@ impl Peers {
         part: Result<LogPart, String>,
     ) {
         let left = part.and_then(|part| {
-            if let Some(common) = part.next.common {
-                ctx.replica.drive(|zab, _| zab.on_logged_txn(link, common));
-            }
+            ctx.replica.drive(|zab, _| zab.on_log_found(link, part.next.common, part.next.last_shared));
             let read = part.txns.iter().map(|txn| txn.bytes.len() as u64).sum();
             let left = search.left.checked_sub(read).ok_or("the tree is smaller, or the log too long")?;
             Ok((left, part.next))

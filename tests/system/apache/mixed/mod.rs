@@ -4,6 +4,7 @@
 //! servers that ends without a reason given by the test is a failure.
 
 mod compressed_snapshots;
+mod digests;
 mod dual_stack;
 mod far_behind;
 mod idle;
