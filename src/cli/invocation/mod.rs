@@ -117,6 +117,7 @@ impl Invocation {
             features::confirm(&context, &question)?;
         }
         let reached = block_on(async {
+            features::data::refuse_renamed_copy(&context, &inventory.ensemble).await?;
             let ports = ClientPorts::reach(&context, &inventory.ensemble).await;
             let tls = if given.is_some() { given } else { ports.tls(&context).await? };
             Ok((ports, tls))

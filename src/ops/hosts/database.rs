@@ -73,7 +73,8 @@ pub fn admit(node: &Node) -> Command {
 /// Writes the mark into the `version-2` of these directories.
 pub(crate) fn mark(owner: &Owner, directories: &[&str]) -> Command {
     let text = owner.to_text();
-    let values = [text.as_str()].into_iter().chain(directories.iter().copied());
+    let values =
+        [text.as_str(), &owner.cluster_id, &owner.node_dir].into_iter().chain(directories.iter().copied());
     Command::host_scripts(&[FUNCTIONS, include_str!("database/mark.sh")], values)
 }
 

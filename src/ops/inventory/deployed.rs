@@ -9,14 +9,29 @@ use super::locate::state_dir;
 use crate::base::advice::{advice, zkctl};
 use crate::base::durable;
 use crate::base::finding::Finding;
+use crate::base::support::names_in;
 
 fn file(directory: &Path, cluster: &str) -> PathBuf {
     state_dir(directory).join(format!("nodes-of-{cluster}"))
 }
 
+fn line(node: &super::Node) -> String {
+    format!("{} {} on {}\n", node.sid, node.name, node.host)
+}
+
+/// Whether the project has never deployed this cluster, but has deployed one of its nodes under another cluster's name.
+pub(crate) fn may_be_renamed_copy(directory: &Path, ensemble: &Ensemble) -> bool {
+    if was_deployed(directory, &ensemble.name, None) {
+        return false;
+    }
+    let names = names_in(state_dir(directory)).unwrap_or_default();
+    let clusters = names.iter().filter_map(|name| name.strip_prefix("nodes-of-"));
+    let mut records = clusters.filter_map(|cluster| fs::read_to_string(file(directory, cluster)).ok());
+    records.any(|record| ensemble.nodes.iter().any(|node| record.contains(&line(node))))
+}
+
 /// Records the nodes of a cluster, one per line: id, name and host.
 pub fn remember_nodes(directory: &Path, ensemble: &Ensemble) -> io::Result<()> {
-    let line = |node: &super::Node| format!("{} {} on {}\n", node.sid, node.name, node.host);
     durable::rewrite(&file(directory, &ensemble.name), ensemble.nodes.iter().map(line).collect::<String>())
 }
 

@@ -181,8 +181,16 @@ pub fn set_host(
     let mut entries = vec![("host", quoted(host))];
     let has_address =
         node.address != node.host || values_of(text, "address").is_some_and(|all| all[index].is_some());
+    let binds_address = node.bind.as_ref() == Some(&node.address);
+    let binds_host = node.bind.as_ref() == Some(&node.host);
     node.host = bare(host);
     node.address = bare(address.unwrap_or(host));
+    let has_bind = values_of(text, "bind").is_some_and(|all| all[index].is_some());
+    if has_bind && (binds_address || binds_host) {
+        let bind = if binds_address { &node.address } else { &node.host };
+        entries.push(("bind", quoted(bind)));
+        node.bind = Some(bind.clone());
+    }
     if has_address || address.is_some() {
         entries.push(("address", quoted(address.unwrap_or(&node.host))));
     }

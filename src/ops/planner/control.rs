@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::databases::{self, can_rejoin};
 use super::membership::Act;
 use super::model::{Effect, Set, bit, each};
-use super::ownership::{Obstacle, Ownership};
+use super::ownership::{Obstacle, Ownership, unreadable};
 use super::preparation::{as_if_set_aside, note_on_setting_aside};
 use super::step::{Backup, Update};
 use super::{Action, Observation, Plan, Step, first_on_each_host};
@@ -154,7 +154,10 @@ fn of_own_nodes(wanted: &Control, views: &[NodeView]) -> Plan {
     }
     let is_retried = chosen().any(|view| wanted.is_due(view) && waits_for_its_disk(view));
     if matches!(wanted.verb, Verb::Start | Verb::Restart) && plan.refusals.is_empty() && !is_retried {
-        plan.refusals = super::refusals(databases::shortage(&list, views, |_| false, &[]), exit::FAILED);
+        plan.refusals = super::refusals(
+            databases::shortage(&list, views, |_| false, &databases::Attempt::default()),
+            exit::FAILED,
+        );
     }
     if wanted.verb != Verb::Stop && plan.refusals.is_empty() {
         let obstacles =
@@ -404,7 +407,7 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     };
     let strangers = outside.iter().filter(|view| view.is_running()).map(stranger);
     let obstacles = known.iter().filter_map(|view| not_as_deployed(wanted, view).or_else(|| foreign(view)));
-    let obstacles = obstacles.chain(strangers);
+    let obstacles = obstacles.chain(strangers).chain(known.iter().copied().filter_map(unreadable));
     plan.refusals.extend(super::refusals(obstacles, exit::PREFLIGHT));
     for view in &known {
         if let Err(gone) = &view.facts {

@@ -13,8 +13,8 @@ use super::preparation::{self, DatabaseChoices};
 use super::step::{PasswordSwitch, Update};
 use super::survivors::{self, Histories};
 use super::{
-    Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, reconfig_obstacles,
-    several_leaders,
+    Action, Observation, Plan, Step, admission, first_on_each_host, identity, notes, ownership,
+    reconfig_obstacles, several_leaders,
 };
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
@@ -57,6 +57,14 @@ pub(crate) struct OtherSteps<'a> {
 pub(crate) struct Recovery {
     pub(crate) choices: DatabaseChoices,
     pub(crate) histories: Histories,
+    /// The arguments of the command, if that is a `move`.
+    pub(crate) move_arguments: Option<Vec<String>>,
+}
+
+impl Recovery {
+    fn attempt(&self) -> databases::Attempt {
+        databases::Attempt { flags: self.choices.flags(), move_arguments: self.move_arguments.clone() }
+    }
 }
 
 /// Plans a deploy.
@@ -79,7 +87,7 @@ pub(crate) fn judged(
     if let Some(finding) = doubt.or_else(|| identity::id_of_a_successor(goal, views)) {
         return JudgedPlan::blocked(exit::FAILED, [finding]);
     }
-    let vanished = vanished_databases(&recovery.choices, views);
+    let vanished = vanished_databases(recovery, views);
     if !vanished.is_empty() {
         return JudgedPlan::blocked(exit::FAILED, vanished);
     }
@@ -188,7 +196,8 @@ impl<'a> Draft<'a> {
     }
 
     /// After a permanent loss of quorum, lets the survivor with the newest data go on. Fails if no leader could be elected.
-    fn add_recovery(&mut self, Recovery { choices, histories }: &Recovery) -> Result<(), Box<Finding>> {
+    fn add_recovery(&mut self, recovery: &Recovery) -> Result<(), Box<Finding>> {
+        let Recovery { choices, histories, .. } = recovery;
         if !self.plan.leaderless || self.plan.initialize {
             return Ok(());
         }
@@ -198,7 +207,7 @@ impl<'a> Draft<'a> {
         let is_accounted_for = list.voters().all(|voter| is_gone(voter.sid) || has_survived(voter.sid));
         if histories.is_empty() || !is_accounted_for || list.is_quorum(has_survived) {
             // Without the survivors' files, the planner's moves let all surviving voters go on.
-            let shortage = databases::shortage(&list, views, is_gone, &choices.flags());
+            let shortage = databases::shortage(&list, views, is_gone, &recovery.attempt());
             return shortage
                 .filter(|_| !self.seen.change.gives_up_a_majority())
                 .map_or(Ok(()), |finding| Err(finding.into()));
@@ -370,6 +379,9 @@ impl<'a> Draft<'a> {
         for view in self.reachable_nodes() {
             if touched.contains(view.node.name.as_str()) {
                 obstacles.extend(fitness::obstacles(self.goal, view, receivers.contains(&view.node.name)));
+                if !view.is_running() && (!view.is_deployed() || self.plan.initialize) {
+                    obstacles.extend(ownership::unreadable(view));
+                }
             }
         }
         obstacles.extend(reconfig_obstacles::obstacles(self.goal, self.views, self.plan.may_lose_writes));
@@ -485,14 +497,14 @@ fn two_leaders(views: &[NodeView]) -> Option<Finding> {
 }
 
 /// If no node has data: the nodes that had some. An empty ensemble must not take the place of theirs.
-fn vanished_databases(choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
+fn vanished_databases(recovery: &Recovery, views: &[NodeView]) -> Vec<Finding> {
     if views.iter().any(NodeView::has_data) {
         return Vec::new();
     }
     let fix = advice!(
         "no node has data, so an empty ensemble would begin. If disks are not mounted, mount them and run `{}`. {}",
         zkctl!("restart"),
-        databases::without_survivors(views, &choices.flags())
+        databases::without_survivors(views, &recovery.attempt())
     );
     let finding = |view: &NodeView| {
         let lack = Lack::of(view).filter(|lack| lack.is_loss())?;

@@ -8,6 +8,23 @@ use crate::inventory::Engine;
 use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 
+/// The command that has found too few databases, for advice that repeats it with more flags.
+#[derive(Default)]
+pub(crate) struct Attempt {
+    pub(crate) flags: Vec<String>,
+    /// For a `move`: its arguments. A `deploy` with either inventory would not see all databases.
+    pub(crate) move_arguments: Option<Vec<String>>,
+}
+
+impl Attempt {
+    fn command(&self) -> Advice {
+        match self.move_arguments.as_deref() {
+            Some([new, _, old, rest @ ..]) => zkctl!("move", new, "--from", old).args(rest).args(&self.flags),
+            _ => zkctl!("deploy").args(&self.flags),
+        }
+    }
+}
+
 /// Whether the node's server would refuse to start, because its logs are there without their snapshots.
 pub(crate) fn has_stray_logs(view: &NodeView) -> bool {
     !view.is_running() && view.storage().is_some_and(|storage| !storage.belongs_together())
@@ -36,12 +53,12 @@ pub(crate) fn can_rejoin(view: &NodeView, list: &MemberList, views: &[NodeView])
 }
 
 /// The finding if no server serves, and the voters of `list` can elect no leader because too many have lost their databases.
-/// `is_gone` names the members that the operator has declared lost. `flags` are those of the deploy that has found this.
+/// `is_gone` names the members that the operator has declared lost.
 pub(crate) fn shortage(
     list: &MemberList,
     views: &[NodeView],
     is_gone: impl Fn(Sid) -> bool,
-    flags: &[String],
+    attempt: &Attempt,
 ) -> Option<Finding> {
     let serves = views.iter().any(|view| matches!(view.service(), Service::As(_)));
     let is_new = views
@@ -66,14 +83,13 @@ pub(crate) fn shortage(
     let survivors = views.iter().filter(|view| view.has_data() && Lack::of(view).is_none());
     let survivors = survivors.map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(", ");
     if survivors.is_empty() {
-        return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, flags))));
+        return Some(Finding::error(what, advice!("{}. {}", mount, without_survivors(views, attempt))));
     }
     let is_lost = |sid: &Sid| {
         !views.iter().any(|view| view.node.sid == *sid && view.facts.is_ok() && Lack::of(view).is_none())
     };
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
-    let deploy =
-        zkctl!("deploy").args(flags).args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
+    let deploy = attempt.command().args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
     let fix = advice!(
         "{}. If those databases are permanently lost, `{}` goes on with that of {survivors}, without the writes that only the \
          others had",
@@ -84,7 +100,7 @@ pub(crate) fn shortage(
 }
 
 /// What to do if no reachable node has a complete database, and no disk comes back.
-pub(super) fn without_survivors(views: &[NodeView], flags: &[String]) -> Advice {
+pub(super) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice {
     let names = |is_wanted: fn(&&NodeView) -> bool, separator| {
         views.iter().filter(is_wanted).map(|view| view.node.name.as_str()).collect::<Vec<_>>().join(separator)
     };
@@ -92,11 +108,15 @@ pub(super) fn without_survivors(views: &[NodeView], flags: &[String]) -> Advice 
     if !away.is_empty() {
         return format!("Otherwise bring back {away}, where the last database may be").into();
     }
+    if attempt.move_arguments.is_some() {
+        return "If the data is permanently lost, there is nothing to move: destroy the nodes of both inventories, deploy the new \
+                one, and restore a backup".into();
+    }
     let lacking = names(|view| view.in_inventory && Lack::of(view).is_some_and(Lack::is_loss), ",");
     advice!(
         "If the data is permanently lost, `{}` keeps what is left under another name, and begins an empty ensemble for a restore. \
          docs/operating/disaster-recovery.md says how to go on with incomplete databases instead",
-        zkctl!("deploy").args(flags).args(["--set-aside", &lacking])
+        attempt.command().args(["--set-aside", &lacking])
     )
 }
 
@@ -126,8 +146,21 @@ pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
         .find(|(_, directory)| !directory.has_files)?
         .0;
     let what = format!("its files in {gone} are gone, and process {} serves from memory", process.pid);
-    is_as_configured
-        .then(|| Finding::warning(what, "mount the disk again, or restart the server while the others serve"))
+    let fix = advice!(
+        "mount the disk again, or restart the server while others serve that have their files. If none has, first save the znodes with `{}`",
+        zkctl!("data", "export", "/", "--to", "FILE")
+    );
+    is_as_configured.then(|| Finding::warning(what, fix))
+}
+
+/// The finding if a leader's database has replaced one with which it had nothing in common. Either may be the wrong one.
+pub(crate) fn replaced(view: &NodeView) -> Option<Finding> {
+    let what = format!(
+        "its database had nothing in common with the leader's, which has replaced it; it is kept as {}/version-2/zkctl.replaced.*",
+        view.node.paths.data
+    );
+    let fix = "delete those files if the ensemble serves the right data; otherwise see docs/operating/disaster-recovery.md";
+    view.storage()?.data.has_replaced_files.then(|| Finding::warning(what, fix))
 }
 
 /// Longest time between the first and the last fact of one survey on a host that is not overloaded, in milliseconds.

@@ -1,7 +1,7 @@
 //! The plan of `destroy`: stops the inventory's servers, and removes what `deploy` made. It touches no other node.
 
 use super::model::Effect;
-use super::ownership::{Obstacle, Ownership};
+use super::ownership::{Obstacle, Ownership, unreadable};
 use super::{Action, Plan, Step, first_on_each_host, refusals};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::exit;
@@ -9,6 +9,7 @@ use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::NodeFacts;
 use crate::hosts::facts::member_history::MemberHistory;
 use crate::hosts::facts::{NodeView, live_members};
+use zkctl_proto::config::MemberList;
 
 /// With `data`, the databases are removed too. `older` says why the inventory is older than the ensemble, if it is.
 pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[NodeView]) -> Plan {
@@ -16,9 +17,9 @@ pub(crate) fn destroy(cluster: &str, data: bool, older: Option<&str>, views: &[N
     let ownership = Ownership::new(cluster, views);
     let mut refused = ownership.refusals(named(), |obstacle| obstacle != Obstacle::ForeignDatabase);
     if refused.is_empty() && data {
-        let fix = "leave out --data, or correct the inventory; or delete those files by hand";
+        let fix = "leave out --data, or correct the inventory; delete those files by hand only if no stopped ensemble needs them";
         let foreign = named().filter_map(|view| Some(ownership.conflict(view)?.finding(fix)));
-        refused = refusals(foreign, exit::PREFLIGHT);
+        refused = refusals(foreign.chain(named().filter_map(unreadable)), exit::PREFLIGHT);
     }
     if refused.is_empty() {
         refused = refusals(voters_of_another_list(cluster, older, views), exit::PREFLIGHT);
@@ -101,6 +102,9 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
             "get the current inventory",
         ));
     }
+    if let Some(finding) = unrecorded_change(&list, &named, views) {
+        return Some(finding);
+    }
     let what = format!(
         "the ensemble would lose the voters {named}, and the inventory does not have its other voters: {others}"
     );
@@ -109,4 +113,22 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
         zkctl!("deploy")
     );
     (!others.is_empty()).then(|| Finding::error(what, fix))
+}
+
+/// The finding if the members have changed in a way that the inventory lacks. A command records its change only at its end.
+fn unrecorded_change(list: &MemberList, voters: &str, views: &[NodeView]) -> Option<Finding> {
+    let has_left =
+        |view: &&NodeView| view.in_inventory && view.facts.as_ref().is_ok_and(|facts| facts.retired);
+    let (sign, edit) = if let Some(view) = views.iter().find(has_left) {
+        (format!("{} has left it", view.place()), "take that node out of")
+    } else {
+        let unknown = list.voters().find(|voter| views.iter().all(|view| view.node.sid != voter.sid))?;
+        (format!("server {} on {} votes in it", unknown.sid, unknown.address().host), "add that node to")
+    };
+    Some(Finding::error(
+        format!(
+            "this inventory may be older than the ensemble ({sign}), and it names current voters: {voters}"
+        ),
+        format!("get the current inventory, or {edit} this one"),
+    ))
 }

@@ -243,6 +243,16 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
             "its address would change from {old} to {new}. Its data is on this host, so only the way to it changes"
         );
         refuse(Finding::error(what, advice!("if that is meant, {}", Advice::allow_move(name))).on(name));
+    } else if old != new && (!goal.allowed.gone.is_empty() || !views.iter().any(NodeView::has_data)) {
+        // `replace` needs a leader, and would advise this recovery again.
+        let again = zkctl!("deploy", "--allow-move", name)
+            .worded(format!("run the command again with --allow-move {name}"));
+        let fix = advice!(
+            "{old} may still have its database, so name that host in the inventory until the ensemble serves again. If it has none, \
+             power it off, and {}",
+            again
+        );
+        refuse(Finding::error(format!("it would move from {old} to {new}"), fix).on(name));
     } else if old != new {
         let fix = advice!(
             "if the host {old} is permanently lost, run: {}",
@@ -256,11 +266,19 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
 /// `replace` or `add` is unfinished.
 pub(super) fn id_of_a_successor(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
     let told = || views.iter().filter_map(NodeView::storage).flat_map(|storage| &storage.told_joined);
-    views.iter().filter(|view| view.in_inventory && view.facts.is_ok() && !view.is_running()).find_map(|view| {
-        let time = told().filter(|(sid, _)| *sid == view.node.sid.0).map(|(_, time)| *time).max()?;
-        let what = format!("an unfinished command has given id {} to another server, so the leader would reject this one", view.node.sid);
-        let fix = format!("get the current inventory; to give the id back to this host instead, set `joined: {}` for the node", time + 1);
-        let joined = view.node.joined.max(goal.ensemble.node(&view.node.name)?.joined);
-(joined < Some(time)).then(|| Finding::error(what, fix).on(&view.node.name))
+    let mut stopped =
+        views.iter().filter(|view| view.in_inventory && view.facts.is_ok() && !view.is_running());
+    stopped.find_map(|view| {
+        let (name, id) = (&view.node.name, view.node.sid.0);
+        let time = told().filter(|(sid, _)| *sid == id).map(|(_, time)| *time).max()?;
+        let joined = view.node.joined.max(goal.ensemble.node(name)?.joined);
+        let what = format!(
+            "an unfinished command has given id {id} to another server, so the leader would reject this one"
+        );
+        let fix = format!(
+            "get the current inventory; to give the id back to this host instead, set `joined: {}` for the node",
+            time + 1
+        );
+        (joined < Some(time)).then(|| Finding::error(what, fix).on(name))
     })
 }

@@ -158,7 +158,12 @@ pub fn arithmetic(list: &MemberList) -> String {
 
 /// The finding if the voters can elect no leader, because too few of them have a database.
 pub(crate) fn shortage_of_databases(views: &[NodeView]) -> Option<Finding> {
-    databases::shortage(&Observation::of(views).list_in_force(), views, |_| false, &[])
+    databases::shortage(
+        &Observation::of(views).list_in_force(),
+        views,
+        |_| false,
+        &databases::Attempt::default(),
+    )
 }
 
 /// A message if more than one server reports that it leads.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::membership::{Act, Change, Move};
 use super::model::{Life, List, Model, Registry, Set, bit, each, set_of};
+use super::reconfig_obstacles;
 use super::step::{Action, Reconfig, Step, Update};
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
@@ -182,6 +183,10 @@ fn live_list(views: &[NodeView], lists: &[(Sid, MemberList)]) -> Option<MemberLi
     let decided = lists.iter().map(|(_, list)| list).filter(|list| list.is_from_reconfig());
     if let Some(newest) = decided.max_by_key(|list| list.version) {
         return Some(newest.clone());
+    }
+    if views.iter().any(NodeView::is_running) && views.iter().any(reconfig_obstacles::would_ignore_reconfigs)
+    {
+        return None;
     }
     // A new server starts as an observer with its own list, which counts only if no voter is left.
     let votes = |(sid, list): &&(Sid, MemberList)| list.get(*sid).is_some_and(Member::votes);

@@ -133,12 +133,21 @@ impl<'a> Ownership<'a> {
     }
 
     fn describe(&self, owner: &Owner) -> String {
-        let Owner { cluster, node, .. } = owner;
-        if *cluster == self.name && !self.is_own(owner) {
-            format!("{node} of another cluster that is also called `{cluster}`")
+        if self.is_own(owner) {
+            format!("{} of cluster `{}`", owner.node, owner.cluster)
         } else {
-            format!("{node} of cluster `{cluster}`")
+            owner.describe_beside(self.name)
         }
+    }
+
+    /// Whether the mark has an earlier id of this cluster. Most nodes then have that id too, or have been marked again since.
+    fn is_outdated(&self, view: &NodeView, storage: &Storage, owner: &Owner) -> bool {
+        let Some(id) = self.id().filter(|_| view.is_deployed()) else { return false };
+        let deployed = || self.views.iter().filter(|view| view.is_deployed());
+        let marks = deployed().filter_map(|view| view.storage()?.data.owner.as_ref());
+        let agreeing = marks.filter(|mark| mark.cluster_id == owner.cluster_id || self.is_own(mark)).count();
+        owner.may_be_outdated(self.name, id, storage.marked_as.as_deref())
+            && agreeing * 2 > deployed().count()
     }
 
     fn shared(&self, view: &NodeView, path: &str, directory: &Directory) -> Option<String> {
@@ -168,7 +177,8 @@ impl<'a> Ownership<'a> {
         if !directory.has_txns && !directory.has_epoch() {
             return None;
         }
-        if let Some(owner) = &directory.owner {
+        if let Some(owner) = directory.owner.as_ref().filter(|owner| !self.is_outdated(view, storage, owner))
+        {
             return (!self.is_own(owner))
                 .then(|| format!("{path} holds the database of {}", self.describe(owner)));
         }
@@ -223,6 +233,16 @@ impl<'a> Ownership<'a> {
 /// A server that starts while the facts are gathered, or whose state file is gone, is known by its configuration.
 fn is_own_server(view: &NodeView, user: &DirectoryUser) -> bool {
     view.process().is_some_and(|process| process.pid == user.pid) || user.config == view.node.paths.zoo_cfg()
+}
+
+/// The finding if nothing shows whose the node's directories are, because they cannot be read.
+pub(crate) fn unreadable(view: &NodeView) -> Option<Finding> {
+    let path = view.extra.storage.as_ref()?.unreadable.as_ref()?;
+    let what = format!(
+        "the user that zkctl runs as on {} may not read {path}, so it is unknown whose data is there",
+        view.node.host
+    );
+    Some(Finding::error(what, "set `ssh.become: sudo`, or give that user access").on(&view.node.name))
 }
 
 /// The directories of a node that exist, and lack the mark of `owner`.

@@ -119,7 +119,7 @@ fn why_not_adoptable(ownership: &Ownership<'_>, views: &[NodeView]) -> Option<&'
 pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
     let ownership = Ownership::new(&goal.ensemble.name, views);
     let adoption = match why_not_adoptable(&ownership, views) {
-        None => "; if these are copied disks with which this cluster is to begin, pass --adopt".to_owned(),
+        None => "; if this cluster is to begin with that data, as with copied disks or after its own `destroy`, pass --adopt".to_owned(),
         Some(why) if choices.adopt => format!("; --adopt does not take these databases, because {why}"),
         Some(_) => String::new(),
     };
@@ -133,7 +133,7 @@ pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeVie
             Obstacle::OtherCluster => format!("give the node another directory, or correct the inventory{adoption}").into(),
             Obstacle::SharedDirectory => OWN_PATHS.into(),
             Obstacle::ForeignDatabase => advice!(
-                "mount the right disk, or correct the inventory; to keep that database under another name and begin without it, \
+                "mount the right disk, or correct the inventory if a stopped ensemble uses that directory; to keep that database under another name and begin without it, \
                  {}{adoption}",
                 with_set_aside(choices, &foreign)
             ),

@@ -57,9 +57,14 @@ pub(super) fn must_rejoin(view: &NodeView, zoo_cfg: &str) -> bool {
 
 /// Whether the engine that runs on the node, or would be started there, keeps its members in dynamic files.
 fn uses_dynamic_files(view: &NodeView) -> bool {
-    let would_start = !view.is_running() && view.is_deployed();
+    let would_start = !view.is_running() && (view.is_deployed() || (view.in_inventory && view.facts.is_ok()));
     view.runs(|engine| engine.rewrites_zoo_cfg)
         || (would_start && view.node.engine.profile().rewrites_zoo_cfg)
+}
+
+/// Whether a server that is not known to run would count votes by its zoo.cfg alone. A leader that has met it refuses a reconfig.
+pub(super) fn would_ignore_reconfigs(view: &NodeView) -> bool {
+    !view.is_running() && view.node.engine.profile().rewrites_zoo_cfg && !allows(&view.node)
 }
 
 pub(super) fn has_dynamic_file(zoo_cfg: &str) -> bool {

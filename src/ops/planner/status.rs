@@ -3,7 +3,7 @@
 use super::connections::{self, Adoption};
 use super::ownership::Ownership;
 use super::{databases, several_leaders, shortage_of_databases, split};
-use crate::base::advice::{Advice, advice, zkctl};
+use crate::base::advice::{Advice, Arguments, advice, zkctl};
 use crate::base::finding::Finding;
 use crate::hosts::agent::protocol::{Answer, NodeFacts, NodeSpec};
 use crate::hosts::agent::{Mode, Srvr, configuration};
@@ -31,6 +31,18 @@ pub fn status(ensemble: &Ensemble, views: &[NodeView]) -> Status {
 
 /// Like `status`, and keeps the advised commands.
 pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
+    diagnose_with(ensemble, views, |_| true)
+}
+
+/// The status by an inventory that `deploy` would refuse for this reason. No row advises that command.
+pub(crate) fn status_without_deploy(ensemble: &Ensemble, views: &[NodeView], reason: &str) -> Status {
+    let is_deploy = |command: &Arguments| command.first().is_some_and(|name| name == "deploy");
+    let mut status = diagnose_with(ensemble, views, |fix| !fix.commands().iter().any(is_deploy)).status;
+    status.summary += &format!("\n{reason}");
+    status
+}
+
+fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Advice) -> bool) -> Diagnosis {
     let live = live_members(views);
     let leader = views.iter().position(NodeView::says_it_leads);
     let (mut nodes, mut findings) = (Vec::new(), Vec::new());
@@ -52,7 +64,10 @@ pub fn diagnose(ensemble: &Ensemble, views: &[NodeView]) -> Diagnosis {
             of_node.extend(unknown_learners(view, views));
         }
         let mut row = row(view);
-        for finding in of_node {
+        for mut finding in of_node {
+            if !is_useful(&finding.fix) {
+                finding.fix = Advice::default();
+            }
             add_remark(&mut row, &finding.to_string());
             findings.push(finding.on(&view.node.name));
         }
@@ -231,6 +246,7 @@ fn fill_state(row: &mut Row, facts: &NodeFacts) {
 fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> Vec<Finding> {
     let Ok(facts) = &view.facts else { return Vec::new() };
     let mut out = Vec::from_iter(databases::remark(view));
+    out.extend(databases::replaced(view));
     if facts.digest_mismatches > 0 && !view.runs(|engine| !engine.has_reliable_digest) {
         out.push(Finding::warning(
             "its znodes are not the leader's",

@@ -53,7 +53,12 @@ pub(crate) trait Operation {
 
     /// Shows a plan about which no question is asked.
     fn announce(&self, context: &Context, plan: &Plan) {
-        context.reporter.report(&Event::Plan(&plan.view()));
+        let mut shown = plan.view();
+        if !plan.refusals.is_empty() {
+            // A refusal leads with its cause. `--dry-run` shows the differences too.
+            shown.nodes.clear();
+        }
+        context.reporter.report(&Event::Plan(&shown));
     }
 
     /// Finds out what the plan needs only in the situation that these facts show.

@@ -1,18 +1,6 @@
 # Resolves addresses and connects to ports. Takes four arguments per node: name, address, and two ports. An empty port is
 # skipped.
 export LC_ALL=C
-# Below sshd, bash would read .bashrc first, which may take longer than the connection.
-dial() {
-  if has bash; then
-    timeout 2 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2"
-  elif has python3; then
-    timeout 2 python3 -c 'import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])))' "$1" "$2"
-  elif has busybox; then
-    timeout 4 busybox nc -w 2 "$1" "$2" </dev/null >/dev/null
-  else
-    return 127
-  fi
-}
 # Without getent, only a name in /etc/hosts is known.
 look_up() {
   if has getent; then
@@ -25,7 +13,7 @@ look_up() {
 while [ $# -gt 0 ]; do
   case $2 in *:*) ;; *[!0-9.]*) look_up "$1" "$2" & ;; esac
   for port in "$3" "$4"; do
-    [ -z "$port" ] || (said=$(dial "$2" "$port" 2>&1); echo "dial $1 $port $? $(echo "$said" | tail -n 1)") &
+    [ -z "$port" ] || (said=$(dial "$2" "$port" 2 2>&1); echo "dial $1 $port $? $(echo "$said" | tail -n 1)") &
   done
   shift 4
 done

@@ -73,6 +73,14 @@ pub async fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
     job.end(Ok(())).await
 }
 
+/// Like `refuse_other_cluster`, for a command that otherwise needs no ssh. It asks the hosts only if the project gives a reason.
+pub async fn refuse_renamed_copy(context: &Context, ensemble: &Ensemble) -> Result<(), Failure> {
+    if inventory::may_be_renamed_copy(&context.directory, ensemble) {
+        refuse_other_cluster(context).await?;
+    }
+    Ok(())
+}
+
 /// Like `apply`, with an entry in the audit log. `named` are the target's servers, unless they were taken from the inventory.
 pub async fn apply_audited(
     context: &Context,

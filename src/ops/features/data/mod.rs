@@ -31,7 +31,7 @@ mod values;
 
 pub use access::{Access, Credentials, Servers, credentials_line, put_responsive_first, responsive_first};
 pub use apply::apply;
-pub use audited::{apply_audited, refuse_other_cluster};
+pub use audited::{apply_audited, refuse_other_cluster, refuse_renamed_copy};
 pub use export::{export, export_to};
 pub use export_reader::reformat_export;
 pub use inspect::{Filter, diff, diff_with_values, du, find};

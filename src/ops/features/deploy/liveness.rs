@@ -17,7 +17,9 @@ use crate::runner::job::Job;
 /// can, that fails too.
 pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &Node) -> Result<(), Failure> {
     // Its files are there, but without a database it has no vote.
-    if views.iter().any(|view| view.node.sid == gone.sid && view.is_deployed() && has_lost_its_database(view))
+    if views
+        .iter()
+        .any(|view| view.node.sid == gone.sid && view.is_deployed() && has_lost_its_database(job, view))
     {
         return Ok(());
     }
@@ -59,8 +61,9 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     Err(failure.advise(advice!("`{}` says what the other hosts lack", zkctl!("check"))))
 }
 
-fn has_lost_its_database(view: &NodeView) -> bool {
-    view.in_inventory && !matches!(view.service(), Service::As(_)) && Lack::of(view).is_some()
+fn has_lost_its_database(job: &Job<'_>, view: &NodeView) -> bool {
+    let is_named = view.in_inventory || job.ensemble.leaving.iter().any(|node| node.sid == view.node.sid);
+    is_named && !matches!(view.service(), Service::As(_)) && Lack::of(view).is_some()
 }
 
 /// Probes the ports of `to` from the hosts of these nodes. Returns the results by source node, and why other hosts could not

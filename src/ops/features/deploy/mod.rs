@@ -18,6 +18,7 @@ use crate::base::finding::Verdict;
 use crate::features::certificates;
 use crate::features::check::Preflight;
 use crate::features::deploy_goal::{DeployGoal, GoalInputs};
+use crate::features::inspect::returned::second_ensemble;
 use crate::hosts::agent::Mode;
 use crate::hosts::facts::{NodeView, Service};
 use crate::hosts::transport::unoptimized;
@@ -119,6 +120,7 @@ pub(super) async fn converge(
             return Err(failure);
         }
         goal.recovery.choices = deployment.choices.clone();
+        goal.recovery.move_arguments.clone_from(&deployment.move_arguments);
         if let Some(to) = deployment.then_passwords {
             let text = deployment.inventory.text.clone();
             goal.password_switch = Some(PasswordSwitch { to, inventory: path.clone(), text });
@@ -290,6 +292,7 @@ impl Operation for Converge<'_> {
         }
         let preflight = Preflight { job, inventory, origin, goal: &self.goal, is_check: false };
         let mut verdict = preflight.verdict(views).await;
+        verdict.warn(second_ensemble(job.context, &job.fleet, &job.ensemble, views).await);
         if let Some(old_server) = old_server {
             verdict.append(old_server.check(job).await);
         }

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
+use crate::base::finding::Severity;
 use crate::hosts::agent::Srvr;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
@@ -21,7 +22,7 @@ use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
 use crate::inventory::{self, Connection, Ensemble, InventoryError};
 use crate::planner::render::Renderer;
-use crate::planner::status::{Health, Status, status};
+use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
 use crate::runner::job::{Context, chosen, older_inventory, renderer, unfinished_move};
 
@@ -83,18 +84,23 @@ async fn survey(
             gone.srvr = seen.remove(&view.node.name);
         }
     }
-    let mut status = status(ensemble, &views);
-    let unfinished =
-        unfinished_move::finding(&context.directory, &ensemble.name).map(|finding| finding.to_string());
-    if let Some(line) = unfinished.or_else(|| older_inventory::remark(&context.directory, ensemble, &views)) {
-        status.summary = format!("{}\n{line}", status.summary);
-    }
-    if let Some(finding) = returned::second_ensemble(fleet, ensemble, &views).await {
-        if status.health == Health::Healthy {
-            status.health = Health::Degraded;
-            status.summary = status.summary.replacen("healthy", "degraded", 1);
+    let mut status = match unfinished_move::finding(&context.directory, &ensemble.name) {
+        Some(unfinished) => status_without_deploy(ensemble, &views, &unfinished.to_string()),
+        None => match older_inventory::remark(&context.directory, ensemble, &views) {
+            Some(older) => status_without_deploy(ensemble, &views, &older),
+            None => status(ensemble, &views),
+        },
+    };
+    match returned::second_ensemble(context, fleet, ensemble, &views).await {
+        Some(finding) if finding.severity == Severity::Error => {
+            if status.health == Health::Healthy {
+                status.health = Health::Degraded;
+                status.summary = status.summary.replacen("healthy", "degraded", 1);
+            }
+            status.summary += &format!("\nDANGER: {finding}");
         }
-        status.summary = format!("{}\nDANGER: {finding}", status.summary);
+        Some(finding) => status.summary += &format!("\n{finding}"),
+        None => {}
     }
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));

@@ -1,46 +1,111 @@
 //! Looks for servers that were declared lost, and have come back as an ensemble of their own.
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
 
 use crate::base::finding::Finding;
-use crate::base::support::keyed_lines;
+use crate::hosts::agent::Mode;
+use crate::hosts::agent::protocol::Answer;
 use crate::hosts::facts::member_history::{LostServer, MemberHistory};
 use crate::hosts::facts::{self, ANSWER, NodeView};
-use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output};
-use crate::inventory::Ensemble;
+use crate::hosts::transport::{Command, FactsTimeout, Fleet, Output, by_host};
+use crate::inventory::{Ensemble, Node};
+use crate::runner::job::Context;
 use zkctl_proto::ids::Sid;
 
-/// A member's host tries the quorum ports of the lost servers, which only a leader listens on. ssh tries only a host that answers
-/// there, so a host that stays away costs a fraction of a second.
+/// How many of the members' hosts try the lost servers' ports.
+const WITNESSES_MAX: usize = 3;
+/// How long a lost server has to answer, as in `returned.sh`. A host that stays away delays each `status` by this time.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// An error if a lost server leads, and a warning if no host could try that.
+///
+/// The members' hosts try the quorum ports, on which only a leader listens, and this machine asks the client ports. ssh tries only
+/// a host that answers there.
 pub(crate) async fn second_ensemble(
+    context: &Context,
     fleet: &Arc<Fleet>,
     ensemble: &Ensemble,
     views: &[NodeView],
 ) -> Option<Finding> {
     let lost = MemberHistory::of(&ensemble.name, views).lost;
-    let witness = views.iter().find(|view| view.facts.is_ok() && !lost.is_empty())?;
-    let values = lost.iter().flat_map(|server| [server.address.clone(), quorum_port(server)]);
-    let command = Command::host_script(include_str!("returned.sh"), values);
-    let output = fleet.run(ensemble, &witness.node, command).await.and_then(Output::into_text).ok()?;
+    if lost.is_empty() {
+        return None;
+    }
+    let (reports, leaders) =
+        tokio::join!(try_quorum_ports(fleet, ensemble, views, &lost), leaders_seen_from_here(context, &lost));
     let id = facts::cluster_id(&ensemble.name, views);
     for server in &lost {
-        let place = format!("{} {}", server.address, quorum_port(server));
-        if keyed_lines(&output).any(|line| line == ("open", &place))
-            && !is_another_service(fleet, ensemble, server, &id).await
-        {
-            let (name, host) = (&server.contact.spec.name, &server.contact.host);
-            let what = format!(
-                "{name} on {host} was declared lost, and has come back: it leads a second ensemble, which takes the writes of \
-                 clients that know its address"
-            );
-            let fix = format!(
-                "stop the servers on the hosts that were lost, and keep them from starting again ({} on {host})",
-                server.contact.spec.unit
-            );
-            return Some(Finding::error(what, fix));
+        let open = format!("open {} {}", server.address, quorum_port(server));
+        let is_open = reports.iter().flat_map(|report| report.lines()).any(|line| line == open);
+        let leads = leaders.contains(server) && !is_members_client_port(server, ensemble);
+        if (is_open || leads) && !is_another_service(fleet, ensemble, server, &id).await {
+            return Some(has_returned(server));
         }
     }
-    None
+    reports.is_empty().then(|| {
+        Finding::warning(
+            "no host could check whether the servers that were declared lost have come back as a second ensemble",
+            "install bash, python3 or BusyBox on the members' hosts",
+        )
+    })
+}
+
+/// A member may have taken the lost server's place with another quorum port.
+fn is_members_client_port(server: &LostServer, ensemble: &Ensemble) -> bool {
+    let [client_port, ..] = server.contact.spec.ports;
+    ensemble.nodes.iter().any(|node| node.address == server.address && node.client_port == client_port)
+}
+
+fn has_returned(server: &LostServer) -> Finding {
+    let (spec, host) = (&server.contact.spec, &server.contact.host);
+    let what = format!(
+        "{} on {host} was declared lost, and has come back: it leads a second ensemble, which takes the writes of clients that \
+         know its address",
+        spec.name
+    );
+    let fix = format!(
+        "stop the servers on the hosts that were lost, and keep them from starting again (on {host}, the server in {})",
+        spec.dir
+    );
+    Finding::error(what, fix)
+}
+
+/// The output of `returned.sh` on each host that could try the ports.
+async fn try_quorum_ports(
+    fleet: &Arc<Fleet>,
+    ensemble: &Ensemble,
+    views: &[NodeView],
+    lost: &[LostServer],
+) -> Vec<String> {
+    let reachable: Vec<Node> =
+        views.iter().filter(|view| view.facts.is_ok()).map(|view| view.node.clone()).collect();
+    let mut tasks = JoinSet::new();
+    for (_, nodes) in by_host(ensemble, &reachable).into_iter().take(WITNESSES_MAX) {
+        let values = lost.iter().flat_map(|server| [server.address.clone(), quorum_port(server)]);
+        let command = Command::host_script(include_str!("returned.sh"), values);
+        let (fleet, ensemble, node) = (Arc::clone(fleet), ensemble.clone(), nodes[0].clone());
+        tasks.spawn(async move { fleet.run(&ensemble, &node, command).await.and_then(Output::into_text) });
+    }
+    let reports = tasks.join_all().await.into_iter().flatten();
+    reports.filter(|report| !report.lines().any(|line| line == "untried")).collect()
+}
+
+/// The lost servers whose client ports say that they lead. The network may still be cut between them and the members.
+async fn leaders_seen_from_here(context: &Context, lost: &[LostServer]) -> Vec<LostServer> {
+    let mut tasks = JoinSet::new();
+    for server in lost {
+        let (transport, server) = (Arc::clone(&context.transport), server.clone());
+        tasks.spawn(async move {
+            let [client_port, ..] = server.contact.spec.ports;
+            let answer = transport.ask_server(&server.address, client_port, PATIENCE).await;
+            let Answer::Serving(srvr) = answer else { return None };
+            matches!(srvr.mode, Mode::Leader | Mode::Standalone).then_some(server)
+        });
+    }
+    tasks.join_all().await.into_iter().flatten().collect()
 }
 
 fn quorum_port(server: &LostServer) -> String {

@@ -1,6 +1,13 @@
-# Prints `open ADDRESS PORT` for each of these addresses and ports that accepts a connection at once.
+# Takes pairs of an address and a port. Prints `open ADDRESS PORT` for each that accepts a connection, and `untried` if this host has
+# no tool to try them.
 while [ $# -gt 0 ]; do
-  (timeout 0.3 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>/dev/null && echo "open $1 $2") &
+  (
+    dial "$1" "$2" 1 2>/dev/null
+    case $? in
+      0) echo "open $1 $2" ;;
+      126 | 127) echo untried ;;
+    esac
+  ) &
   shift 2
 done
 wait

@@ -8,8 +8,7 @@ use std::path::Path;
 use super::earlier_wording::missing_user;
 use super::probe::{is_whole, linked};
 use super::protocol::{ApplyRequest, FileSpec, NodeSpec};
-use super::storage_facts::Owner;
-use super::{apache, launcher, owner, read_config, selinux, units};
+use super::{apache, launcher, marks, owner, read_config, selinux, units};
 use crate::base::durable::{self, Access};
 use crate::base::finding::Finding;
 use crate::base::support::names_in;
@@ -88,6 +87,9 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
             at(&spec.path, "giving", chown(&spec.path, None, Some(account.gid)))?;
         }
     }
+    if let Some(id) = marks::marked_id(node) {
+        write(&format!("{}/conf/{}", node.dir, marks::MARKED), id + "\n", 0o644, None)?;
+    }
     // `service.user` may have changed since the key was written.
     let key = node.certificate();
     if let Some(account) = owner.filter(|_| Path::new(&key).exists()) {
@@ -147,21 +149,12 @@ pub(super) fn note(node: &NodeSpec, cluster_file: String) -> Done<Vec<String>> {
 /// Sets aside the member list that the server has stored, so that the one in zoo.cfg applies.
 fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
     let path = format!("{}/version-2/{MEMBERS}", node.data);
-    if !Path::new(&path).exists() || has_foreign_data(node) {
+    let cluster_files = [node.cluster_file(), retired(&node.cluster_file())];
+    if !Path::new(&path).exists() || marks::has_foreign_mark(node, &cluster_files) {
         return Ok(None);
     }
     at(&path, "renaming", durable::rename(&path, format!("{path}.before")))?;
     Ok(Some(format!("renamed {path}, so that zoo.cfg says who the members are")))
-}
-
-/// Whether the mark in the node's data directory names another cluster than the node's cluster file.
-fn has_foreign_data(node: &NodeSpec) -> bool {
-    let mark = fs::read_to_string(format!("{}/version-2/{OWNER}", node.data)).unwrap_or_default();
-    let Some(owner) = Owner::read(&mark) else { return false };
-    let files = [node.cluster_file(), retired(&node.cluster_file())];
-    let file = files.iter().find_map(|file| fs::read(file).ok());
-    let file = file.and_then(|bytes| serde_json::from_slice::<serde_json::Value>(&bytes).ok());
-    file.is_none_or(|file| file["id"] != owner.cluster_id.as_str())
 }
 
 /// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::client_port::ClientPort;
-use super::probe::{has_systemd, takes_clients};
+use super::probe::{free_bytes, has_systemd, takes_clients};
 use super::process::Identity;
 use super::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Started};
 use super::state::{self, Unit};
@@ -314,6 +314,7 @@ pub(super) async fn wait(wanted: &AwaitRequest) -> Result<Awaited, String> {
 
 /// The reason of a wait that has ended early.
 pub(crate) const FULL_DISKS: &str = "too many voters' disks are full; make room on them";
+pub(crate) const FULL_DISK: &str = "its disk is full; it joins by itself when there is room";
 /// Time for a voter with room to join or to lead, while a server refuses writes.
 const FULL_DISKS_WAIT: Duration = Duration::from_secs(10);
 
@@ -323,7 +324,7 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
     let begun = Instant::now();
     let limit = Duration::from_millis(wanted.timeout_ms);
     let short = Duration::from_millis(500);
-    let mut refuses_since = None;
+    let mut full_since = None;
     loop {
         let state = state::running(node);
         let zoo_cfg = read_config(node.zoo_cfg()).ok();
@@ -349,9 +350,11 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
         let alive = state.is_some();
         let refuses = matches!(answer, Answer::Serving(_))
             && server.word("mntr", short).await.is_ok_and(|mntr| mntr.contains("zk_writes_refused\t1"));
-        refuses_since = if refuses { refuses_since.or(Some(Instant::now())) } else { None };
-        if refuses_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT) {
-            return Ok(Awaited { answer, session_ms: None, reason: Some(FULL_DISKS.into()), alive });
+        let stays_out = answer == Answer::NotServing && has_full_disk(node, zoo_cfg.as_deref());
+        full_since = if refuses || stays_out { full_since.or(Some(Instant::now())) } else { None };
+        if full_since.is_some_and(|since| since.elapsed() > FULL_DISKS_WAIT) {
+            let reason = if refuses { FULL_DISKS } else { FULL_DISK };
+            return Ok(Awaited { answer, session_ms: None, reason: Some(reason.into()), alive });
         }
         if begun.elapsed() > limit || !alive {
             let reason = if alive { reason } else { "its process has exited".into() };
@@ -359,4 +362,11 @@ async fn wait_for_server(wanted: &AwaitRequest) -> Result<Awaited, String> {
         }
         tokio::time::sleep(POLL * 2).await;
     }
+}
+
+/// Whether a zkctl server has less free space than its hard threshold. It then joins only if the others need it.
+fn has_full_disk(node: &NodeSpec, zoo_cfg: Option<&str>) -> bool {
+    let configured = super::configuration(zoo_cfg).and_then(|config| config.zkctl.disk_hard_mb);
+    let threshold = configured.map_or(zkctl_proto::limits::DISK_SPACE_HARD_BYTES, |mb| mb << 20);
+    !node.engine.profile().runs_on_jvm && free_bytes(node).is_some_and(|free| free < threshold)
 }

@@ -14,10 +14,10 @@ mod drop_in;
 pub mod earlier_wording;
 mod extra_facts;
 mod extra_facts_wire;
-mod foreign_database;
 mod java;
 mod launcher;
 mod logs;
+mod marks;
 mod owner;
 mod probe;
 mod process;
@@ -41,7 +41,7 @@ pub(crate) use client_port::ClientPort;
 pub(crate) use client_port::answer_to_srvr;
 pub use client_port::ask;
 pub use config_file::{read_config, read_draft};
-pub(crate) use control::FULL_DISKS;
+pub(crate) use control::{FULL_DISK, FULL_DISKS};
 pub(crate) use dependants::list_name as dependants_list;
 pub use drop_in::{DropIn, client_address_of, drop_in};
 #[doc(hidden)]
@@ -49,9 +49,9 @@ pub use drop_in::{
     JvmFlags, ScriptCall, ScriptOutput, data_directories, script_settings, secure_client_address_of,
 };
 pub(crate) use extra_facts::{ExtraFacts, FullTree, OldUnit};
-pub use foreign_database::foreign_database;
 pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
+pub use marks::foreign_database;
 pub(crate) use owner::is_server_file;
 pub use probe::{free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;

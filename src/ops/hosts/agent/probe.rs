@@ -233,7 +233,7 @@ fn releases_in(dir: &Path) -> Vec<String> {
     out
 }
 
-fn has_data(dir: &str) -> bool {
+pub(super) fn has_data(dir: &str) -> bool {
     names_in(format!("{dir}/version-2")).unwrap_or_default().iter().any(|name| {
         name.starts_with("log.")
             || (name.starts_with("snapshot.")
@@ -255,7 +255,7 @@ pub(super) fn file_of_unit(unit: &str, of_user: bool) -> String {
 }
 
 /// The least free space among a node's directories, each measured at its nearest existing ancestor.
-fn free_bytes(node: &NodeSpec) -> Option<u64> {
+pub(super) fn free_bytes(node: &NodeSpec) -> Option<u64> {
     let free = |dir: &String| free_at(Path::new(dir).ancestors().find(|path| path.exists())?);
     [&node.dir, &node.data, &node.txlog].into_iter().filter_map(free).min()
 }

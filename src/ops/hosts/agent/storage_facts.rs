@@ -39,6 +39,22 @@ impl Owner {
         })
     }
 
+    /// Whether this mark may have an earlier id of the deployed cluster `name`. An earlier release gives a cluster a new `id` when
+    /// it destroys and deploys it, and leaves the marks. That cannot be so once the node was marked with the new id.
+    pub(crate) fn may_be_outdated(&self, name: &str, id: &str, marked_as: Option<&str>) -> bool {
+        self.cluster == name && self.cluster_id != id && marked_as != Some(id)
+    }
+
+    /// The owner, in a message about the other cluster `name`.
+    pub(crate) fn describe_beside(&self, name: &str) -> String {
+        let Owner { cluster, node, .. } = self;
+        if cluster == name {
+            format!("{node} of another cluster that is also called `{cluster}`")
+        } else {
+            format!("{node} of cluster `{cluster}`")
+        }
+    }
+
     pub(crate) fn to_text(&self) -> String {
         let Owner { cluster, cluster_id, node, node_dir } = self;
         format!("cluster {cluster}\ncluster-id {cluster_id}\nnode {node}\nnode-dir {node_dir}\n")
@@ -68,6 +84,8 @@ pub(crate) struct Directory {
     pub(crate) is_untrusted: bool,
     /// Whether it is untrusted only until its log directory returns.
     pub(crate) awaits_log: bool,
+    /// Whether it keeps another ensemble's database, which a leader's has replaced.
+    pub(crate) has_replaced_files: bool,
     /// The number in `zkctl.database`.
     pub(crate) database: Option<String>,
     pub(crate) owner: Option<Owner>,
@@ -81,6 +99,10 @@ pub(crate) struct Directory {
 pub(crate) struct Storage {
     pub(crate) data: Directory,
     pub(crate) txlog: Directory,
+    /// A path that the ssh user may not read. What the directories hold is then unknown.
+    pub(crate) unreadable: Option<String>,
+    /// The cluster id that was last written into the node's marks (`conf/zkctl-marked`).
+    pub(crate) marked_as: Option<String>,
     /// The id of the cluster that the node has left, if it has left one that had an id.
     pub(crate) left_cluster: Option<String>,
     /// The ids and `joined` times that the running server was told before a reconfig. Its zoo.cfg gets them later.
@@ -88,7 +110,7 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Reads the script's lines about one node. `None` if there are none, or a directory could not be read.
+    /// Reads the script's lines about one node. `None` if there are none.
     pub(crate) fn read(output: &str, node: &str) -> Option<Storage> {
         let mut storage = None;
         let mut marks = [String::new(), String::new()];
@@ -98,11 +120,13 @@ impl Storage {
                 continue;
             }
             let (kind, key, value) = (words.next()?, words.next()?, words.next().unwrap_or_default());
-            let Storage { data, txlog, left_cluster, told_joined } = storage.get_or_insert_default();
+            let Storage { data, txlog, unreadable, marked_as, left_cluster, told_joined } =
+                storage.get_or_insert_default();
             let (directory, mark) =
                 if kind == "data" { (data, &mut marks[0]) } else { (txlog, &mut marks[1]) };
             match key {
-                "unreadable" => return None,
+                "unreadable" => *unreadable = Some(value.to_owned()),
+                "marked_as" => *marked_as = Some(value.to_owned()),
                 "left_cluster" => *left_cluster = Some(value.to_owned()),
                 "joined" => {
                     let (sid, time) = value.split_once(' ')?;
@@ -146,6 +170,7 @@ impl Directory {
             "txns" => self.has_txns = true,
             "epoch" => self.epoch = value.parse().unwrap_or(0),
             "untrusted" => self.is_untrusted = true,
+            "replaced" => self.has_replaced_files = true,
             "awaits_log" => self.awaits_log = true,
             "database" => self.database = Some(value.to_owned()),
             "used_by_owner" => self.is_used_by_owner = true,

@@ -130,8 +130,9 @@ impl NodeView {
         ClusterFile::read(self.facts.as_ref().ok()?.cluster_file.as_deref()?)
     }
 
+    /// `None` if it is unknown what the node's directories hold.
     pub(crate) fn storage(&self) -> Option<&Storage> {
-        self.extra.storage.as_ref()
+        self.extra.storage.as_ref().filter(|storage| storage.unreadable.is_none())
     }
 
     pub(crate) fn has_data(&self) -> bool {

@@ -13,6 +13,19 @@ print_addresses() {
   awk '/32 host LOCAL/ { print "address " last } { last = $2 }' /proc/net/fib_trie
   awk '{ print "address6 " $1 }' /proc/net/if_inet6 2>/dev/null
 }
+# Connects to $1:$2 within $3 seconds. Returns 127 if the host has no tool for that. Below sshd, bash would read .bashrc first, which
+# may take longer than the connection.
+dial() {
+  if has bash; then
+    timeout "$3" bash --norc -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2"
+  elif has python3; then
+    timeout "$3" python3 -c 'import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])))' "$1" "$2"
+  elif has busybox; then
+    timeout $(($3 * 2)) busybox nc -w "$3" "$1" "$2" </dev/null >/dev/null
+  else
+    return 127
+  fi
+}
 # The answer of the server at $1:$2 to `srvr`, encoded.
 srvr() { timeout 1 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1" && printf srvr >&3 && cat <&3' "$1" "$2" 2>/dev/null | encode; }
 # A ConnectRequest for a new session of 10 s, as a format for printf.

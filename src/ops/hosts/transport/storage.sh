@@ -1,5 +1,5 @@
 # Functions that print what a node's data and log directories hold, for agent/storage_facts.rs. Every survey calls them, so they
-# start no process for a node that runs on its own directories.
+# start few processes for a node that runs on its own directories.
 
 # The first value of the key $1 in the JSON file $2, as zkctl writes it.
 json_value() { sed -n "s/^  \"$1\": \"\(.*\)\",*\$/\1/p" "$2" 2>/dev/null; }
@@ -21,11 +21,32 @@ lock_holder() {
     fi
   done
 }
-# A server of Apache ZooKeeper, which takes no lock, that has a file in directory $1 open.
+apache_main='^org[.]apache[.]zookeeper[.]server[.].*Main$'
+# A path by which this process reaches what process $1 calls $2. A process in a container has other files under the same paths.
+path_for() {
+  case $2 in
+    /*) if [ -d "/proc/$1/root/" ]; then echo "/proc/$1/root$2"; else echo "$2"; fi ;;
+    *) echo "/proc/$1/cwd/$2" ;;
+  esac
+}
+# Prints a process and a path for each version-2 of the running Apache servers, except for process $1 and those with the zoo.cfg $2.
+# These servers take no lock and may have no file open, and their zoo.cfg may have changed since they started.
+other_apache_databases() {
+  for holder in $apache_servers; do
+    [ "$holder" != "$1" ] || continue
+    config=$(path_for "$holder" "$(tr '\0' '\n' <"/proc/$holder/cmdline" | grep -A1 "$apache_main" | tail -n 1)")
+    ! [ "$config" -ef "$2" ] || continue
+    {
+      ! [ -f "$config" ] || sed -nE 's/^[[:space:]]*data(Log)?Dir[[:space:]=:]+(.*[^[:space:]])[[:space:]]*$/\2/p' "$config"
+      # shellcheck disable=SC2012 # BusyBox has no `find -lname`
+      ls -l "/proc/$holder/fd" | sed -n 's|.* -> \(.*\)/version-2/log[.][0-9a-f]*$|\1|p'
+    } | while read -r dir; do echo "$holder $(path_for "$holder" "$dir/version-2")"; done
+  done
+}
+# The first of those servers that uses directory $1.
 apache_in() {
-  for holder in $(processes_with '^org[.]apache[.]zookeeper[.]server[.].*Main$'); do
-    for log in "$1"/log.*; do newest=$log; done
-    has_open "$holder" "$newest" && echo "$holder" && return
+  echo "$of_apache" | while read -r holder dir; do
+    [ "$dir" -ef "$1" ] && echo "$holder" && break
   done
 }
 print_user() {
@@ -34,32 +55,62 @@ print_user() {
   cluster=$(json_value name "${config%/*}/zkctl-cluster.json")
   [ -z "$cluster" ] || echo "$subject user_cluster $cluster"
 }
+# Whether the node whose directory is $2 is deployed with $1/version-2.
+is_named_by() {
+  for kind in data txlog; do
+    named=$(json_value "$kind" "$2/conf/zkctl-node.json")
+    [ -n "$named" ] && [ "$named/version-2" -ef "$1/version-2" ] && return
+  done
+  return 1
+}
 # Prints the mark in $1/version-2, for the node whose directory is $2.
 print_owner() {
   while read -r key value; do
     echo "$subject owner $key $value"
-    if [ "$key" != node-dir ] || [ "$value" -ef "$2" ]; then continue; fi
-    for kind in data txlog; do
-      named=$(json_value "$kind" "$value/conf/zkctl-node.json")
-      [ -z "$named" ] || ! [ "$named/version-2" -ef "$1/version-2" ] || echo "$subject used_by_owner"
-    done
+    if [ "$key" = node-dir ] && ! [ "$value" -ef "$2" ] && is_named_by "$1" "$value"; then echo "$subject used_by_owner"; fi
   done <"$1/version-2/zkctl-owner"
+}
+# The same for an unmarked directory of a node that an earlier release has deployed. No host has a list of its nodes, so this looks
+# at the units, at the default base, and beside the base of node $2.
+print_unmarked_owner() {
+  {
+    sed -n 's/^WorkingDirectory=//p' /etc/systemd/system/*.service "$HOME"/.config/systemd/user/*.service
+    for other in /data/server/* "${2%/*/*}"/* "${2%/*/*}"/*/*; do echo "$other"; done
+  } | while read -r other; do
+    cluster_file=$other/conf/zkctl-cluster.json
+    if [ -f "$cluster_file" ] && ! [ "$other" -ef "$2" ] && is_named_by "$1" "$other"; then
+      echo "$subject owner cluster $(json_value name "$cluster_file")"
+      echo "$subject owner cluster-id $(json_value id "$cluster_file")"
+      echo "$subject owner node $(json_value name "$other/conf/zkctl-node.json")"
+      echo "$subject owner node-dir $other"
+      echo "$subject used_by_owner"
+      break
+    fi
+  done
 }
 # Prints the facts of $1/version-2, for the node whose directory is $2 and whose server is process $3.
 print_directory() {
-  database=$1/version-2 place=$1/version-2 snapshot='' txns='' user=''
+  database=$1/version-2 place=$1/version-2 files='' snapshot='' txns='' user=''
   while [ -n "$place" ] && ! [ -e "$place" ]; do place=${place%/*}; done
-  if ! [ -x "${place:-/}" ] || { [ -d "$database" ] && ! [ -r "$database" ]; }; then
-    echo "$subject unreadable"
+  if [ -d "$place" ] && ! [ -x "$place" ]; then
+    echo "$subject unreadable $place"
     return
   fi
+  for file in "$database" "$database/zkctl-owner"; do
+    if [ -e "$file" ] && ! [ -r "$file" ]; then
+      echo "$subject unreadable $file"
+      return
+    fi
+  done
   echo "$subject known"
   for file in "$database"/*; do
-    [ -e "$file" ] || return 0
+    [ -e "$file" ] || continue
+    files=yes
     case ${file##*/} in
       snapshot.0 | snapshot.0.*) snapshot=yes ;;
       snapshot.*) snapshot=yes txns=yes ;;
       log.*) txns=yes ;;
+      zkctl.replaced.*) echo "$subject replaced" ;;
       zkctl.untrusted) echo "$subject untrusted" ;;
       zkctl.awaiting-log) echo "$subject awaits_log" ;;
       zkctl.database) read -r _ number _ <"$file" && echo "$subject database $number" ;;
@@ -72,18 +123,19 @@ print_directory() {
         ;;
     esac
   done
-  echo "$subject files"
+  [ -z "$files" ] || echo "$subject files"
   [ -z "$snapshot" ] || echo "$subject snapshot"
   [ -z "$txns" ] || echo "$subject txns"
+  if [ -n "$files" ] && ! [ -e "$database/zkctl-owner" ] && ! [ -e "$2/conf/zkctl-node.json" ]; then print_unmarked_owner "$1" "$2"; fi
   if [ -e "$database/zkctl.lock" ]; then
     has_open "$3" "$database/zkctl.lock" || user=$(lock_holder "$database/zkctl.lock")
-  elif [ -n "$txns" ] && ! [ -e "$database/zkctl-owner" ]; then
-    user=$(apache_in "$database")
   fi
+  if [ -z "$user" ] && [ -n "$of_apache" ]; then user=$(apache_in "$database"); fi
   [ -z "$user" ] || print_user "$user"
 }
 # Takes nine values for each node, as survey.sh does.
 print_storage() {
+  apache_servers=$(processes_with "$apache_main") of_apache=''
   while [ $# -gt 0 ]; do
     server=none
     if [ -f "$2/run/server.json" ]; then
@@ -91,7 +143,9 @@ print_storage() {
         [ "$key" != '"pid":' ] || { server=${value%,} && break; }
       done <"$2/run/server.json"
     fi
+    [ -z "$apache_servers" ] || of_apache=$(other_apache_databases "$server" "${7:-$2/conf/zoo.cfg}")
     subject="storage $1 data"
+    [ -r "$2/conf/zkctl-marked" ] && read -r marked <"$2/conf/zkctl-marked" && echo "$subject marked_as $marked"
     print_directory "$3" "$2" "$server"
     left=$2/conf/zkctl-cluster.json.retired
     ! [ -f "$left" ] || echo "$subject left_cluster $(json_value id "$left")"

@@ -134,3 +134,12 @@ proptest::proptest! {
         proptest::prop_assert!(!added.split_once("zk4").unwrap().1.contains('#'), "{}", added);
     }
 }
+
+#[test]
+fn a_node_that_was_bound_to_its_old_host_is_bound_to_the_new_one() {
+    for (old, new) in [("10.0.0.1", "10.0.0.9"), ("127.0.0.1", "127.0.0.1")] {
+        let text = format!("cluster: c\nnodes:\n- {{ name: a, id: 1, host: 10.0.0.1, bind: {old} }}\n");
+        let edited = set_host("f", &text, Path::new("/"), "a", ("10.0.0.9", None, [None; 3]), 7).unwrap();
+        assert_eq!(read(&edited).nodes[0].bind.as_deref(), Some(new));
+    }
+}

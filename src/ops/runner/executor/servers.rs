@@ -10,8 +10,8 @@ use super::files::NewFiles;
 use super::{CONTROL, ELECT, Executor, unexpected};
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
-use crate::hosts::agent::FULL_DISKS;
 use crate::hosts::agent::protocol::{Answer, AwaitRequest, Awaited, NodeSpec, Request, Response};
+use crate::hosts::agent::{FULL_DISK, FULL_DISKS};
 use crate::hosts::facts::{self, ANSWER, NodeView};
 use crate::hosts::transport::FactsTimeout;
 use crate::inventory::Node;
@@ -162,6 +162,9 @@ impl Executor {
                 }
                 Awaited { reason: Some(reason), .. } if reason == FULL_DISKS => {
                     Err(self.failure_on(node, "it refuses writes", reason))
+                }
+                Awaited { reason: Some(reason), .. } if reason == FULL_DISK => {
+                    Err(self.failure_on(node, "it does not join the ensemble", reason))
                 }
                 Awaited { alive, reason, .. } => {
                     let what = if alive { &what } else { "it started, and then exited" };

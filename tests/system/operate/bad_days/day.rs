@@ -14,6 +14,8 @@ use super::world::{HOSTS, MAIN, PORTS, World, address, inventory, morning_invent
 use harness::wait::{DEADLINE, SetWhenDropped, until, within};
 
 const MOVED: &str = "inventories/moved.yaml";
+/// Every operator has the CA of `tls: auto`.
+const AUTHORITY: &str = "inventories/prod-authority.pem";
 /// The most commands that advice may take to get somewhere.
 const ADVICE_MAX: usize = 5;
 /// A command that takes longer has waited for what could not come.
@@ -189,6 +191,9 @@ impl<'a> Day<'a> {
                 if let Some(line) = self.line_for(verb) {
                     self.run_and_follow_advice(checkout, line)?;
                 }
+                if let Some(line) = self.sequel_of(verb) {
+                    self.run_and_follow_advice(checkout, words(line))?;
+                }
             }
             Move::Interrupts(verb, step) => {
                 if let Some(line) = self.line_for(verb) {
@@ -251,10 +256,44 @@ impl<'a> Day<'a> {
                 format!("restore {}", self.world.newest_backup("main")?)
             }
             Verb::Prune => "data copy /acknowledged-000000 /pruned --prune --no-undo".into(),
+            Verb::Import => {
+                format!(
+                    "data import {}/test/test.zk --to /imported --prune --no-undo",
+                    self.world.hosts.dir.display()
+                )
+            }
+            Verb::Certificates => {
+                self.add_setting("tls: auto");
+                "deploy".into()
+            }
+            Verb::Migrate(at) => {
+                let archive = self.world.apache_archive();
+                self.add_setting(&format!("apache: {{ archive: {}, heap: 96 }}", archive.display()));
+                format!("migrate --to apache {}", node(at))
+            }
             Verb::Destroy { data } => format!("destroy{}", if data { " --data" } else { "" }),
             Verb::GiveUp => self.give_up_hosts()?,
         };
         Some(words(&line))
+    }
+
+    /// The second command of a verb that has two.
+    fn sequel_of(&self, verb: Verb) -> Option<&'static str> {
+        match verb {
+            _ if self.is_over => None,
+            Verb::Certificates => Some("tls rotate"),
+            Verb::Migrate(_) => Some("migrate --to zkctl"),
+            _ => None,
+        }
+    }
+
+    /// Adds a line to the main inventory, unless it has that line.
+    fn add_setting(&self, line: &str) {
+        let file = format!("main/{}", self.current);
+        let text = self.world.hosts.read(&file);
+        if !text.contains(line) {
+            self.world.hosts.write(&file, &format!("{line}\n{text}"));
+        }
     }
 
     /// Takes the nodes whose hosts are away out of the inventory, and makes voters of the rest.
@@ -292,6 +331,9 @@ impl<'a> Day<'a> {
         };
         let _ = fs::remove_dir_all(self.world.hosts.dir.join("other"));
         self.world.hosts.write(&format!("other/{MAIN}"), &text);
+        if let Ok(authority) = fs::read_to_string(self.world.hosts.dir.join("main").join(AUTHORITY)) {
+            self.world.hosts.write(&format!("other/{AUTHORITY}"), &authority);
+        }
         ("other", MAIN, if matches!(checkout, Checkout::Copy { .. }) { "staging" } else { "prod" })
     }
 
@@ -301,7 +343,7 @@ impl<'a> Day<'a> {
         if matches!(checkout, Checkout::Copy { .. }) {
             return Ok(());
         }
-        let mut seen = BTreeSet::new();
+        let (mut seen, wanted) = (BTreeSet::new(), line.clone());
         for _ in 0..ADVICE_MAX {
             let cause =
                 ran.said.split_once("error: ").map(|(_, error)| error.lines().next().unwrap().to_owned());
@@ -319,7 +361,8 @@ impl<'a> Day<'a> {
                 self.world.mend_disks();
                 seen.clear();
             }
-            ran = self.run(checkout, &line, None, false)?;
+            let is_still_wanted = line == wanted && ran.said.contains("nothing was changed");
+            ran = self.run(checkout, &line, None, is_still_wanted)?;
         }
         Ok(())
     }
@@ -449,7 +492,7 @@ impl<'a> Day<'a> {
         read(dir, file) == read("main", self.current)
     }
 
-    /// Whether the first servers still have the first members, as after a command that was killed before its first change (seed 169).
+    /// Whether the first servers still have the first members, as after a command that was killed before its first change.
     fn has_morning_members(&self) -> bool {
         let members = |host: usize, base: &str| {
             let state = fs::read(self.world.path(host, &format!("{base}/zk{host}/run/server.json"))).ok()?;
@@ -550,8 +593,9 @@ impl<'a> Day<'a> {
                 .require(!reads_target, Rule::TargetIsUnharmed, || format!("`{verb}` has acted on it"));
         }
         // `deploy` of a stale inventory aside, these leave the main inventory's ensemble serving.
-        let must_serve = ["deploy", "add", "replace", "move", "restore", "promote", "add-observer", "remove"]
-            .contains(&verb);
+        let must_serve =
+            ["deploy", "add", "replace", "move", "restore", "promote", "add-observer", "remove", "migrate"]
+                .contains(&verb);
         if !must_serve || !has_begun || self.is_over || !self.world.full.is_empty() {
             return Ok(());
         }

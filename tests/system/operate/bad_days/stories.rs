@@ -9,7 +9,7 @@ use super::story::Disks::{Both, Data, Log};
 use super::story::Event::{Away, Clone, Fill, Leftovers, Lose, Mend, Unmount};
 use super::story::Move::{Happens, Interrupts, Runs};
 use super::story::Verb;
-use super::world::{PORTS, address, inventory};
+use super::world::{PORTS, address, inventory, morning_inventory};
 
 /// The days share a world, which takes longer to build than a day lasts.
 fn tell(days: &[fn(&mut Day<'_>)]) {
@@ -21,9 +21,20 @@ fn assert_says(said: &str, parts: &[&str]) {
     parts.iter().for_each(|part| assert!(said.contains(part), "{part} in\n{said}"));
 }
 
+/// Runs a command for which the day's rules do not hold. Returns its exit code and its messages.
+fn run_in(day: &Day<'_>, checkout: &str, line: &str) -> (i32, String) {
+    let output = day.world.command(checkout, &line.split(' ').collect::<Vec<_>>()).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
 /// As if an earlier release had deployed the ensemble.
 fn remove_marks(day: &Day<'_>) {
-    (1..=3).for_each(|host| drop(day.world.on(host, "rm /data/disk[12]/zk*/version-2/zkctl-owner")));
+    (1..=3).for_each(|host| {
+        drop(
+            day.world
+                .on(host, "rm /data/disk[12]/zk*/version-2/zkctl-owner /data/server/zk*/conf/zkctl-marked"),
+        )
+    });
 }
 
 #[test]
@@ -40,6 +51,10 @@ fn unmarked_and_copied_disks_have_owners_too() {
         leftovers_on_the_new_host,
         only_leftovers_survive,
         copied_disks,
+        marks_of_an_earlier_id,
+        directories_in_use_by_apache,
+        directory_that_cannot_be_read,
+        database_that_a_leader_has_replaced,
     ]);
 }
 
@@ -57,6 +72,16 @@ fn recovery_keeps_the_newest_data() {
 
 #[test]
 #[ignore = "restarts servers many times: make soak-bad-days"]
+fn advice_leads_on_when_disks_fail_around_a_command() {
+    tell(&[
+        disks_are_lost_in_an_unfinished_replace,
+        restart_with_a_full_disk,
+        disks_are_lost_in_an_unfinished_move,
+    ]);
+}
+
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
 fn interrupted_commands_lose_nothing() {
     tell(&[
         old_inventory_in_an_unfinished_replace,
@@ -65,6 +90,7 @@ fn interrupted_commands_lose_nothing() {
         restore_without_one_host,
         kept_directory,
         rollback_after_an_addition,
+        replace_of_the_only_apache_server,
     ]);
 }
 
@@ -88,6 +114,9 @@ fn copies_of_the_inventory(day: &mut Day<'_>) {
     {
         assert_says(&day.expect_in(renamed, line, 8), &["belongs to cluster `prod`, not to `staging`"]);
     }
+    day.world.hosts.write("main/renamed.yaml", &morning_inventory().replace("prod", "staging"));
+    let (code, said) = run_in(day, "main", "shell -i renamed.yaml create /x");
+    assert!(code == 8 && said.contains("belongs to cluster `prod`"), "{said}");
     let said = day.expect(&format!("replace zk3 --host {}", address(4)), 1);
     assert_says(&said, &["belongs to cluster `bystander`", "nothing was changed"]);
 }
@@ -127,11 +156,30 @@ fn stale_voter_and_current_observer(day: &mut Day<'_>) {
     assert_says(&said, &["goes on with the database of zk4", "ends with zxid 0x", "a second ensemble"]);
     day.assert_whole();
 
+    let on_survivors = |day: &Day<'_>, script: &str| [1, 5].map(|host| day.world.on(host, script));
+    on_survivors(
+        day,
+        "mount -t tmpfs tools /usr/local/bin; echo 'exit 127' >/usr/local/bin/bash; chmod +x /usr/local/bin/bash",
+    );
+    assert_says(&day.expect("status", 0), &["no host could check whether"]);
     day.happen(Mend);
     harness::wait::until("the lost servers lead again", || {
         !day.world.command("main", &["status"]).output().unwrap().status.success()
     });
-    for (line, code) in [("status", 10), ("check", 8)] {
+    assert_says(&day.expect("status", 10), &["has come back", "the server in /data/server/zk"]);
+    // From here on only the survivors' hosts can see it.
+    for host in [1, 5] {
+        fs::remove_file(day.world.path(host, "/usr/local/bin/bash")).unwrap();
+    }
+    on_survivors(day, "umount /usr/local/bin");
+    for host in [2, 3] {
+        day.world.on(
+            host,
+            "nft 'add table inet off; add chain inet off input { type filter hook input priority 0; }; \
+                            add rule inet off input iif eth0 tcp dport 2181 reject with tcp reset'",
+        );
+    }
+    for (line, code) in [("status", 10), ("check", 8), ("deploy --dry-run", 0)] {
         assert_says(&day.expect(line, code), &["was declared lost, and has come back"]);
     }
 }
@@ -160,10 +208,11 @@ fn swapped_disks(day: &mut Day<'_>) {
     day.assert_whole();
 }
 
-/// Seed 85: the old server was started, and the command waited for a leader that rejected it.
+/// The old server was started, and the command waited for a leader that rejected it.
 fn old_inventory_in_an_unfinished_replace(day: &mut Day<'_>) {
     day.tell(&[Interrupts(Verb::Replace { node: 1, host: 5 }, 4)]);
     assert_says(&day.expect_in(Stale, "deploy", 1), &["has given id 2 to another server"]);
+    assert_says(&day.expect_in(Stale, "destroy --data", 8), &["it names current voters: zk1, zk3"]);
     day.expect(&format!("replace zk2 --host {}", address(5)), 0);
     day.assert_whole();
 }
@@ -176,20 +225,20 @@ fn leftovers_on_the_new_host(day: &mut Day<'_>) {
     day.assert_whole();
 }
 
-/// Seed 135: the restart waited a minute for a write that the leader refused.
+/// The restart waited a minute for a write that the leader refused.
 fn full_disk_and_lost_host(day: &mut Day<'_>) {
     day.tell(&[Happens(Fill(2, Log)), Happens(Away(&[3]))]);
     assert_says(&day.expect("restart", 1), &["disks are full; make room"]);
 }
 
-/// Seed 128: the advice was to go on with a test cluster's database.
+/// The advice was to go on with a test cluster's database.
 fn only_leftovers_survive(day: &mut Day<'_>) {
     day.tell(&[Happens(Leftovers { host: 2, marked: false }), Happens(Lose(&[1, 3], Both))]);
     assert_says(&day.expect("deploy --gone 1 --gone 3", 1), &["a database of unknown origin"]);
     day.tell(&[Runs(Main, Verb::Deploy)]);
 }
 
-/// Seed 43: the advice was to mount the disks, and nothing else.
+/// The advice was to mount the disks, and nothing else.
 fn all_data_disks_are_lost(day: &mut Day<'_>) {
     day.tell(&[Happens(Lose(&[1, 2, 3], Data)), Runs(Main, Verb::Deploy)]);
     day.world.prepare("main", "status");
@@ -217,6 +266,9 @@ fn old_inventory_after_a_move(day: &mut Day<'_>) {
         &said,
         &["is unfinished", "`zkctl move inventories/moved.yaml --from inventories/prod.yaml --keep-old`"],
     );
+    assert!(!said.contains("zoo.cfg"), "the refusal comes with no diff:\n{said}");
+    let said = day.expect("status", 10);
+    assert!(said.contains("is unfinished") && !said.contains("zkctl deploy"), "{said}");
     day.tell(&[Runs(Main, Verb::Move { keep_old: true })]);
     let said = day.expect_in(Stale, "destroy --data", 0);
     assert_says(
@@ -285,10 +337,6 @@ fn copied_disks(day: &mut Day<'_>) {
     day.expect("start", 0);
     let text = inventory("drill", &[(1, 5)], PORTS[0]);
     day.world.hosts.write("main/drill/inventories/drill.yaml", &text);
-    let run = |day: &Day<'_>, line: &str| {
-        let output = day.world.command("main/drill", &line.split(' ').collect::<Vec<_>>()).output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8_lossy(&output.stderr).into_owned())
-    };
     for (line, code, part) in [
         ("deploy --yes --allow-move zk1", 1, "pass --adopt"),
         ("deploy --yes --adopt", 9, "--confirm drill"),
@@ -296,7 +344,7 @@ fn copied_disks(day: &mut Day<'_>) {
         ("shell stat /acknowledged-000001", 0, ""),
         ("deploy --yes", 0, "nothing to change"),
     ] {
-        let (exit, said) = run(day, line);
+        let (exit, said) = run_in(day, "main/drill", line);
         assert!(exit == code && said.contains(part), "zkctl {line}: exit {exit}\n{said}");
     }
     day.world.prepare("main/drill", "stop --yes");
@@ -316,12 +364,101 @@ fn directories_of_an_earlier_release(day: &mut Day<'_>) {
     day.expect("stop", 0);
     remove_marks(day);
     let shares_disks = Copy { base: true, ports: true, data: false, txlog: false };
-    for (line, code) in [("check", 8), ("deploy", 1), ("destroy --data", 8)] {
-        assert_says(&day.expect_in(shares_disks, line, code), &["a database of unknown origin"]);
+    for (line, code) in [("check", 8), ("deploy --set-aside zk1,zk2,zk3", 1), ("destroy --data", 8)] {
+        assert_says(
+            &day.expect_in(shares_disks, line, code),
+            &["zk1 of cluster `prod`, which is deployed in /data/server/zk1"],
+        );
     }
     day.expect("start", 0);
     day.expect("remove zk3", 0);
     remove_marks(day);
     day.expect(&format!("add zk3 --host {}", address(3)), 0);
     day.assert_whole();
+}
+
+/// An earlier release has destroyed the cluster and deployed it again, with a new id. Later a node gets the disks of a namesake.
+fn marks_of_an_earlier_id(day: &mut Day<'_>) {
+    let change_id = "sed -i 's/^cluster-id .*/cluster-id 1234/' /data/disk[12]/zk*/version-2/zkctl-owner";
+    for host in 1..=3 {
+        day.world.on(host, &format!("{change_id}; rm /data/server/zk*/conf/zkctl-marked"));
+    }
+    day.expect("status", 0);
+    day.expect("stop zk1", 0);
+    day.world.on(1, "! grep -x 'cluster-id 1234' /data/disk[12]/zk1/version-2/zkctl-owner");
+
+    day.world.on(1, change_id);
+    let namesake = "zk1 of another cluster that is also called `prod`";
+    assert_says(&day.world.on(1, "! /data/server/zk1/bin/zkServer.sh start 2>&1"), &[namesake]);
+    assert_says(&day.expect("start", 8), &[namesake]);
+}
+
+/// The server has no lock, and no file open before its first write.
+fn directories_in_use_by_apache(day: &mut Day<'_>) {
+    day.expect("stop zk1", 0);
+    let settings =
+        "dataDir = disk1/zk1\\ndataLogDir=/data/disk2/zk1\\nclientPort=5181\\nadmin.enableServer=false\\n";
+    let server =
+        "java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain own.cfg";
+    day.world
+        .on(1, &format!("cd /data; printf '{settings}' >own.cfg; {server} </dev/null >/dev/null 2>&1 &"));
+    harness::wait::until("Apache's server listens", || day.world.hosts.listens("h1", 5181));
+    for line in ["destroy --data", "start zk1"] {
+        assert_says(&day.expect(line, 8), &["/data/disk1/zk1 is in use by another server", "own.cfg"]);
+    }
+}
+
+fn directory_that_cannot_be_read(day: &mut Day<'_>) {
+    day.happen(Leftovers { host: 5, marked: true });
+    day.world.hosts.add_accounts("h5", "deploy", &[]);
+    day.world.on(5, "rm -rf /data/server/.zkctl; chown deploy /data/server /data/disk[12]/zk1; chmod 700 /data/disk[12]/zk1/version-2");
+    let text = inventory("drill", &[(1, 5)], PORTS[0]) + "ssh: { user: deploy }\n";
+    day.world.hosts.write("main/drill/inventories/drill.yaml", &text);
+    for line in ["deploy --yes", "destroy --data --confirm drill"] {
+        let (code, said) = run_in(day, "main/drill", line);
+        assert!(code == 8 && said.contains("may not read /data/disk2/zk1/version-2"), "{line}: {said}");
+    }
+}
+
+/// Unmarked disks of another ensemble are below a node when its host boots, and win the election.
+fn database_that_a_leader_has_replaced(day: &mut Day<'_>) {
+    day.expect("stop", 0);
+    let from = day.world.hosts.dir.join("leftovers").display().to_string();
+    day.world
+        .on(1, &format!("for n in 1 2; do rm -r /data/disk$n/zk1; cp -a {from}/$n /data/disk$n/zk1; done"));
+    day.world.on(1, "rm /data/disk[12]/zk1/version-2/zkctl-owner");
+    for host in [1, 2] {
+        day.world.on(host, &format!("/data/server/zk{host}/bin/zkServer.sh start"));
+    }
+    harness::wait::until("status shows the replaced database", || {
+        let output = day.world.command("main", &["status", "-o", "json"]).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).contains("/data/disk1/zk2/version-2/zkctl.replaced.*")
+    });
+}
+
+/// With that server stopped, the plan had a reconfig, which the leader refused again and again.
+fn replace_of_the_only_apache_server(day: &mut Day<'_>) {
+    day.tell(&[Interrupts(Verb::Migrate(0), 4)]);
+    day.expect(&format!("replace zk1 --host {}", address(5)), 0);
+    day.assert_whole();
+}
+
+/// `deploy` advised `replace`, and `replace` advised `deploy`.
+fn disks_are_lost_in_an_unfinished_replace(day: &mut Day<'_>) {
+    day.tell(&[Interrupts(Verb::Replace { node: 1, host: 5 }, 2), Happens(Lose(&[1, 2, 3], Data))]);
+    day.tell(&[Runs(Main, Verb::Deploy)]);
+    day.world.prepare("main", "status");
+}
+
+/// Only new servers have the data, and the advice was a `deploy` that did not know of them.
+fn disks_are_lost_in_an_unfinished_move(day: &mut Day<'_>) {
+    day.tell(&[Interrupts(Verb::Move { keep_old: false }, 3), Happens(Lose(&[1, 2, 3], Both))]);
+    day.tell(&[Runs(Main, Verb::Deploy)]);
+    day.assert_whole();
+}
+
+/// The command waited a minute for a server that stayed out of the ensemble.
+fn restart_with_a_full_disk(day: &mut Day<'_>) {
+    day.happen(Fill(3, Data));
+    assert_says(&day.expect("restart zk3", 1), &["its disk is full"]);
 }

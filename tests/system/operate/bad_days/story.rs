@@ -73,6 +73,11 @@ pub(super) enum Verb {
     Backup,
     Restore,
     Prune,
+    Import,
+    /// A deploy with `tls: auto`, and a CA rotation unless that is interrupted.
+    Certificates,
+    /// To Apache ZooKeeper, and back unless that is interrupted.
+    Migrate(usize),
     Destroy {
         data: bool,
     },
@@ -124,7 +129,7 @@ impl Dice {
 
     fn verb(&mut self) -> Verb {
         let node = self.below(3);
-        match self.below(28) {
+        match self.below(30) {
             0..5 => Verb::Deploy,
             5..7 => Verb::Start,
             7..9 => Verb::Restart,
@@ -137,9 +142,11 @@ impl Dice {
             16..19 => Verb::Replace { node, host: self.pick(&[4, 5]) },
             19..21 => Verb::Move { keep_old: self.coin() },
             21 => self.pick(&[Verb::Upgrade, Verb::Rollback]),
-            22 => Verb::Prune,
+            22 => self.pick(&[Verb::Prune, Verb::Import]),
             23..25 => Verb::Restore,
             25 => Verb::Destroy { data: self.coin() },
+            26 => Verb::Certificates,
+            27 => Verb::Migrate(node),
             _ => Verb::GiveUp,
         }
     }
@@ -147,11 +154,12 @@ impl Dice {
     /// What is run in the wrong place.
     fn misplaced_verb(&mut self) -> Verb {
         let destroy = Verb::Destroy { data: true };
-        self.pick(&[Verb::Deploy, Verb::Deploy, destroy, destroy, Verb::Restart, Verb::Backup, Verb::Prune])
+        let on_znodes = self.pick(&[Verb::Prune, Verb::Import]);
+        self.pick(&[Verb::Deploy, Verb::Deploy, destroy, destroy, Verb::Restart, Verb::Backup, on_znodes])
     }
 
     fn next(&mut self) -> Move {
-        match self.below(20) {
+        match self.below(22) {
             0..7 => Move::Happens(self.event()),
             7..13 => Move::Runs(Checkout::Main, self.verb()),
             13..15 => Move::Interrupts(self.verb(), 1 + self.below(4)),

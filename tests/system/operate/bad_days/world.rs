@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use super::clients::Session;
 use super::story::{Disks, Event};
@@ -22,7 +23,7 @@ pub(super) const PORTS: [u16; 2] = [2181, 2281];
 pub(super) const MAIN: &str = "inventories/prod.yaml";
 const BYSTANDER_PORT: u16 = 3181;
 
-const SETTINGS: &str = "service: { manager: process }\nconfig: { preAllocSize: 64, tickTime: 500, zkctl.disk.softMb: 8, zkctl.disk.hardMb: 4 }\n";
+const SETTINGS: &str = "service: { manager: process }\nconfig: { preAllocSize: 64, tickTime: 500, admin.enableServer: false, zkctl.disk.softMb: 8, zkctl.disk.hardMb: 4 }\n";
 const PATHS: &str =
     "paths: { base: /data/server, data: '/data/disk1/{name}', txlog: '/data/disk2/{name}' }\n";
 
@@ -66,6 +67,14 @@ fn numbers(disks: Disks) -> &'static [usize] {
     }
 }
 
+fn is_zkctls_server(words: &[String]) -> bool {
+    words.get(1).is_some_and(|word| word == "serve")
+}
+
+fn is_apaches_server(words: &[String]) -> bool {
+    words.iter().any(|word| word.starts_with("org.apache.zookeeper.server."))
+}
+
 pub(super) fn files_below(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let below = |entry: fs::DirEntry| match entry.file_type() {
@@ -86,6 +95,7 @@ pub(super) struct World {
     enabled: BTreeMap<usize, Vec<Vec<String>>>,
     /// The commands of the target's first servers.
     morning: Vec<Vec<Vec<String>>>,
+    apache_archives: OnceLock<[PathBuf; 2]>,
     /// The bystander's processes and files when it was deployed.
     bystander: String,
     /// How many writes the bystander's writer has tried, and those that were acknowledged.
@@ -110,6 +120,7 @@ impl World {
             enabled,
             bystander,
             morning: Vec::new(),
+            apache_archives: OnceLock::new(),
             bystanders_writes: 0,
             bystander_owes,
         };
@@ -148,13 +159,19 @@ impl World {
     /// The disks of a destroyed test cluster, whose epoch is high, in the operator's directory.
     fn make_leftovers(&self) {
         self.hosts.write("test/inventories/test.yaml", &inventory("test", &[(1, 3), (2, 5)], PORTS[0]));
-        for line in ["deploy --yes", "shell create /test", "backup --to ."] {
+        for line in ["deploy --yes", "shell create /test", "data export /test --to test.zk", "backup --to ."]
+        {
             self.prepare("test", line);
         }
         self.prepare("test", &format!("restore {} --confirm test", self.newest_backup("test").unwrap()));
         self.prepare("test", "destroy --confirm test");
         let to = self.hosts.path("leftovers");
         self.on(3, &format!("mkdir {to} && cp -a /data/disk1/zk1 {to}/1 && cp -a /data/disk2/zk1 {to}/2"));
+    }
+
+    pub(super) fn apache_archive(&self) -> &Path {
+        let [_, newest] = self.apache_archives.get_or_init(|| harness::apache::archives(&self.hosts.dir));
+        newest
     }
 
     pub(super) fn newest_backup(&self, checkout: &str) -> Option<String> {
@@ -251,7 +268,7 @@ impl World {
 
     fn servers(&self, host: usize) -> Vec<(u32, Vec<String>)> {
         let mut all = self.hosts.processes_on(&name(host));
-        all.retain(|(_, words)| words.get(1).is_some_and(|word| word == "serve"));
+        all.retain(|(_, words)| is_zkctls_server(words) || is_apaches_server(words));
         all
     }
 
@@ -269,6 +286,8 @@ impl World {
     fn switch_off(&mut self, host: usize) -> Vec<Vec<String>> {
         let of_bystander = if host == 4 { "/data/server/zk3/" } else { "/data/server/by" };
         let mut servers = self.kill(host, |binary| !binary.starts_with(of_bystander));
+        // Apache's server would vote with whatever its disks hold, and could lose writes without any command.
+        servers.retain(|words| is_zkctls_server(words));
         servers.extend(self.enabled.remove(&host).unwrap_or_default());
         servers.sort();
         servers.dedup();
