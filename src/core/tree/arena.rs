@@ -5,21 +5,19 @@
 //! znode has `Details` too. Deliberately absent: what stats mean, ACLs, the digest of the tree.
 
 use super::acl_table::AclSlot;
-use super::chunks::{Chunks, Pool};
 use super::index::{PathHasher, PathIndex};
 use super::payloads::{Payload, Payloads};
-use std::collections::BTreeSet;
+use super::pool::Pool;
 use zkctl_proto::format::snapshot::StoredStat;
 
 pub(super) const NIL: u32 = u32::MAX;
 pub(super) const ROOT: u32 = 0;
 
 // Bits of `Slot::packed`.
-const LIVE: u64 = 1 << 63;
 const NULL_DATA: u64 = 1 << 62;
 const HIDDEN: u64 = 1 << 61;
 const HAS_DETAILS: u64 = 1 << 60;
-const FLAGS: u64 = LIVE | NULL_DATA | HIDDEN | HAS_DETAILS;
+const FLAGS: u64 = NULL_DATA | HIDDEN | HAS_DETAILS;
 const ACL_BITS: u32 = 16;
 /// Enough until the year 2527.
 const TIME_BITS: u32 = 44;
@@ -27,6 +25,14 @@ const TIME_BITS: u32 = 44;
 /// The memory of a slot and its entry in the index.
 pub(super) const ZNODE_BYTES: u64 = size_of::<Slot>() as u64 + 16;
 
+/// Payloads are relocated while free cells take more than this part of the znodes' memory, plus these bytes. The bytes are
+/// about one page for each cell size.
+const FREE_CELLS_PART: u64 = 16;
+const FREE_CELLS_BYTES: u64 = 4 << 20;
+/// The relocation visits all znodes in the time in which this part of their memory is freed.
+const SWEEP_PART: u64 = 32;
+
+#[derive(Clone, Copy)]
 struct Slot {
     parent: u32,
     next: u32,
@@ -88,11 +94,6 @@ pub(super) struct Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// Of a slot that is not live, nothing else may be asked.
-    pub(super) fn is_live(self) -> bool {
-        self.slot.packed & LIVE != 0
-    }
-
     /// Whether the znode is below `/zookeeper`, and so left out of the digest.
     pub(super) fn is_outside_digest(self) -> bool {
         self.slot.packed & HIDDEN != 0
@@ -102,7 +103,7 @@ impl<'a> Node<'a> {
     fn details(self) -> Details {
         match self.slot.packed & HAS_DETAILS {
             0 => Details::implied(self.slot.czxid, self.slot.packed),
-            _ => self.arena.details.items[self.slot.packed as u32],
+            _ => self.arena.details[self.slot.packed as u32],
         }
     }
 
@@ -170,11 +171,11 @@ pub(super) struct NewNode<'a> {
 }
 
 pub(super) struct Arena {
-    slots: Chunks<Slot>,
-    /// Slots of removed znodes.
-    free: BTreeSet<u32>,
+    slots: Pool<Slot>,
     details: Pool<Details>,
     payloads: Payloads,
+    /// The slot whose payload is relocated next.
+    sweep: u32,
     pub(super) index: PathIndex,
     pub(super) hasher: PathHasher,
     /// What `find_parent` found last: siblings are often created one after the other.
@@ -184,27 +185,27 @@ pub(super) struct Arena {
 impl Arena {
     pub(super) fn new(seed: u64) -> Arena {
         let mut arena = Arena {
-            slots: Chunks::new(),
-            free: BTreeSet::new(),
+            slots: Pool::new(),
             details: Pool::new(),
             payloads: Payloads::new(),
+            sweep: ROOT,
             index: PathIndex::new(),
             hasher: PathHasher::new(seed),
             last_parent: (Vec::new(), ROOT),
         };
         let payload = arena.payloads.add(b"", b"");
         let root =
-            Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: LIVE };
-        arena.slots.push(root);
+            Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: 0 };
+        arena.slots.add(root);
         arena
     }
 
     /// Number of znodes, the root included.
     pub(super) fn live(&self) -> usize {
-        self.slots.len() as usize - self.free.len()
+        self.slots.used() as usize
     }
 
-    /// The memory of the znodes. What deleted ones have left is used again, and does not count.
+    /// The memory of the znodes. What deleted ones have left is used again or freed, and does not count.
     pub(super) fn memory_bytes(&self) -> u64 {
         let details = u64::from(self.details.used()) * size_of::<Details>() as u64;
         self.live() as u64 * ZNODE_BYTES + details + self.payloads.used_bytes
@@ -212,7 +213,12 @@ impl Arena {
 
     /// One more than the highest slot ever used.
     pub(super) fn end(&self) -> u32 {
-        self.slots.len()
+        self.slots.end()
+    }
+
+    /// Whether a slot below `end` holds a znode. No other may be passed to `node`.
+    pub(super) fn is_live(&self, index: u32) -> bool {
+        self.slots.contains(index)
     }
 
     #[inline]
@@ -228,7 +234,7 @@ impl Arena {
             let number = self.details.add(Details::implied(slot.czxid, slot.packed));
             slot.packed = slot.packed & FLAGS | HAS_DETAILS | u64::from(number);
         }
-        &mut self.details.items[slot.packed as u32]
+        &mut self.details[slot.packed as u32]
     }
 
     #[inline]
@@ -247,9 +253,30 @@ impl Arena {
     /// `content_crc` is ignored below `/zookeeper`.
     pub(super) fn set_data(&mut self, index: u32, data: Option<&[u8]>, content_crc: u32) {
         let slot = &mut self.slots[index];
+        let old = slot.payload;
         slot.payload = self.payloads.set_data(slot.payload, data.unwrap_or_default());
         slot.packed = slot.packed & !NULL_DATA | if data.is_none() { NULL_DATA } else { 0 };
         slot.content_crc = if slot.packed & HIDDEN == 0 { content_crc } else { 0 };
+        if slot.payload != old {
+            self.compact(old);
+        }
+    }
+
+    /// Relocates some payloads if too many cells are free, like the active defragmentation of Redis. The work is in proportion
+    /// to the cell that was just `freed`, so the free cells stay bounded and no txn takes long.
+    fn compact(&mut self, freed: Payload) {
+        let bytes = self.memory_bytes();
+        if self.payloads.free_bytes <= bytes / FREE_CELLS_PART + FREE_CELLS_BYTES {
+            return;
+        }
+        let share = SWEEP_PART * (ZNODE_BYTES + freed.len_in_cell() as u64);
+        let mut buffer = Vec::new();
+        for _ in 0..(share * self.live() as u64).div_ceil(bytes) {
+            let index = self.slots.next_used(self.sweep).unwrap_or(ROOT);
+            self.sweep = index + 1;
+            let slot = &mut self.slots[index];
+            slot.payload = self.payloads.relocate(slot.payload, &mut buffer);
+        }
     }
 
     /// `hash` is that of the child's path.
@@ -298,27 +325,21 @@ impl Arena {
     #[inline]
     pub(super) fn insert(&mut self, new: &NewNode<'_>) -> u32 {
         let NewNode { parent, stat, .. } = *new;
-        let reused = if self.free.is_empty() { None } else { self.free.range(parent + 1..).next().copied() };
-        let index = reused.unwrap_or(self.end());
+        let details = Details::of_leaf(stat, new.acl);
+        let rest =
+            details.pack(stat.czxid).unwrap_or_else(|| HAS_DETAILS | u64::from(self.details.add(details)));
+        let (hidden, content_crc) = if new.is_outside_digest { (HIDDEN, 0) } else { (0, new.content_crc) };
+        let packed = hidden | if new.data.is_none() { NULL_DATA } else { 0 } | rest;
+        let payload = self.payloads.add(new.name, new.data.unwrap_or_default());
+        let slot = Slot { parent, next: NIL, prev: NIL, content_crc, payload, czxid: stat.czxid, packed };
+        let index = self.slots.add_from(parent + 1, slot);
         assert!(index > parent && index < NIL, "slot {index} below slot {parent}");
         let above = self.details_mut(parent);
         above.children += 1;
         let next = std::mem::replace(&mut above.first_child, index);
         if next != NIL {
+            self.slots[index].next = next;
             self.slots[next].prev = index;
-        }
-        let details = Details::of_leaf(stat, new.acl);
-        let rest =
-            details.pack(stat.czxid).unwrap_or_else(|| HAS_DETAILS | u64::from(self.details.add(details)));
-        let (hidden, content_crc) = if new.is_outside_digest { (HIDDEN, 0) } else { (0, new.content_crc) };
-        let packed = LIVE | hidden | if new.data.is_none() { NULL_DATA } else { 0 } | rest;
-        let payload = self.payloads.add(new.name, new.data.unwrap_or_default());
-        let slot = Slot { parent, next, prev: NIL, content_crc, payload, czxid: stat.czxid, packed };
-        if reused.is_some() {
-            self.free.remove(&index);
-            self.slots[index] = slot;
-        } else {
-            self.slots.push(slot);
         }
         self.index.insert(new.hash, index);
         index
@@ -327,7 +348,7 @@ impl Arena {
     /// `hash` is that of the znode's path.
     pub(super) fn remove(&mut self, index: u32, hash: u32) {
         let node = self.node(index);
-        assert!(node.is_live() && node.child_count() == 0 && index != ROOT, "slot {index} cannot be removed");
+        assert!(self.is_live(index) && node.child_count() == 0 && index != ROOT, "slot {index} cannot be removed");
         let Slot { parent, next, prev, payload, packed, .. } = *node.slot;
         self.index.remove(hash, index);
         if self.last_parent.1 == index {
@@ -347,8 +368,8 @@ impl Arena {
             self.details.release(packed as u32);
         }
         self.payloads.remove(payload);
-        self.slots[index].packed = 0;
-        self.free.insert(index);
+        self.slots.release(index);
+        self.compact(payload);
     }
 
     /// Appends a znode's path to `out`; appends nothing for the root.
@@ -375,7 +396,7 @@ impl Arena {
     #[cfg(test)]
     pub(super) fn audit(&self) {
         assert_eq!(self.index.len(), self.live() - 1, "entries in the index");
-        let with_details = (0..self.end()).filter(|&index| self.slots[index].packed & HAS_DETAILS != 0);
+        let with_details = (0..self.end()).filter(|&index| self.is_live(index) && self.slots[index].packed & HAS_DETAILS != 0);
         assert_eq!(with_details.count(), self.details.used() as usize, "znodes with details");
     }
 }
@@ -427,6 +448,39 @@ mod tests {
         arena.push_path(index, &mut path);
         let (data, children) = (node.data().map(<[u8]>::to_vec), arena.children(index).collect());
         Expected { path, data, stat: node.stat(), acl: node.acl(), children }
+    }
+
+    #[test]
+    fn scattered_deletes_leave_few_free_cells() {
+        let (mut arena, mut prng, mut held) = (Arena::new(1), zkctl_proto::prng::Prng::new(1), Vec::new());
+        let data_of = |name: &[u8], len: usize| name.repeat(len / name.len());
+        for len in [200, 1900, 700, 100] {
+            for number in 0..(24 << 20) / (len + 64) {
+                let name = format!("{len}-{number}").into_bytes();
+                let hash = prng.next_u64() as u32;
+                let index = arena.insert(&NewNode {
+                    parent: ROOT,
+                    name: &name,
+                    hash,
+                    data: Some(&data_of(&name, len)),
+                    content_crc: 0,
+                    stat: &StoredStat::default(),
+                    acl: AclSlot::OPEN,
+                    is_outside_digest: false,
+                });
+                held.push((index, hash, name, len));
+            }
+            for _ in 0..held.len() * 7 / 8 {
+                let (index, hash, ..) = held.swap_remove(prng.below(held.len() as u64) as usize);
+                arena.remove(index, hash);
+                assert!(arena.payloads.free_bytes < arena.memory_bytes() / 10 + FREE_CELLS_BYTES);
+            }
+            for (index, hash, name, len) in &held {
+                assert_eq!(arena.child(ROOT, name, *hash), Some(*index));
+                assert_eq!(arena.node(*index).data(), Some(&data_of(name, *len)[..]));
+            }
+            arena.audit();
+        }
     }
 
     proptest! {

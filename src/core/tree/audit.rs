@@ -16,16 +16,16 @@ impl Tree {
         let mut owned = BTreeMap::new();
         let mut acl_users = BTreeMap::new();
         for index in 0..self.arena.end() {
-            let node = self.arena.node(index);
-            if !node.is_live() {
+            if !self.arena.is_live(index) {
                 continue;
             }
+            let node = self.arena.node(index);
             live += 1;
             let path = self.path_of(index);
             assert_eq!(self.arena.find(path.as_bytes()), Some(index), "{path} is found");
             if index != ROOT {
                 assert!(node.parent() < index, "{path} stands behind its parent");
-                assert!(self.arena.node(node.parent()).is_live());
+                assert!(self.arena.is_live(node.parent()));
             }
             let children: Vec<u32> = self.arena.children(index).collect();
             assert_eq!(children.len(), node.child_count() as usize, "children of {path}");

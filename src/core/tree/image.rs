@@ -118,13 +118,11 @@ impl Tree {
                     cursor.saved_bytes -= record.len();
                     out.extend_from_slice(&record);
                 }
-                Some(None) => {}
-                None => {
+                None if self.arena.is_live(index) => {
                     let node = self.arena.node(index);
-                    if node.is_live() {
-                        self.put_record(node, paths.of(self, index, node), out);
-                    }
+                    self.put_record(node, paths.of(self, index, node), out);
                 }
+                Some(None) | None => {}
             }
             if out.len() - from >= budget {
                 break;

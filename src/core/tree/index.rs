@@ -9,6 +9,8 @@ use std::hash::{BuildHasher, Hasher};
 
 /// Number of tables that the index is divided into, so that a growing table moves only 1/256 of all entries.
 const SHARDS: usize = 256;
+/// A table with more home positions than this shrinks when less than two fifths of it are filled.
+const HOMES_KEPT: u32 = 512;
 /// Greater than any entry, since no slot is `u32::MAX`.
 const EMPTY: u64 = u64::MAX;
 /// Paths are hashed in blocks of this many bytes.
@@ -77,11 +79,11 @@ impl Shard {
     #[inline]
     fn reserve(&mut self, len: usize) {
         if len * 5 > self.homes as usize * 4 {
-            self.grow(len + len / 4 + 1);
+            self.resize(len + len / 4 + 1);
         }
     }
 
-    fn grow(&mut self, homes: usize) {
+    fn resize(&mut self, homes: usize) {
         // Four sizes for each power of two, which are the allocator's too.
         let least = homes + homes / 128 + 2;
         let size = least.next_multiple_of((least.next_power_of_two() / 8).max(8));
@@ -172,6 +174,9 @@ impl PathIndex {
         }
         shard.entries[at] = EMPTY;
         shard.len -= 1;
+        if shard.homes > HOMES_KEPT && shard.len < shard.homes / 5 * 2 {
+            shard.resize(shard.len as usize * 3 / 2);
+        }
     }
 
     #[cfg(test)]
