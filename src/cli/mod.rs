@@ -62,7 +62,7 @@ pub fn main() -> ExitCode {
     if let Some(code) = zkctl_ops::hosts::transport::run_as_helper(std::io::stdout()) {
         return ExitCode::from(code);
     }
-    zkctl_runtime::fit_allocator_to_rlimit();
+    zkctl_runtime::fit_allocator();
     invocation::complete::answer(definition);
     if let Some(code) = commands::run_alone(definition) {
         return ExitCode::from(code);

@@ -1,31 +1,82 @@
 //! How much of its memory a server lets clients fill, by the files of /proc and /sys that the caller reads.
 
 use crate::config::{ExtraSettings, ServerConfig};
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 /// What a server needs beside its tree, for requests, recent txns and buffers: this part of the memory, and these bytes.
 const OVERHEAD_PART: u64 = 8;
 const OVERHEAD_BYTES: u64 = 48 << 20;
 /// An rlimit also counts what is reserved and not used: the stacks of threads, and the allocator's arenas.
 const RESERVED_BYTES: u64 = 128 << 20;
-/// This part of every limit is left to the allocator, which uses a full page again only when an eighth of it is free.
+/// This part of every limit is left for the gaps in the pages of the tree and the allocator.
 const ALLOCATOR_PART: u64 = 12;
 
-/// The lowest limit of the cgroup and its parents, in bytes. A container may see its own cgroup as the root, or under its path.
-pub fn cgroup_limit(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let of_line = |line: &str| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (root, file) = match controllers {
-            "" => ("/sys/fs/cgroup", "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
-            }
-            _ => return None,
-        };
-        let limit = |group: &Path| read(&Path::new(root).join(group).join(file))?.trim().parse().ok();
-        Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).min()
+/// Why a database is not read beside its server. The released signature of that function has only text for its errors.
+pub const CONTAINER_TOO_SMALL: &str = "reading it takes as much memory again as a server, and this container has too little \
+    left; give the container twice the memory (in the Helm chart, resources.limits.memory)";
+
+/// A cgroup that limits a process.
+struct Cgroup {
+    dir: PathBuf,
+    limit: u64,
+}
+
+/// Where a hierarchy may show the cgroup `path`: mount points, each with the cgroup's path below it.
+fn places<'a>(mountinfo: &'a str, is_v2: bool, path: &'a str) -> BTreeSet<(&'a str, &'a Path)> {
+    let place = |line: &'a str| {
+        let (mount, file_system) = line.split_once(" - ")?;
+        let is_v1 =
+            file_system.starts_with("cgroup ") && file_system.split([' ', ',']).any(|it| it == "memory");
+        let mut fields = mount.split(' ').skip(3);
+        let (root, point) = (fields.next()?, fields.next()?);
+        let is_it = if is_v2 { file_system.starts_with("cgroup2 ") } else { is_v1 };
+        is_it.then_some((point, Path::new(path).strip_prefix(root).ok()?))
     };
-    read(Path::new(&format!("/proc/{process}/cgroup")))?.lines().filter_map(of_line).min()
+    let usual = if is_v2 { "/sys/fs/cgroup" } else { "/sys/fs/cgroup/memory" };
+    mountinfo.lines().filter_map(place).chain([(usual, Path::new(path.trim_start_matches('/')))]).collect()
+}
+
+/// The cgroup of a process and its parents, as far as they have limits. A container may see its own cgroup as the root.
+fn cgroups(process: &str, read: impl Fn(&Path) -> Option<String>) -> Vec<Cgroup> {
+    let mountinfo = read(Path::new("/proc/self/mountinfo")).unwrap_or_default();
+    let lines = read(Path::new(&format!("/proc/{process}/cgroup"))).unwrap_or_default();
+    let mut found = Vec::new();
+    for (controllers, path) in lines.lines().filter_map(|line| line.split_once(':')?.1.split_once(':')) {
+        let sources = match controllers {
+            // Above `memory.high` the kernel throttles a process until it hardly runs.
+            "" => [("memory.max", ""), ("memory.high", "")],
+            // Version 1 also tells the limit of parents that a container cannot see.
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                [("memory.limit_in_bytes", ""), ("memory.stat", "hierarchical_memory_limit ")]
+            }
+            _ => continue,
+        };
+        for (point, below) in places(&mountinfo, controllers.is_empty(), path) {
+            for dir in below.ancestors().map(|group| Path::new(point).join(group)) {
+                let limits =
+                    sources.iter().filter_map(|(file, key)| number(read(&dir.join(file)).as_deref(), key));
+                found.extend(limits.min().map(|limit| Cgroup { dir, limit }));
+            }
+        }
+    }
+    found
+}
+
+/// The lowest limit of the cgroup and its parents, in bytes.
+pub fn cgroup_limit(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    cgroups(process, read).iter().map(|cgroup| cgroup.limit).min()
+}
+
+/// How many more bytes all processes of the cgroup can take before the kernel kills one. The page cache counts as free.
+pub fn cgroup_headroom(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let headroom = |cgroup: &Cgroup| {
+        let stat = read(&cgroup.dir.join("memory.stat"));
+        let bytes = |v1: &str, v2: &str| number(stat.as_deref(), v1).or_else(|| number(stat.as_deref(), v2));
+        let used = bytes("total_rss ", "anon ")? + bytes("total_shmem ", "shmem ").unwrap_or(0);
+        Some(cgroup.limit.saturating_sub(used))
+    };
+    cgroups(process, &read).iter().filter_map(headroom).min()
 }
 
 /// The number that follows `key` at the start of a line.
@@ -33,18 +84,43 @@ pub fn number(text: Option<&str>, key: &str) -> Option<u64> {
     text?.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
 }
 
-/// The bytes that clients can fill in a process (a pid, or `self`), by the least of its cgroup, its rlimits and the machine.
+/// What the kernel allows a process, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The least of its cgroups and the machine.
+    pub resident: Option<u64>,
+    /// The least of its rlimits for data and address space.
+    pub mapped: Option<u64>,
+}
+
+impl Limits {
+    /// `process` is a pid, or `self`.
+    pub fn of(process: &str, read: impl Fn(&Path) -> Option<String>) -> Limits {
+        let (limits, meminfo) =
+            (read(Path::new(&format!("/proc/{process}/limits"))), read(Path::new("/proc/meminfo")));
+        let kb = |key| number(meminfo.as_deref(), key);
+        let machine = kb("MemTotal:").map(|memory| (memory + kb("SwapTotal:").unwrap_or(0)) << 10);
+        let rlimits = ["Max data size", "Max address space"].map(|key| number(limits.as_deref(), key));
+        Limits {
+            resident: cgroup_limit(process, read).into_iter().chain(machine).min(),
+            mapped: rlimits.into_iter().flatten().min(),
+        }
+    }
+
+    /// The bytes that clients can fill.
+    pub fn capacity(self) -> Option<u64> {
+        let usable =
+            |all: u64, reserved: u64| all.saturating_sub(reserved + all / ALLOCATOR_PART).max(all / 4);
+        let limits =
+            [self.resident.map(|all| usable(all, 0)), self.mapped.map(|all| usable(all, RESERVED_BYTES))];
+        let memory = limits.into_iter().flatten().min()?;
+        Some((memory - memory / OVERHEAD_PART).saturating_sub(OVERHEAD_BYTES).max(memory / 4))
+    }
+}
+
+/// The bytes that clients can fill in a process.
 pub fn capacity(process: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let (limits, meminfo) =
-        (read(Path::new(&format!("/proc/{process}/limits"))), read(Path::new("/proc/meminfo")));
-    let usable = |all: u64, reserved: u64| all.saturating_sub(reserved + all / ALLOCATOR_PART).max(all / 4);
-    let rlimit = |key| number(limits.as_deref(), key).map(|all| usable(all, RESERVED_BYTES));
-    let kb = |key| number(meminfo.as_deref(), key);
-    let machine = kb("MemTotal:").map(|memory| (memory + kb("SwapTotal:").unwrap_or(0)) << 10);
-    let resident = cgroup_limit(process, read).into_iter().chain(machine).min().map(|all| usable(all, 0));
-    let memory =
-        [resident, rlimit("Max data size"), rlimit("Max address space")].into_iter().flatten().min()?;
-    Some((memory - memory / OVERHEAD_PART).saturating_sub(OVERHEAD_BYTES).max(memory / 4))
+    Limits::of(process, read).capacity()
 }
 
 /// `zkctl.treeLimitMb` in bytes, or else the capacity.
@@ -75,6 +151,29 @@ mod tests {
                 |file: &Path| if file.starts_with("/proc") { Some(cgroups.to_owned()) } else { read(file) };
             assert_eq!(cgroup_limit("self", read), limit, "{cgroups}");
         }
+    }
+
+    #[test]
+    fn hidden_parents_other_mounts_and_throttling_count() {
+        let files = [
+            (
+                "/proc/self/mountinfo",
+                "40 36 0:36 /ecs/task /cgroup/memory rw shared:5 - cgroup cgroup rw,memory\n",
+            ),
+            ("/proc/1/cgroup", "4:memory:/ecs/task/zk\n"),
+            ("/cgroup/memory/zk/memory.limit_in_bytes", "9223372036854771712\n"),
+            (
+                "/cgroup/memory/zk/memory.stat",
+                "shmem 1\nhierarchical_memory_limit 700\ntotal_rss 90\ntotal_shmem 10\n",
+            ),
+            ("/proc/2/cgroup", "0::/\n"),
+            ("/sys/fs/cgroup/memory.max", "900\n"),
+            ("/sys/fs/cgroup/memory.high", "800\n"),
+            ("/sys/fs/cgroup/memory.stat", "anon 300\nfile 400\nshmem 50\nanon_thp 7\n"),
+        ];
+        let read = |file: &Path| Some(files.iter().find(|(name, _)| Path::new(name) == file)?.1.to_owned());
+        assert_eq!(["1", "2"].map(|pid| cgroup_limit(pid, read)), [Some(700), Some(800)]);
+        assert_eq!(["1", "2"].map(|pid| cgroup_headroom(pid, read)), [Some(600), Some(450)]);
     }
 
     #[test]

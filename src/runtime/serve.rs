@@ -9,7 +9,7 @@ use crate::disk::fs_disk::FsDisk;
 use crate::disk::member_files::{MemberFiles, Record};
 use crate::disk::{directories, other_servers};
 use crate::failure::{ServeFailure, fail};
-use crate::hot_loop::{AdminRequests, Backstop, Encryption, HotLoop, Parts, Peers};
+use crate::hot_loop::{AdminRequests, Encryption, HotLoop, Parts, Peers};
 use crate::hot_loop::{oracle, threads};
 use crate::http::Https;
 use crate::net::ports;
@@ -164,8 +164,7 @@ fn run(
             encryption,
             kerberos,
             io_threads: config.zkctl.fronts.map(|fronts| fronts as usize),
-            client_output_mb: config.zkctl.client_output_mb.or_else(memory::client_output_mb),
-            backstop: Backstop::new(&config),
+            memory: memory::watch(&config, &waker)?,
         })
     };
     let warning_after = Duration::from_millis(config.fsync_warning_ms);

@@ -27,8 +27,14 @@ pub(crate) fn waking_channel<T>(waker: &Arc<Waker>) -> (WakingSender<T>, Receive
 impl<T> WakingSender<T> {
     /// The message is lost only when the server is ending.
     pub(crate) fn send(&self, message: T) {
-        let _ = self.0.send(message);
+        self.try_send(message);
+    }
+
+    /// False if the main loop has ended.
+    pub(crate) fn try_send(&self, message: T) -> bool {
+        let is_sent = self.0.send(message).is_ok();
         let _ = self.1.wake();
+        is_sent
     }
 }
 

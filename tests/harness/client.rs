@@ -257,3 +257,11 @@ pub fn get_body(path: &str) -> Vec<u8> {
     WatchedRequest { path, watch: false }.encode(&mut body);
     body
 }
+
+/// The body of a delete of any version.
+pub fn delete_body(path: &str) -> Vec<u8> {
+    let mut body = Vec::new();
+    jute::put_string(&mut body, path);
+    jute::put_i32(&mut body, -1);
+    body
+}

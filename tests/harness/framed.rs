@@ -9,7 +9,7 @@ use zkctl_proto::wire::connect::{ConnectRequest, ConnectResponse};
 use zkctl_proto::wire::frame;
 
 /// The largest frame that is read.
-const FRAME_MAX: usize = 64 << 20;
+const FRAME_MAX: usize = 512 << 20;
 
 #[derive(Debug)]
 pub struct Framed {

@@ -132,7 +132,7 @@ jobs:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
-# A backup in a pod takes as much memory again as its server.
+# A backup in a pod takes as much memory again as its server, and is refused if the limit leaves too little.
 resources:
   requests: {cpu: 100m, memory: 128Mi}
 # For example ZKCTL_LOG or ZKCTL_LOG_FORMAT.

@@ -7,7 +7,7 @@
 
 use super::reply::After;
 use crate::auth::{self, Access, AuthRules};
-use crate::tree::{Tree, WatchMode, WatchTable, WatcherType, Znode};
+use crate::tree::{Gap, Tree, WatchMode, WatchTable, WatcherType, Znode};
 use std::cell::Cell;
 use std::ops::Deref;
 use zkctl_proto::ids::{ConnId, SessionId};
@@ -24,7 +24,7 @@ use zkctl_proto::wire::request::{self, MultiOp, MultiOps, PathIntRequest, SetWat
 
 /// Beyond this many bytes of a multiRead's answer, the size of the rest is checked before it is copied.
 const MULTI_READ_UNSIZED: usize = 1 << 20;
-/// Likewise for a list of children, which is then walked twice. Every server has the memory for a list of this size.
+/// Likewise for a list of children, which is then walked twice.
 pub(crate) const LIST_UNSIZED: usize = limits::CLIENT_OUT_BYTES_MAX;
 /// A multiRead fails if it goes on after listing so many children. Each costs a cache miss, however short its name is.
 const MULTI_READ_CHILDREN_MAX: usize = 1_000_000;
@@ -45,13 +45,11 @@ pub struct ReadRequest<'a> {
 struct ReadJob<'a> {
     request: &'a ReadRequest<'a>,
     access: Access<'a>,
-    /// The request fails if its lists of children or ephemerals take more bytes.
-    list_max: usize,
 }
 
 impl<'a> ReadJob<'a> {
-    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules, list_max: usize) -> ReadJob<'a> {
-        ReadJob { request, access: Access::new(rules, request.identities), list_max }
+    fn new(request: &'a ReadRequest<'a>, rules: &'a AuthRules) -> ReadJob<'a> {
+        ReadJob { request, access: Access::new(rules, request.identities) }
     }
 }
 
@@ -69,7 +67,7 @@ pub struct Reads<'a, W> {
     pub rules: &'a AuthRules,
     /// How many znodes were visited to count, filter or measure them. The length of the answers does not show that work.
     pub visited: usize,
-    /// How many bytes were copied or measured for multiReads and lists that failed afterwards.
+    /// How many bytes were copied or measured for multiReads and lists, and are not in the answer's buffer.
     pub discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
     pub multi_max: usize,
@@ -77,6 +75,14 @@ pub struct Reads<'a, W> {
     pub acl_cost: Cell<usize>,
     /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
     pub acl_cost_max: usize,
+    /// Data and lists are not copied if the answer's buffer would then have more bytes than this.
+    pub(crate) buffer_max: usize,
+    /// What was not copied, for an excerpt of the tree. With `None` such a request fails.
+    pub(crate) gaps: Option<Vec<Gap>>,
+    /// The bytes of the gaps.
+    pub(crate) gap_bytes: usize,
+    /// A request has failed because its answer has at least so many bytes.
+    pub(crate) too_long: Option<usize>,
 }
 
 impl<'a, W> Reads<'a, W> {
@@ -90,11 +96,56 @@ impl<'a, W> Reads<'a, W> {
             multi_max: limits::MULTI_READ_BYTES_MAX,
             acl_cost: Cell::new(0),
             acl_cost_max: limits::READ_ACL_COST_MAX,
+            buffer_max: usize::MAX,
+            gaps: None,
+            gap_bytes: 0,
+            too_long: None,
         }
     }
 
     pub fn are_acls_too_costly(&self) -> bool {
         self.acl_cost.get() > self.acl_cost_max
+    }
+
+    fn room(&self, out: &[u8]) -> usize {
+        self.buffer_max.saturating_sub(out.len())
+    }
+
+    fn refuse_length(&mut self, len: usize) -> ErrorCode {
+        self.too_long = Some(len);
+        ErrorCode::MARSHALLINGERROR
+    }
+
+    fn leave_gap(&mut self, make: impl FnOnce() -> Gap) -> Answered {
+        let Some(gaps) = &mut self.gaps else { return Err(self.refuse_length(self.buffer_max)) };
+        let gap = make();
+        self.gap_bytes += gap.len;
+        gaps.push(gap);
+        Ok(())
+    }
+
+    /// Appends a reply whose body `write` appends. Its length includes the gaps.
+    #[inline]
+    fn reply(
+        &mut self,
+        xid: i32,
+        out: &mut Vec<u8>,
+        write: impl FnOnce(&mut Self, &mut Vec<u8>) -> Answered,
+    ) -> ErrorCode {
+        let (from, frame) = (out.len(), ReplyFrame::begin(out, xid));
+        let mut err = write(self, out).err().unwrap_or_default();
+        let len = out.len() - from - 4 + self.gap_bytes;
+        if len > i32::MAX as usize {
+            err = self.refuse_length(len);
+        }
+        frame.end(out, self.tree.last_zxid().wire(), err);
+        if !err.is_ok() {
+            self.gaps.iter_mut().for_each(Vec::clear);
+            self.gap_bytes = 0;
+        } else if self.gap_bytes > 0 {
+            out[from..][..4].copy_from_slice(&(len as i32).to_be_bytes());
+        }
+        err
     }
 
     fn allows(&self, request: &ReadJob<'_>, node: Znode<'_>, wanted: i32) -> bool {
@@ -132,21 +183,11 @@ impl Reads<'_, WatchTable> {
     /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
     /// closeSession of a local session.
     pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
-        self.answer_within(request, usize::MAX, out)
-    }
-
-    /// Like `answer`, with MARSHALLINGERROR for lists of children or ephemerals that take more than `list_max` bytes.
-    pub(crate) fn answer_within(
-        &mut self,
-        request: &ReadRequest<'_>,
-        list_max: usize,
-        out: &mut Vec<u8>,
-    ) -> After {
         if is_plain_read(request.op) {
-            self.answer_plain_within(request, list_max, out);
+            self.answer_plain(request, out);
             return After::Keep;
         }
-        let request = &ReadJob::new(request, self.rules, list_max);
+        let request = &ReadJob::new(request, self.rules);
         if matches!(request.op, OpCode::SetWatches | OpCode::SetWatches2) {
             let result = self.set_watches(request, out);
             ReplyFrame::begin(out, request.xid).end(
@@ -157,9 +198,7 @@ impl Reads<'_, WatchTable> {
             // Clients ignore errors here, and would wait for events in vain.
             return if self.are_acls_too_costly() { After::Close } else { After::Keep };
         }
-        let frame = ReplyFrame::begin(out, request.xid);
-        let err = self.body(request, out).err().unwrap_or_default();
-        frame.end(out, self.tree.last_zxid().wire(), err);
+        let err = self.reply(request.xid, out, |reads, out| reads.body(request, out));
         let ends = err == ErrorCode::UNIMPLEMENTED || request.op == OpCode::CloseSession;
         if ends { After::Close } else { After::Keep }
     }
@@ -204,13 +243,18 @@ impl Reads<'_, WatchTable> {
         let (mut count, mut len) = (0, 0);
         for path in tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked) {
             (count, len) = (count + 1, len + path.len() + 4);
-            if len > request.list_max {
-                self.discarded += request.list_max;
-                return Err(ErrorCode::MARSHALLINGERROR);
+            if len > i32::MAX as usize {
+                self.discarded += len;
+                return Err(self.refuse_length(len));
             }
         }
-        out.reserve(len + 4);
         jute::put_vec_len(out, count);
+        if len > self.room(out) {
+            let asked = tree.ephemeral_znodes(request.session).filter(|(path, _)| is_asked(path));
+            self.discarded += len;
+            return self.leave_gap(|| Gap::of_paths(out.len(), asked));
+        }
+        out.reserve(len);
         for path in
             tree.ephemerals(request.session).inspect(|_| self.visited += 1).filter(is_asked).take(count)
         {
@@ -283,20 +327,9 @@ impl Reads<'_, WatchTable> {
 impl<'a, W: AddWatch> Reads<'a, W> {
     /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
     pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
-        self.answer_plain_within(request, usize::MAX, out);
-    }
-
-    pub(crate) fn answer_plain_within(
-        &mut self,
-        request: &ReadRequest<'_>,
-        list_max: usize,
-        out: &mut Vec<u8>,
-    ) {
-        let request = &ReadJob::new(request, self.rules, list_max);
+        let request = &ReadJob::new(request, self.rules);
         let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
-        let frame = ReplyFrame::begin(out, xid);
-        let err = self.plain_body(request, out).err().unwrap_or_default();
-        frame.end(out, self.tree.last_zxid().wire(), err);
+        self.reply(xid, out, |reads, out| reads.plain_body(request, out));
     }
 
     fn plain_body(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
@@ -327,11 +360,7 @@ impl<'a, W: AddWatch> Reads<'a, W> {
 
     fn get_data(&mut self, request: &ReadJob<'_>, get: &WatchedRequest<'_>, out: &mut Vec<u8>) -> Answered {
         let node = self.readable(request, get.path)?;
-        let data = node.data();
-        // Growing while it is written would copy the data again.
-        out.reserve(4 + data.map_or(0, <[u8]>::len) + Stat::LEN);
-        jute::put_buffer_or_null(out, data);
-        node.stat().write(out);
+        self.put_data(out, node)?;
         if get.watch {
             self.watches.add(request.conn, get.path, WatchMode::Data);
         }
@@ -365,7 +394,7 @@ impl<'a, W: AddWatch> Reads<'a, W> {
         out: &mut Vec<u8>,
     ) -> Answered {
         let node = self.readable(request, get.path)?;
-        self.put_children(out, node, request.list_max)?;
+        self.put_children(out, node)?;
         if with_stat {
             node.stat().write(out);
         }
@@ -394,10 +423,11 @@ impl<'a, W: AddWatch> Reads<'a, W> {
     /// Like `answer_plain` for a multiRead, unless its answer is long: then nothing is appended, and the result is false.
     pub(crate) fn answer_short_multi_read(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> bool {
         let (from, most) = (out.len(), std::mem::replace(&mut self.multi_max, MULTI_READ_UNSIZED));
-        self.answer_plain_within(request, LIST_UNSIZED, out);
-        self.multi_max = most;
-        let is_long = self.discarded > MULTI_READ_UNSIZED
-            && self.size_of_multi_read(&ReadJob::new(request, self.rules, LIST_UNSIZED), false).is_some();
+        let (gaps, buffer_max) = (self.gaps.take(), self.buffer_max);
+        self.buffer_max = buffer_max.min(from + LIST_UNSIZED);
+        self.answer_plain(request, out);
+        (self.multi_max, self.gaps, self.buffer_max) = (most, gaps, buffer_max);
+        let is_long = self.too_long.take().is_some();
         if is_long {
             out.truncate(from);
             // Its whole answer counts later. If a few such attempts used up this turn, short requests would wait for those answers.
@@ -406,15 +436,16 @@ impl<'a, W: AddWatch> Reads<'a, W> {
         !is_long
     }
 
-    /// The bytes of a multiRead's answer, found without copying anything. `None` if the request is beyond a limit. The
-    /// names of children take a walk, so they count only if `with_names`.
-    fn size_of_multi_read(&mut self, request: &ReadJob<'_>, with_names: bool) -> Option<usize> {
+    /// The bytes of a multiRead's answer, found without copying anything. Fails if the request is beyond a limit.
+    fn size_of_multi_read(&mut self, request: &ReadJob<'_>) -> Result<usize, ErrorCode> {
         let (mut len, mut children) = (0, 0);
         for op in MultiOps::new(request.body).map_while(Result::ok) {
-            if len > self.multi_max || children > MULTI_READ_CHILDREN_MAX || self.are_acls_too_costly() {
-                return None;
+            if self.are_acls_too_costly() {
+                return Err(ErrorCode::MARSHALLINGERROR);
             }
-            let room = request.list_max.saturating_sub(len);
+            if len > self.multi_max || children > MULTI_READ_CHILDREN_MAX {
+                return Err(self.refuse_length(len));
+            }
             len += MULTI_HEADER_LEN + 4;
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else { break };
             let Ok(node) = self.readable(request, get.path) else { continue };
@@ -422,27 +453,32 @@ impl<'a, W: AddWatch> Reads<'a, W> {
                 len += node.data().map_or(0, <[u8]>::len) + Stat::LEN;
             } else {
                 children += node.child_count();
-                if with_names {
-                    len += self.size_of_names(node, room)?;
-                    self.visited += node.child_count();
-                }
+                len += node.children().map(|name| name.len() + 4).sum::<usize>();
+                self.visited += node.child_count();
             }
         }
-        Some(len + MULTI_HEADER_LEN)
+        Ok(len + MULTI_HEADER_LEN)
     }
 
     fn multi_read(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
         let (from, mut is_sized) = (out.len(), false);
         for op in MultiOps::new(request.body) {
             let op = op.map_err(marshalling_error)?;
-            let len = out.len() - from;
-            if len > self.multi_max || self.are_acls_too_costly() {
+            let len = out.len() - from + self.gap_bytes;
+            if len > self.multi_max {
+                return Err(self.refuse_length(len));
+            }
+            if self.are_acls_too_costly() {
                 return Err(ErrorCode::MARSHALLINGERROR);
             }
             if len > MULTI_READ_UNSIZED && !std::mem::replace(&mut is_sized, true) {
-                let size = self.size_of_multi_read(request, true).ok_or(ErrorCode::MARSHALLINGERROR)?;
-                // Growing step by step would copy the answer twice, and touch twice its memory.
-                out.reserve_exact(size.saturating_sub(len) + Stat::LEN);
+                let rest = self.size_of_multi_read(request)?.saturating_sub(len);
+                if rest > self.room(out) {
+                    self.buffer_max = 0;
+                } else {
+                    // Growing step by step would copy the answer twice, and touch twice its memory.
+                    out.reserve_exact(rest + Stat::LEN);
+                }
             }
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else {
                 return Err(ErrorCode::MARSHALLINGERROR);
@@ -451,10 +487,9 @@ impl<'a, W: AddWatch> Reads<'a, W> {
                 Ok(node) => {
                     reply::put_multi_header(out, op.op().wire(), false, ErrorCode::OK);
                     if op.op() == OpCode::GetData {
-                        jute::put_buffer_or_null(out, node.data());
-                        node.stat().write(out);
+                        self.put_data(out, node)?;
                     } else {
-                        self.put_children(out, node, request.list_max.saturating_sub(len))?;
+                        self.put_children(out, node)?;
                     }
                 }
                 Err(err) => {
@@ -476,15 +511,36 @@ impl<'a, W: AddWatch> Reads<'a, W> {
         Some(room - left?)
     }
 
-    /// Fails if the names take more than `room` bytes.
-    fn put_children(&mut self, out: &mut Vec<u8>, node: Znode<'_>, room: usize) -> Answered {
+    /// Appends the data and the stat.
+    #[inline]
+    fn put_data(&mut self, out: &mut Vec<u8>, node: Znode<'_>) -> Answered {
+        let data = node.data();
+        let len = data.map_or(0, <[u8]>::len);
+        if len > self.room(out) {
+            jute::put_i32(out, len as i32);
+            self.leave_gap(|| Gap::of_data(out.len(), node))?;
+        } else {
+            // Growing while it is written would copy the data again.
+            out.reserve(4 + len + Stat::LEN);
+            jute::put_buffer_or_null(out, data);
+        }
+        node.stat().write(out);
+        Ok(())
+    }
+
+    fn put_children(&mut self, out: &mut Vec<u8>, node: Znode<'_>) -> Answered {
         jute::put_vec_len(out, node.child_count());
-        let from = out.len();
+        let (from, room) = (out.len(), self.room(out));
         let mut checked_upto = from + room.min(LIST_UNSIZED);
         for name in node.children() {
             jute::put_buffer(out, name);
             if out.len() > checked_upto {
-                checked_upto = from + self.size_of_names(node, room).ok_or(ErrorCode::MARSHALLINGERROR)?;
+                let Some(size) = self.size_of_names(node, room) else {
+                    out.truncate(from);
+                    self.visited += node.child_count();
+                    return self.leave_gap(|| Gap::of_children(from, node));
+                };
+                checked_upto = from + size;
                 out.reserve(checked_upto - out.len() + Stat::LEN);
             }
         }

@@ -7,6 +7,7 @@
 //! | part | owns |
 //! |---|---|
 //! | `common` | no state: events, actions, settings, permits |
+//! | `memory` | the memory budget, as types that only compute |
 //! | `metrics` | counters, latencies, slow operations, debug lines |
 //! | `front` | reads in other threads, and the notes that they leave |
 //! | `replica` | Zab, this server's role, read-only mode, stopping |
@@ -50,11 +51,13 @@ macro_rules! ctx {
 }
 
 mod admin;
+mod budget;
 mod common;
 mod connections;
 mod database;
 mod front;
 mod kerberos;
+mod memory;
 mod metrics;
 mod peers;
 mod queries;
@@ -65,6 +68,9 @@ mod top;
 mod writes;
 
 pub use admin::{Listing, Load, VERSION};
+pub use budget::{
+    Unsent, keeps_peer_output, limit_memory, note_unsent, on_cut_off, takes_peer_bytes, tree_bytes,
+};
 pub use common::{
     Action, AuditLine, ConfFacts, Event, ExpirySettings, Intake, Level, OrderId, PeerLogins, PeerPort,
     Permit, ProcessFacts, ServerParts, Settings,
@@ -74,8 +80,8 @@ pub use common::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrin
 #[doc(hidden)]
 pub use common::{RareWarning, closed_text, not_logged};
 pub use connections::SharedEvents;
-pub use database::MemoryLimit;
-pub use front::{Front, FrontClient, FrontOutput};
+pub use front::{Front, FrontClient, FrontOutput, last_long_read, limit_answers};
+pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
 pub use queries::log_syncs;
 
@@ -91,7 +97,6 @@ use sessions::Sessions;
 use writes::WritePath;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
 use zkctl_proto::time::{Millis, Now};
-use zkctl_proto::{limits, mutant};
 
 /// If a deadline is handled this many milliseconds late, or half a tick, this server was suspended in between.
 const PAUSE_MS: u64 = 500;
@@ -107,32 +112,8 @@ pub struct Server {
     writes: WritePath,
     connections: Connections,
     admin: Admin,
+    unsent: Unsent,
     exited: bool,
-}
-
-/// Limits what clients can make a server keep in memory.
-pub fn limit_memory(server: &mut Server, limit: MemoryLimit) {
-    server.db.limit_memory(limit);
-    server.replica.drive(|zab, _| zab.limit_diffs(limit.capacity / 8));
-}
-
-/// The memory of the server's tree in bytes, as its limit counts it.
-pub fn tree_bytes(server: &Server) -> u64 {
-    server.db.tree().memory_bytes()
-}
-
-/// How many unsent bytes a link to another server may have before it is closed.
-pub fn peer_output_max(server: &Server) -> usize {
-    server
-        .db
-        .copy_bytes_max()
-        .clamp(limits::COMMITTED_WINDOW_BYTES + limits::SNAP_AHEAD_BYTES, limits::PEER_OUT_BYTES_MAX)
-}
-
-/// Whether the runtime should read from a link to another server now. The others can send faster than this one's disk writes.
-pub fn takes_peer_bytes(server: &Server, link: LinkId) -> bool {
-    mutant!(!server.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
-        || !server.peers.is_quorum_link(link)
 }
 
 /// A client whose connection is not read at present has sent more bytes, or has read some of its answers. That renews its session.
@@ -181,6 +162,7 @@ impl Server {
             writes: WritePath::default(),
             connections: Connections::new(&settings),
             admin: Admin::default(),
+            unsent: Unsent::default(),
             exited: false,
             settings,
         }
@@ -218,7 +200,9 @@ impl Server {
     /// Limits the output of one turn to about `bytes`, and lets the watchers of a txn with very many events share them. An
     /// `Action::ClientSend` without bytes then stands for the next result of `take_shared_events`.
     pub fn limit_output(&mut self, bytes: usize) {
-        self.connections.limit_output(&self.settings, bytes);
+        self.db.limit_output(bytes);
+        self.connections.share_events(&self.settings);
+        self.count_memory();
     }
 
     /// The events to send in the place of an `Action::ClientSend` without bytes. Must be called once for each, in their order.
@@ -431,6 +415,7 @@ impl Server {
         let is_learner = self.replica.leader_link().is_some();
         self.metrics.log_slowest(now, self.replica.zab().history(), is_learner, out);
         self.replica.drive(|zab, _| zab.on_turn_end());
+        self.count_memory();
         for link in self.peers.continue_transfers(peer_ctx!(self, now, out)) {
             self.peers.abort_transfer(peer_ctx!(self, now, out), link, "it receives too slowly");
             self.drain(now, out);

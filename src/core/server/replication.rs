@@ -158,7 +158,7 @@ impl Server {
         out.push(Action::Log(Level::Info, service.to_string()));
         self.metrics.on_service(now, service, self.replica.zab().committed());
         self.db.review_voters(self.replica.zab(), &self.settings);
-        self.db.forget_follower_limits();
+        self.db.on_leader_changed(matches!(service, Service::Leading(_)).then_some(self.settings.me));
         let before = self.service();
         if !self.replica.change_service(service) {
             return;

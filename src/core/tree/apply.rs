@@ -297,6 +297,7 @@ impl Tree {
     /// Removes a znode without children. Returns its ACL, which the caller must release.
     fn remove_leaf(&mut self, index: u32, path_len: usize, hash: u32) -> AclSlot {
         self.save_before_image(index);
+        self.excerpts.save_name(&self.arena, index);
         self.remove_from_totals(index, path_len);
         let acl = self.arena.node(index).acl();
         self.arena.remove(index, hash);

@@ -194,8 +194,7 @@ impl Arena {
             last_parent: (Vec::new(), ROOT),
         };
         let payload = arena.payloads.add(b"", b"");
-        let root =
-            Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: 0 };
+        let root = Slot { parent: NIL, next: NIL, prev: NIL, content_crc: 0, payload, czxid: 0, packed: 0 };
         arena.slots.add(root);
         arena
     }
@@ -209,6 +208,11 @@ impl Arena {
     pub(super) fn memory_bytes(&self) -> u64 {
         let details = u64::from(self.details.used()) * size_of::<Details>() as u64;
         self.live() as u64 * ZNODE_BYTES + details + self.payloads.used_bytes
+    }
+
+    /// The free cells beyond those that any tree may have.
+    pub(super) fn unused_bytes(&self) -> u64 {
+        self.payloads.free_bytes.saturating_sub(FREE_CELLS_BYTES)
     }
 
     /// One more than the highest slot ever used.
@@ -266,7 +270,7 @@ impl Arena {
     /// to the cell that was just `freed`, so the free cells stay bounded and no txn takes long.
     fn compact(&mut self, freed: Payload) {
         let bytes = self.memory_bytes();
-        if self.payloads.free_bytes <= bytes / FREE_CELLS_PART + FREE_CELLS_BYTES {
+        if self.unused_bytes() <= bytes / FREE_CELLS_PART {
             return;
         }
         let share = SWEEP_PART * (ZNODE_BYTES + freed.len_in_cell() as u64);
@@ -348,7 +352,10 @@ impl Arena {
     /// `hash` is that of the znode's path.
     pub(super) fn remove(&mut self, index: u32, hash: u32) {
         let node = self.node(index);
-        assert!(self.is_live(index) && node.child_count() == 0 && index != ROOT, "slot {index} cannot be removed");
+        assert!(
+            self.is_live(index) && node.child_count() == 0 && index != ROOT,
+            "slot {index} cannot be removed"
+        );
         let Slot { parent, next, prev, payload, packed, .. } = *node.slot;
         self.index.remove(hash, index);
         if self.last_parent.1 == index {
@@ -396,7 +403,8 @@ impl Arena {
     #[cfg(test)]
     pub(super) fn audit(&self) {
         assert_eq!(self.index.len(), self.live() - 1, "entries in the index");
-        let with_details = (0..self.end()).filter(|&index| self.is_live(index) && self.slots[index].packed & HAS_DETAILS != 0);
+        let with_details = (0..self.end())
+            .filter(|&index| self.is_live(index) && self.slots[index].packed & HAS_DETAILS != 0);
         assert_eq!(with_details.count(), self.details.used() as usize, "znodes with details");
     }
 }

@@ -151,8 +151,10 @@ impl Tree {
         record.write(out);
     }
 
-    /// Saves a znode's record for the cursors that have not read it. Must precede any change or removal of the znode.
+    /// Saves a znode's record for the cursors that have not read it, and its data for excerpts.
+    /// Must precede any change or removal of the znode.
     pub(super) fn save_before_image(&mut self, index: u32) {
+        self.excerpts.save_data(&self.arena, index);
         if self.cursors.open.is_empty() || !self.cursors.open.values().any(|c| c.needs_before_image(index)) {
             return;
         }

@@ -8,6 +8,7 @@ mod apply;
 mod arena;
 mod audit;
 mod blocks;
+mod excerpts;
 mod expiry;
 mod hint;
 mod image;
@@ -25,6 +26,7 @@ pub mod watch;
 
 pub use apply::{DigestCheck, Outcome, SubOutcome, Trigger};
 pub(crate) use apply::{Events, new_stat, owner_of};
+pub(crate) use excerpts::{ExcerptId, Gap};
 pub use expiry::{ExpiryRule, Search};
 pub(crate) use hint::{Hint, Hints};
 pub use image::{CursorId, ImagePoint};
@@ -40,6 +42,7 @@ pub use watch::{WatchMode, WatchTable, WatcherType};
 use crate::auth::SharedAcl;
 use acl_table::{AclSlot, AclTable};
 use arena::{Arena, NewNode, Node, ROOT};
+use excerpts::Excerpts;
 use image::Cursors;
 use quota::Usages;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +74,7 @@ pub struct Tree {
     data_bytes: u64,
     usages: Usages,
     cursors: Cursors,
+    excerpts: Excerpts,
 }
 
 impl Tree {
@@ -113,6 +117,7 @@ impl Tree {
             data_bytes: 1,
             usages: Usages::new(),
             cursors: Cursors::default(),
+            excerpts: Excerpts::default(),
         };
         tree.digest = tree.arena.node(ROOT).digest().into();
         tree
@@ -149,6 +154,11 @@ impl Tree {
     /// The memory of all znodes and ACLs, as the limit of the tree counts it.
     pub(crate) fn memory_bytes(&self) -> u64 {
         self.arena.memory_bytes() + self.acls.memory_bytes
+    }
+
+    /// The memory that deletes have freed, and that only znodes of the same size can use yet.
+    pub(crate) fn unused_bytes(&self) -> u64 {
+        self.arena.unused_bytes()
     }
 
     /// What it would add to `memory_bytes` if a znode got this ACL.

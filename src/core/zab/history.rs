@@ -53,9 +53,13 @@ impl History {
 
     #[must_use]
     pub fn with_window(mut self, window_max: (usize, usize)) -> History {
+        self.set_window(window_max);
+        self
+    }
+
+    pub(super) fn set_window(&mut self, window_max: (usize, usize)) {
         self.window_max = window_max;
         self.shrink();
-        self
     }
 
     pub fn last(&self) -> Zxid {

@@ -148,8 +148,11 @@ impl Zab {
     }
 
     /// A DIFF of more bytes than this is refused for a SNAP. Its txns would stay in memory until the synchronization ends.
-    pub(crate) fn limit_diffs(&mut self, bytes: u64) {
-        self.shared.diff_bytes_max = bytes;
+    /// `window` replaces `Config::window`.
+    pub(crate) fn limit_diffs(&mut self, bytes: usize, window: (usize, usize)) {
+        self.shared.diff_bytes_max = bytes as u64;
+        self.shared.cfg.window = window;
+        self.shared.history.set_window(window);
     }
 
     /// Whether the tree may be dropped, since a snapshot is arriving. If that breaks off, the database is read back from disk.

@@ -10,8 +10,8 @@ use zkctl_core::server::SharedEvents;
 
 /// So many bytes are prepared for the socket at a time.
 const PIECE: usize = 256 << 10;
-/// A backlog of more than `LONG_BACKLOG` bytes grows in full blocks of this size. Buffers as they come would take up to twice
-/// their length, and the allocator reserves 4 MB at a time for each of their sizes.
+/// A backlog of more than `LONG_BACKLOG` bytes, or of short outputs, grows in full blocks of this size. Buffers as they come
+/// would take up to twice their length, and the allocator reserves 4 MB at a time for each of their sizes.
 const BLOCK: usize = 64 << 10;
 const LONG_BACKLOG: usize = 2 << 20;
 
@@ -96,11 +96,10 @@ impl Outbox {
         self.bytes += bytes.len();
         self.memory += bytes.len();
         self.events += events;
+        let packed_max = if self.bytes > LONG_BACKLOG { LONG_BACKLOG } else { BLOCK };
         match self.queue.back_mut() {
-            _ if self.bytes > LONG_BACKLOG && bytes.len() <= LONG_BACKLOG && self.shared == 0 => {
-                self.pack(&bytes, events)
-            }
-            Some(Chunk::Bytes { bytes: last, events: before, .. }) if last.len() + bytes.len() <= PIECE => {
+            _ if bytes.len() <= packed_max && self.shared == 0 => self.pack(&bytes, events),
+            Some(Chunk::Bytes { bytes: last, events: before, .. }) if last.len() + bytes.len() <= BLOCK => {
                 last.extend_from_slice(&bytes);
                 *before += events;
             }

@@ -45,6 +45,8 @@ pub(crate) struct Stream {
     pub(crate) tcp: TcpStream,
     tls: Option<Session>,
     pub(crate) outbox: Outbox,
+    /// With more bytes of unsent answers the socket is not read.
+    pub(crate) unread_max: usize,
     /// No byte was sent or received yet.
     pub(crate) unused: bool,
     /// The server has closed this connection. It ends when all bytes are sent and the peer has closed it as well.
@@ -76,6 +78,7 @@ impl Stream {
             tcp,
             tls,
             outbox: Outbox::default(),
+            unread_max: limits::CLIENT_OUT_BYTES_MAX,
             unused: true,
             closing: false,
             ended: false,
@@ -98,7 +101,7 @@ impl Stream {
     /// Whether the peer has so many answers to read that nothing more is read from it. Watch events do not count: the
     /// pings of a client that takes long for them must keep its session alive.
     pub(crate) fn has_too_much_unread(&self) -> bool {
-        self.backlog() - self.outbox.events() > limits::CLIENT_OUT_BYTES_MAX
+        self.backlog() - self.outbox.events() > self.unread_max
     }
 
     /// Whether it is not read until the peer has read its answers.

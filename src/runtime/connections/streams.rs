@@ -4,7 +4,7 @@
 //! the bytes mean.
 
 use crate::connections::outbox::WriteResult;
-use crate::connections::output_budget::{Account, Cause, CutOff, OutputBudget, Usage};
+use crate::connections::shared_ledger::{Account, SharedLedger};
 use crate::connections::sockets::Stream;
 use crate::logging;
 use crate::tls::SocketRead;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use zkctl_core::server::SharedEvents;
+use zkctl_core::server::{CutOff, SharedEvents, Usage};
 use zkctl_proto::limits;
 
 /// Lower tokens are free for other things than streams.
@@ -42,8 +42,6 @@ const WRITTEN_PER_TURN: usize = 4 << 20;
 /// reader seconds. With many of them the interval grows by `PROBE_SHARE` each, so that trying takes little of the time.
 const PROBE_EVERY: Duration = Duration::from_millis(50);
 const PROBE_SHARE: Duration = Duration::from_micros(50);
-/// How long a client with many unsent watch events may read nothing.
-const EVENTS_STALL_MAX: Duration = Duration::from_secs(10);
 /// The shortest interval between two signs of life of one client.
 const SIGN_OF_LIFE_EVERY: Duration = Duration::from_millis(100);
 
@@ -101,10 +99,10 @@ pub(crate) struct Streams<W> {
     unfinished: VecDeque<usize>,
     /// What writing long output has cost in this turn, in bytes.
     written: usize,
-    budget: Arc<OutputBudget>,
+    ledger: Arc<SharedLedger>,
     behind: BTreeMap<usize, SlowClient>,
     next_probe: Instant,
-    /// `OutputBudget::markings` when the accounts were last looked at.
+    /// `SharedLedger::markings` when the accounts were last looked at.
     markings: u64,
     next_token: usize,
     /// When closing streams are given up.
@@ -114,7 +112,7 @@ pub(crate) struct Streams<W> {
 }
 
 impl<W: Copy> Streams<W> {
-    pub(crate) fn new(poll: Poll, budget: Arc<OutputBudget>) -> Streams<W> {
+    pub(crate) fn new(poll: Poll, ledger: Arc<SharedLedger>) -> Streams<W> {
         Streams {
             poll,
             all: HashMap::default(),
@@ -124,7 +122,7 @@ impl<W: Copy> Streams<W> {
             told: 0,
             unfinished: VecDeque::new(),
             written: 0,
-            budget,
+            ledger,
             behind: BTreeMap::new(),
             next_probe: Instant::now(),
             markings: 0,
@@ -132,6 +130,10 @@ impl<W: Copy> Streams<W> {
             ends: BTreeSet::new(),
             signs_of_life: Vec::new(),
         }
+    }
+
+    pub(crate) fn ledger(&self) -> &SharedLedger {
+        &self.ledger
     }
 
     pub(crate) fn registry(&self) -> &Registry {
@@ -144,7 +146,7 @@ impl<W: Copy> Streams<W> {
             Some(Duration::ZERO)
         } else if self.behind.is_empty() {
             timeout
-        } else if self.markings != self.budget.markings() {
+        } else if self.markings != self.ledger.markings() {
             Some(Duration::ZERO)
         } else {
             timeout.into_iter().chain([self.next_probe.saturating_duration_since(Instant::now())]).min()
@@ -367,9 +369,9 @@ impl<W: Copy> Streams<W> {
         changes
     }
 
-    /// Finds out which clients make progress, if that is due, and which ones the budget has marked.
+    /// Finds out which clients make progress, if that is due, and which ones the ledger has marked.
     fn review(&mut self, now: Instant, changes: &mut Vec<StreamChange<W>>) {
-        let (probes, markings) = (now >= self.next_probe, self.budget.markings());
+        let (probes, markings) = (now >= self.next_probe, self.ledger.markings());
         if std::mem::replace(&mut self.markings, markings) == markings && !probes {
             return;
         }
@@ -421,20 +423,21 @@ impl<W: Copy> Streams<W> {
         }
     }
 
-    /// Charges a client's unsent output to the budget, and closes the connection if it has to go. `yields`: its socket takes more.
+    /// Charges a client's unsent output to the ledger, and closes the connection if it has to go. `yields`: its socket takes more.
     fn account(
         &mut self,
         token: usize,
         new_shared: Option<(u64, usize)>,
         yields: bool,
     ) -> Option<StreamChange<W>> {
-        let (_, stream) = self.all.get(&token)?;
+        let (_, stream) = self.all.get_mut(&token)?;
+        stream.unread_max = self.ledger.client_share().min(limits::CLIENT_OUT_BYTES_MAX);
         if stream.outbox.was_taken && stream.waits_for_reader() {
             self.note_sign_of_life(token);
         }
         let (now, outbox) = (Instant::now(), &mut self.all.get_mut(&token)?.1.outbox);
         let behind = self.behind.entry(token).or_insert_with(|| SlowClient {
-            account: self.budget.open(),
+            account: self.ledger.open(),
             progress: now,
             stalled: Duration::ZERO,
             is_queued: false,
@@ -448,20 +451,14 @@ impl<W: Copy> Streams<W> {
             (false, true) => behind.stalled = now - behind.progress,
             (false, false) => {}
         }
-        let stalled = behind.stalled;
-        let ignores_events = stalled >= EVENTS_STALL_MAX && outbox.events() > limits::CLIENT_EVENTS_BYTES_MAX;
-        let usage = Usage { own: outbox.memory(), new_shared, shared: outbox.shared(), stalled };
-        let cause =
-            behind.account.update(usage).or(ignores_events.then_some(Cause::IgnoresEvents(stalled)))?;
+        let (stalled, events) = (behind.stalled, outbox.events());
+        let usage = Usage { own: outbox.memory(), new_shared, shared: outbox.shared(), events, stalled };
+        let cause = behind.account.update(usage)?;
         let (owner, stream) = self.remove(token)?;
         // A reset frees the socket's buffers, too. The client sets its watches again when it reconnects.
         let _ = rustix::net::sockopt::set_socket_linger(&stream.tcp, Some(Duration::ZERO));
-        let why = CutOff { peer: stream.tcp.peer_addr().ok(), bytes: stream.backlog(), cause };
-        if stream.closing {
-            why.log(None);
-            return None;
-        }
-        Some(StreamChange::CutOff(owner, why))
+        let why = CutOff { bytes: stream.backlog(), cause, path: None };
+        (!stream.closing).then_some(StreamChange::CutOff(owner, why))
     }
 
     pub(crate) fn lose(&mut self, token: usize) -> Option<StreamChange<W>> {
@@ -523,11 +520,12 @@ impl<W: Copy> Streams<W> {
 mod tests {
     use super::*;
     use std::io::{ErrorKind, Read};
+    use zkctl_core::server::Cause;
 
     const BUDGET: usize = 100 << 20;
 
     fn streams(count: usize) -> (Streams<usize>, Vec<usize>, Vec<std::net::TcpStream>) {
-        let mut streams = Streams::new(Poll::new().unwrap(), OutputBudget::new(BUDGET));
+        let mut streams = Streams::new(Poll::new().unwrap(), SharedLedger::new(BUDGET));
         let (mut tokens, mut others) = (Vec::new(), Vec::new());
         for owner in 0..count {
             let (own, other) = crate::fixtures::connection();
@@ -699,33 +697,33 @@ mod tests {
             got += others[0].read(&mut vec![0; 4 << 20]).unwrap_or(0);
             assert!(streams.on_writable(tokens[0]).is_none() && turn(&mut streams).is_empty());
         }
-        assert_eq!(streams.budget.total(), 0);
+        assert_eq!(streams.ledger.total(), 0);
         assert!(streams.send(tokens[0], vec![7; 2 * EVENTS], 2 * EVENTS, false).is_none());
-        let change = stall(&mut streams, tokens[0], EVENTS_STALL_MAX);
+        let change = stall(&mut streams, tokens[0], Duration::from_secs(10));
         assert!(
             matches!(change, Some(StreamChange::CutOff(0, CutOff { cause: Cause::IgnoresEvents(_), .. }))),
             "{change:?}"
         );
-        assert_eq!(streams.budget.total(), 0);
+        assert_eq!(streams.ledger.total(), 0);
     }
 
     #[test]
     fn output_in_one_thread_cuts_off_a_stalled_client_of_another() {
         let (mut first, tokens, _others) = streams(1);
         let (mut second, _, _more) = streams(2);
-        second.budget = Arc::clone(&first.budget);
+        second.ledger = Arc::clone(&first.ledger);
         assert!(first.send(tokens[0], vec![0; 30 << 20], 0, false).is_none());
         assert!(stall(&mut first, tokens[0], Duration::from_secs(2)).is_none());
         // Peers do not count.
         second.get_mut(FIRST_STREAM).unwrap().1.comes_first = true;
         assert!(second.send(FIRST_STREAM, vec![0; BUDGET], 0, false).is_none());
-        assert_eq!(first.budget.total(), 30 << 20);
+        assert_eq!(first.ledger.total(), 30 << 20);
         assert!(second.send(FIRST_STREAM + 1, vec![0; 80 << 20], 0, false).is_none());
         assert!(matches!(
             turn(&mut first)[..],
             [StreamChange::CutOff(0, CutOff { cause: Cause::Stalled(_), .. })]
         ));
-        assert_eq!(first.budget.total(), 80 << 20);
+        assert_eq!(first.ledger.total(), 80 << 20);
     }
 
     #[test]

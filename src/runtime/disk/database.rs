@@ -5,6 +5,7 @@
 
 use crate::clock;
 use crate::disk::fs_disk::{Directories, FsDisk};
+use crate::disk::memory_guard::MemoryGuard;
 use crate::file_system::{self, Access};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -112,11 +113,14 @@ impl Database {
                 may_begin: false,
                 trust_empty: false,
             };
-            let recovered = storage::recover(&mut disk, &options).map_err(|e| e.to_string())?;
+            let recovered = MemoryGuard::run(&mut disk, |disk| {
+                storage::recover(disk, &options).map_err(|e| e.to_string())
+            })?;
             Ok::<_, String>((recovered.tree, recovered.sessions))
         };
         let (mut tree, mut sessions) = recover(true)?;
         if logged.is_of_last_id || sessions.iter().any(|(session, _)| is_of_last_id(session)) {
+            drop(tree);
             (tree, sessions) = recover(false)?;
         }
         let last = tree.last_zxid();

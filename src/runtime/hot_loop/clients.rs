@@ -2,7 +2,7 @@
 
 use super::ctx::{Change, Ctx, StreamOwner};
 use super::load::Load;
-use crate::connections::output_budget::OutputBudget;
+use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::READ_BYTES;
 use crate::failure::exit_code;
 use crate::io_threads::{Arrival, ClientEvent, IoThreads, MovedClient, Order, Report};
@@ -67,7 +67,7 @@ impl Clients {
         count: Option<usize>,
         began: Instant,
         waker: &Arc<Waker>,
-        budget: &Arc<OutputBudget>,
+        ledger: &Arc<SharedLedger>,
     ) -> io::Result<Clients> {
         let load = Load::new(count);
         tracing::info!("{load}");
@@ -76,7 +76,7 @@ impl Clients {
             sockets: HashMap::default(),
             waiting: Vec::new(),
             load,
-            io_threads: IoThreads::start(fronts, began, waker, budget)?,
+            io_threads: IoThreads::start(fronts, began, waker, ledger)?,
             reports: VecDeque::new(),
             held: HashMap::default(),
             held_turns: VecDeque::new(),
@@ -235,7 +235,7 @@ impl Clients {
                     self.hold(*conn).is_all = true;
                 }
                 ClientEvent::Finished => {}
-                ClientEvent::CutOff(why) => why.log(ctx.server.session_of(*conn)),
+                ClientEvent::CutOff(why) => ctx.on_cut_off(*conn, why),
                 ClientEvent::Lost => {
                     self.held.remove(conn);
                     self.on_lost(ctx, *conn);

@@ -7,7 +7,6 @@
 
 mod acceptor;
 mod alarm;
-mod backstop;
 mod clients;
 mod ctx;
 mod encryption;
@@ -20,7 +19,7 @@ pub(crate) mod threads;
 pub(crate) use {encryption::Encryption, peers::Peers, requests::AdminRequests};
 
 use crate::admin::audit_log;
-use crate::connections::output_budget::OutputBudget;
+use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::{READ_BYTES, ReadResult, StreamChange, Streams};
 use crate::disk::member_files::MemberFiles;
 use crate::failure::exit_code;
@@ -30,7 +29,6 @@ use crate::net::listeners::Listeners;
 use crate::net::relocation::Relocation;
 use crate::tls::ReadyConnection;
 use acceptor::{Acceptor, CLIENTS, ELECTION, QUORUM, SECURE};
-pub(crate) use backstop::Backstop;
 use clients::{Clients, STREAMS_PER_TURN};
 use ctx::{Ctx, StreamOwner};
 use encryption::{HandshakeOrigin, OpenConnection, WarningKind};
@@ -41,10 +39,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, Event, PeerPort, Server};
+use zkctl_core::server::{Action, Event, MemoryLimit, PeerPort, Server, Unsent, limit_memory, note_unsent};
 use zkctl_core::storage::{Batch, BatchDone, Lane};
 use zkctl_proto::ids::{ConnId, LinkId};
-use zkctl_proto::limits;
 use zkctl_proto::time::Now;
 
 const WAKER: Token = Token(0);
@@ -75,7 +72,7 @@ pub(crate) struct HotLoop {
     disk: DiskChannels,
     /// The log batch to execute when the turn ends.
     log_batch: Option<Batch>,
-    backstop: Option<Backstop>,
+    memory: Receiver<MemoryLimit>,
     /// The number of the connection that was accepted last.
     last_id: u64,
     buffer: Vec<u8>,
@@ -107,21 +104,16 @@ pub(crate) struct Parts {
     pub(crate) kerberos: Option<Kerberos>,
     /// Number of I/O threads. `None`: chosen by the number of cores, and used under load.
     pub(crate) io_threads: Option<usize>,
-    /// `zkctl.clientOutputMb`: it limits the server's turns, and what sockets have not taken.
-    pub(crate) client_output_mb: Option<u64>,
-    pub(crate) backstop: Option<Backstop>,
+    /// The memory of this process, as it is measured from time to time.
+    pub(crate) memory: Receiver<MemoryLimit>,
 }
 
 impl HotLoop {
     pub(crate) fn new(mut parts: Parts) -> io::Result<HotLoop> {
-        let bytes = parts
-            .client_output_mb
-            .map_or(limits::CLIENT_OUTPUT_BYTES, |mb| (mb as usize).saturating_mul(1 << 20));
-        let budget = OutputBudget::new(bytes);
+        let ledger = SharedLedger::new(note_unsent(&mut parts.server, Unsent::default()));
         let clients =
-            Clients::start(&mut parts.server, parts.io_threads, parts.began, &parts.waker, &budget)?;
-        parts.server.limit_output(bytes);
-        let mut ctx = Ctx::start(parts.server, Streams::new(parts.poll, budget), parts.began);
+            Clients::start(&mut parts.server, parts.io_threads, parts.began, &parts.waker, &ledger)?;
+        let mut ctx = Ctx::start(parts.server, Streams::new(parts.poll, ledger), parts.began);
         let mut hot_loop = HotLoop {
             acceptor: Acceptor::new(&mut ctx, parts.listeners),
             ctx,
@@ -136,7 +128,7 @@ impl HotLoop {
             stop: Some(parts.stop),
             disk: parts.disk,
             log_batch: None,
-            backstop: parts.backstop,
+            memory: parts.memory,
             last_id: 1,
             buffer: vec![0; READ_BYTES],
         };
@@ -152,7 +144,7 @@ impl HotLoop {
         self.ctx.streams.poll(events, timeout)?;
         self.clients.load().wakes();
         self.ctx.server.log_details(tracing::enabled!(tracing::Level::DEBUG));
-        self.backstop.iter_mut().for_each(|backstop| backstop.review(&mut self.ctx.server));
+        self.report_unsent();
         self.clients.readmit(&mut self.ctx);
         self.collect(events);
         while let Ok(done) = self.disk.done.try_recv() {
@@ -165,8 +157,15 @@ impl HotLoop {
     /// Goes on with the turn whose log batch has been executed. Returns the next one.
     fn log_done(&mut self, done: BatchDone) -> Option<Batch> {
         self.clients.load().wakes();
+        self.report_unsent();
         self.ctx.handle(Event::Disk(done));
         self.end_turn()
+    }
+
+    fn report_unsent(&mut self) {
+        let ledger = self.ctx.streams.ledger();
+        let unsent = Unsent { clients: ledger.total(), peers: self.peers.unsent(&self.ctx) };
+        ledger.set_room(note_unsent(&mut self.ctx.server, unsent));
     }
 
     fn sleep(&self) -> Option<Duration> {
@@ -228,6 +227,9 @@ impl HotLoop {
         }
         while let Ok(approves) = self.oracle.try_recv() {
             ctx.handle(Event::Oracle(approves));
+        }
+        while let Ok(limit) = self.memory.try_recv() {
+            limit_memory(&mut ctx.server, limit);
         }
         self.admin.on_wake(ctx, &mut self.encryption);
     }
@@ -311,7 +313,7 @@ impl HotLoop {
             Drained(Dialling(_)) => {}
             CutOff(owner, why) => {
                 if let Client(conn) = owner {
-                    why.log(ctx.server.session_of(conn));
+                    ctx.on_cut_off(conn, &why);
                 }
                 self.report(Some(Ended(owner)));
             }
@@ -406,6 +408,7 @@ impl HotLoop {
             if !self.carry_out() || self.ctx.is_exiting() {
                 break;
             }
+            self.report_unsent();
         }
         self.clients.flush();
         self.log_batch.take().inspect(|_| self.clients.load().sleeps())

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Event, peer_output_max};
+use zkctl_core::server::{Event, keeps_peer_output};
 use zkctl_proto::config::{HostPort, MemberList, ServerConfig};
 use zkctl_proto::ids::LinkId;
 
@@ -84,10 +84,19 @@ impl Peers {
     pub(super) fn send(&self, ctx: &mut Ctx, link: LinkId, bytes: Vec<u8>, tell: bool) -> Option<Change> {
         let token = self.links.get(&link).copied()?;
         let (_, stream) = ctx.streams.get(token)?;
-        if stream.backlog() > peer_output_max(&ctx.server) {
+        if !keeps_peer_output(&ctx.server, stream.backlog()) {
             return ctx.streams.lose(token);
         }
         ctx.streams.send(token, bytes, 0, tell)
+    }
+
+    /// The bytes that the sockets of all links have not taken.
+    pub(super) fn unsent(&self, ctx: &Ctx) -> usize {
+        self.links
+            .values()
+            .filter_map(|token| ctx.streams.get(*token))
+            .map(|(_, stream)| stream.backlog())
+            .sum()
     }
 
     pub(super) fn token(&self, link: LinkId) -> Option<usize> {

@@ -9,7 +9,7 @@ mod mailbox;
 mod sync;
 mod worker;
 
-use crate::connections::output_budget::{CutOff, OutputBudget};
+use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::sockets::Stream;
 use crate::io_threads::mailbox::{Mailbox, Unhandled};
 use balance::{Balance, Workload};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use worker::Worker;
-use zkctl_core::server::{Front, FrontClient, Permit, SharedEvents};
+use zkctl_core::server::{CutOff, Front, FrontClient, Permit, SharedEvents};
 use zkctl_proto::ids::ConnId;
 
 /// The longest that the main loop waits for a front at a time. The front may hang.
@@ -156,12 +156,12 @@ impl IoThreads {
         fronts: Vec<Front>,
         began: Instant,
         waker: &Arc<Waker>,
-        budget: &Arc<OutputBudget>,
+        ledger: &Arc<SharedLedger>,
     ) -> io::Result<IoThreads> {
         let reports = Arc::new(Mailbox::new(Arc::clone(waker)));
         let mut all = Vec::with_capacity(fronts.len());
         for (index, front) in fronts.into_iter().enumerate() {
-            let mut front = Worker::new(index, front, began, &reports, budget)?;
+            let mut front = Worker::new(index, front, began, &reports, ledger)?;
             let (orders, unhandled) = (Arc::clone(&front.orders), Arc::clone(&front.unhandled));
             let unhandled_long = Arc::clone(&front.unhandled_long);
             let name = format!("front-{}", index + 1);
@@ -359,7 +359,7 @@ mod tests {
             vec![Front::without_core()],
             Instant::now(),
             &waker,
-            &OutputBudget::new(usize::MAX),
+            &SharedLedger::new(usize::MAX),
         )
         .unwrap();
         let (own, client) = crate::fixtures::connection();
@@ -377,7 +377,7 @@ mod tests {
     fn with_a_front_that_hangs(began: Instant) -> (IoThreads, Arc<Mailbox<Message>>) {
         let (_poll, waker) = crate::hot_loop::poll_and_waker().unwrap();
         let mut fronts =
-            IoThreads::start(vec![Front::without_core()], began, &waker, &OutputBudget::new(usize::MAX))
+            IoThreads::start(vec![Front::without_core()], began, &waker, &SharedLedger::new(usize::MAX))
                 .unwrap();
         let orders = Arc::new(Mailbox::new(waker));
         fronts.all[0].orders = Arc::clone(&orders);

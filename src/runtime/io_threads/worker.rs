@@ -2,7 +2,7 @@
 
 use super::balance::Meter;
 use super::{ClientEvent, Message, MovedClient, Order, Report};
-use crate::connections::output_budget::OutputBudget;
+use crate::connections::shared_ledger::SharedLedger;
 use crate::connections::streams::{READ_BYTES, ReadResult, StreamChange, Streams};
 use crate::io_threads::mailbox::{Mailbox, Unhandled};
 use foldhash::fast::FixedState;
@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Front, FrontClient};
+use zkctl_core::server::{Front, FrontClient, last_long_read, limit_answers};
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -52,14 +52,14 @@ impl Worker {
         front: Front,
         began: Instant,
         reports: &Arc<Mailbox<Report>>,
-        budget: &Arc<OutputBudget>,
+        ledger: &Arc<SharedLedger>,
     ) -> io::Result<Worker> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
         Ok(Worker {
             front,
             began,
-            streams: Streams::new(poll, Arc::clone(budget)),
+            streams: Streams::new(poll, Arc::clone(ledger)),
             clients: HashMap::default(),
             orders: Arc::new(Mailbox::new(waker)),
             reports: Arc::clone(reports),
@@ -164,7 +164,8 @@ impl Worker {
         match change {
             None => {}
             Some(StreamChange::Drained(conn)) => self.report.events.push((conn, ClientEvent::Drained)),
-            Some(StreamChange::CutOff(conn, why)) => {
+            Some(StreamChange::CutOff(conn, mut why)) => {
+                why.path = self.clients.get(&conn).and_then(|client| last_long_read(&client.state));
                 self.report.events.push((conn, ClientEvent::CutOff(Box::new(why))));
                 self.tell(Some(StreamChange::Ended(conn)));
             }
@@ -250,6 +251,7 @@ impl Worker {
     fn on_bytes(&mut self, conn: ConnId, len: usize) -> bool {
         let Some(client) = self.clients.get_mut(&conn) else { return false };
         let (now, before) = (Millis(self.began.elapsed().as_millis() as u64), self.report.bytes.len());
+        limit_answers(&mut self.front, self.streams.ledger().client_share());
         let output = self.front.on_bytes(now, &mut client.state, &self.buffer[..len], &mut self.report.bytes);
         let has_more = client.state.has_more();
         self.meter.add(conn, len);
@@ -305,7 +307,7 @@ mod tests {
         let waker = Poll::new().and_then(|poll| Waker::new(poll.registry(), WAKER)).unwrap();
         let reports = Arc::new(Mailbox::new(Arc::new(waker)));
         let mut front =
-            Worker::new(0, Front::without_core(), Instant::now(), &reports, &OutputBudget::new(usize::MAX))
+            Worker::new(0, Front::without_core(), Instant::now(), &reports, &SharedLedger::new(usize::MAX))
                 .unwrap();
         let mut others = Vec::new();
         for conn in [ConnId(1), ConnId(2)] {

@@ -1,29 +1,75 @@
-//! The limits that follow from the memory that this process can have. The limit of CPU time needs no code here:
+//! Measures the memory that this process can have. The limit of CPU time needs no code here:
 //! `std::thread::available_parallelism` applies it.
 
-use std::os::unix::process::CommandExt;
+use std::cell::Cell;
 use std::path::Path;
-use std::process::Command;
-use std::{env, fs};
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+use std::{fs, io, thread};
 
-use rustix::process::{Resource, getrlimit};
+use mio::Waker;
 
+use super::allocator::has_no_arenas;
+use crate::threading::{spawn, waking_channel};
 use zkctl_core::server::MemoryLimit;
-use zkctl_proto::config::ServerConfig;
-use zkctl_proto::limits::{CLIENT_OUTPUT_BYTES, SNAPSHOT_SLICE};
-use zkctl_proto::memory::{capacity, tree_limit};
+use zkctl_proto::config::{ExtraSettings, ServerConfig};
+use zkctl_proto::limits::SNAPSHOT_SLICE;
+use zkctl_proto::memory::{Limits, capacity, number};
 
-/// The part of the capacity that unsent output may take. It fits beside a full tree.
-const OUTPUT_PART: u64 = 8;
+/// How often the limits are read again. Nothing announces a change.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+/// They are read ten times as often while fewer bytes than this are left, which writes can use up in less than a second.
+const LITTLE_HEADROOM: u64 = 48 << 20;
 
-pub(crate) fn read(file: &Path) -> Option<String> {
+fn read(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()
 }
 
-pub(crate) fn limit(config: &ServerConfig) -> Option<MemoryLimit> {
-    let capacity = capacity("self", read);
-    let tree = tree_limit(config, capacity)?;
-    Some(MemoryLimit { tree, capacity: capacity.unwrap_or(u64::MAX).max(tree) })
+fn measure(tree_setting: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> MemoryLimit {
+    let limits = Limits::of("self", &read);
+    let status = read(Path::new("/proc/self/status"));
+    let left = |limit: Option<u64>, key| Some(limit?.saturating_sub(number(status.as_deref(), key)? << 10));
+    let mapped = left(limits.mapped.filter(|_| has_no_arenas()), "VmData:");
+    let headroom = left(limits.resident, "RssAnon:").into_iter().chain(mapped).min();
+    MemoryLimit { capacity: limits.capacity(), tree_setting, headroom }
+}
+
+pub(crate) fn limit(config: &ServerConfig) -> MemoryLimit {
+    measure(ExtraSettings::of(config).tree_limit_mb.map(|mb| mb << 20), read)
+}
+
+/// `None` if a file could not be read, as when no descriptor is free. That does not mean that its limit is gone.
+fn measure_again(last: MemoryLimit) -> Option<MemoryLimit> {
+    let has_failed = Cell::new(false);
+    let note = |error: &io::Error| {
+        if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) {
+            has_failed.set(true);
+        }
+    };
+    let limit = measure(last.tree_setting, |file| fs::read_to_string(file).inspect_err(note).ok());
+    (!has_failed.get()).then_some(limit)
+}
+
+/// Starts a thread that measures again and again, until the main loop has ended.
+pub(crate) fn watch(config: &ServerConfig, waker: &Arc<Waker>) -> io::Result<Receiver<MemoryLimit>> {
+    let (changes, receiver) = waking_channel(waker);
+    let mut last = limit(config);
+    spawn("memory", move || {
+        while changes.try_send(last) {
+            let is_tight = last.headroom.is_some_and(|bytes| bytes < LITTLE_HEADROOM);
+            thread::sleep(if is_tight { MEASURE_EVERY / 10 } else { MEASURE_EVERY });
+            let Some(limit) = measure_again(last) else { continue };
+            if let Some((old, new)) = last.capacity.zip(limit.capacity).filter(|(old, new)| old != new) {
+                let (old, new) = (old >> 20, new >> 20);
+                tracing::info!(
+                    "the memory limit has changed: the tree's default limit is {new} MB instead of {old} MB"
+                );
+            }
+            last = limit;
+        }
+    })?;
+    Ok(receiver)
 }
 
 /// Where transparent huge pages are set to `always`, an idle server occupies whole huge pages that it hardly uses.
@@ -32,34 +78,8 @@ pub(crate) fn refuse_huge_pages() {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
-/// The default of `zkctl.clientOutputMb`, if the memory lowers it.
-pub(crate) fn client_output_mb() -> Option<u64> {
-    // An rlimit counts the capacity of buffers, which is up to twice their length.
-    let has_rlimit =
-        [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some());
-    let bytes = capacity("self", read)? / OUTPUT_PART / if has_rlimit { 2 } else { 1 };
-    let mb = (bytes < CLIENT_OUTPUT_BYTES as u64).then_some((bytes >> 20).max(1))?;
-    tracing::info!("this process has little memory, so zkctl.clientOutputMb is {mb}");
-    Some(mb)
-}
-
 /// The bytes of a snapshot that one turn reads. The allocator frees whole slices late, which takes 50 MB.
 pub(crate) fn snapshot_slice() -> usize {
     let is_small = capacity("self", read).is_some_and(|bytes| bytes < 1 << 30);
     if is_small { SNAPSHOT_SLICE / 8 } else { SNAPSHOT_SLICE }
-}
-
-/// Under a small limit of data, executes this program again with one arena of the allocator for nearly all of it. mimalloc
-/// reserves arenas in steps of 128 MB, and takes the rest from the system in pages whose gaps it does not fill again.
-pub fn fit_allocator_to_rlimit() {
-    const SETTING: &str = "MIMALLOC_ARENA_RESERVE";
-    let mb = getrlimit(Resource::Data).current.map(|bytes| bytes >> 20).filter(|mb| *mb <= 1024);
-    let Some(mb) = mb.filter(|_| env::var_os(SETTING).is_none()) else { return };
-    // The stacks of threads are outside the arena.
-    let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    let arena_mb = mb.saturating_sub(56 + 4 * cores) / 32 * 32;
-    let mut args = env::args_os();
-    if let (128.., Ok(program), Some(name)) = (arena_mb, env::current_exe(), args.next()) {
-        let _ = Command::new(program).arg0(name).args(args).env(SETTING, format!("{arena_mb}MiB")).exec();
-    }
 }

@@ -2,6 +2,7 @@
 //! Each failure is one message with an exit code.
 
 pub(crate) mod accounts;
+pub(crate) mod allocator;
 pub(crate) mod memory;
 pub(crate) mod signals;
 
@@ -201,7 +202,10 @@ fn version_line() -> String {
 
 /// Tells a new server its memory limit, and whether it has run alone. `ServerParts` is public, and gets no new field.
 pub(super) fn set_safeguards(server: &mut Server, config: &ServerConfig, dirs: &Directories) -> Result<()> {
-    memory::limit(config).into_iter().for_each(|limit| server::limit_memory(server, limit));
+    server::limit_memory(server, memory::limit(config));
+    if let Some(mb) = config.zkctl.client_output_mb {
+        server.limit_output((mb as usize).saturating_mul(1 << 20));
+    }
     let alone = storage::AloneMark::read(&mut FsDisk::new(dirs.clone(), false));
     let alone = alone.map_err(|e| ServeFailure::new(exit_code::DATA_DIR, e.to_string()))?;
     alone.into_iter().for_each(|mark| server::was_alone(server, mark));

@@ -1,9 +1,7 @@
 //! Clients that try to fill a server's memory.
 
-use harness::client::{Client, create_body, ephemeral_body, get_body, set_body};
+use harness::client::{Client, create_body, delete_body, ephemeral_body, get_body, set_body};
 use harness::ensemble::{COMMON, Ensemble, three_servers};
-use harness::memory::client::request;
-use harness::memory::cluster::hello;
 use harness::ports::free_port;
 use harness::project::Project;
 use harness::run_dir::{freeze, signal};
@@ -11,8 +9,6 @@ use harness::server::Server;
 use harness::strace::Strace;
 use harness::wait::until;
 use rustix::process::Signal;
-use std::io::Write;
-use std::net::TcpStream;
 use zkctl::jute;
 use zkctl::wire::errcode::ErrorCode;
 use zkctl::wire::opcode::OpCode;
@@ -31,13 +27,6 @@ fn fill(client: &mut Client, batch: usize) -> usize {
             return created;
         }
     }
-}
-
-fn delete_body(path: &str) -> Vec<u8> {
-    let mut body = Vec::new();
-    jute::put_string(&mut body, path);
-    jute::put_i32(&mut body, -1);
-    body
 }
 
 fn metric(server: &Server, name: &str) -> u64 {
@@ -73,6 +62,9 @@ fn the_smallest_voter_limits_the_tree_and_everything_but_growth_goes_on() {
     assert!((34..=41).contains(&created) && metric(leader, "zk_tree_bytes") <= 4 << 20, "{created}");
     assert_eq!(metric(leader, "zk_refused_growth_count"), 100 - created as u64);
     leader.wait_for_log("Writes that grow it fail");
+    leader.wait_for_log(&format!(
+        "refused a create of /n{created} (100043 bytes) from client 127.0.0.1, session 0x"
+    ));
 
     let mut small =
         (0..).map(|n| client.insist(OpCode::Create, &create_body(&format!("/s{n}"), &[0; 1000])).err);
@@ -103,6 +95,43 @@ fn the_smallest_voter_limits_the_tree_and_everything_but_growth_goes_on() {
 }
 
 #[test]
+fn the_limit_of_a_voter_that_is_down_outlasts_elections() {
+    let mut ensemble = Ensemble::three("absent-voter", "");
+    let restart = |ensemble: &mut Ensemble, index: usize, line: &str| {
+        let server = &mut ensemble.servers[index];
+        server.stop();
+        server.configure(&format!("{}{line}\n", server.configuration()));
+        server.start();
+        server.wait_serving();
+    };
+    // The leader answers a sync after it has handled the follower's earlier PINGs, and the follower has then got the replies.
+    let wait_for_limit = |ensemble: &Ensemble, mb: u64| {
+        let leader = &ensemble.servers[ensemble.leader()];
+        until("the leader has the limit", || metric(leader, "zk_tree_limit_bytes") == mb << 20);
+        for server in ensemble.servers.iter().filter(|server| server.is_running()) {
+            let mut client = Client::of(server.address());
+            (0..2).for_each(|_| client.sync());
+        }
+    };
+    restart(&mut ensemble, 0, "zkctl.treeLimitMb=2");
+    wait_for_limit(&ensemble, 2);
+    ensemble.servers[0].kill();
+    for index in [1, 2] {
+        restart(&mut ensemble, index, "");
+        wait_for_limit(&ensemble, 2);
+    }
+    let leader = &ensemble.servers[ensemble.leader()];
+    assert!(fill(&mut Client::of(leader.address()), 10) < 21);
+    leader.wait_for_log("the limit of server 1 is 2 MB (that server has not joined this leader");
+
+    [1, 2].into_iter().for_each(|index| restart(&mut ensemble, index, "zkctl.treeLimitMb=8"));
+    wait_for_limit(&ensemble, 8);
+    ensemble.servers[0].start();
+    ensemble.wait_serving();
+    wait_for_limit(&ensemble, 2);
+}
+
+#[test]
 fn a_server_under_an_rlimit_refuses_growth_instead_of_aborting() {
     let mut ensemble = with_data_limit("rlimit", 384);
     let server = &mut ensemble.servers[0];
@@ -110,7 +139,6 @@ fn a_server_under_an_rlimit_refuses_growth_instead_of_aborting() {
     assert_eq!(metric(server, "zk_tree_limit_bytes"), 148 << 20);
     // A value takes 112 KB.
     assert!(created > 147 * 1024 / 112, "{created}");
-    server.wait_for_log("zkctl.clientOutputMb is 9");
     server.kill();
     server.start();
     server.wait_serving();
@@ -179,45 +207,7 @@ fn a_server_whose_disk_lags_does_not_queue_more_than_fits() {
 }
 
 #[test]
-#[ignore = "writes gigabytes: make soak-slow"]
-fn gaps_of_another_size_do_not_abort_a_server() {
-    let ensemble = with_data_limit("gaps", 384);
-    let server = &ensemble.servers[0];
-    let mut client = Client::of(server.address());
-    for size in [20_000, 4000, 9000] {
-        let mut paths = Vec::new();
-        let is_refused = |_: &usize| {
-            let batch = Vec::from_iter((0..200).map(|n| format!("/{size}-{}", paths.len() + n)));
-            let creates = batch.iter().map(|path| (OpCode::Create, create_body(path, &VALUE[..size])));
-            let replies = client.pipeline(&Vec::from_iter(creates)).unwrap();
-            paths.extend(batch);
-            replies.iter().any(|reply| reply.err == ErrorCode::BADARGUMENTS)
-        };
-        assert!((0..1000).find(is_refused).is_some());
-        let deletes =
-            paths.chunks(8).flat_map(|eight| &eight[1..]).map(|path| (OpCode::Delete, delete_body(path)));
-        Vec::from_iter(deletes).chunks(500).for_each(|batch| drop(client.pipeline(batch).unwrap()));
-    }
-    assert_eq!(client.get("/20000-0").0.len(), 20_000);
-}
-
-#[test]
-#[ignore = "fills the memory: make soak-slow"]
-fn unread_answers_fit_beside_a_full_tree() {
-    let ensemble = with_data_limit("deaf", 384);
-    let server = &ensemble.servers[0];
-    let mut client = Client::of(server.address());
-    fill(&mut client, 50);
-    let mut reads = Vec::new();
-    hello(&mut reads);
-    reads.extend((1..500).flat_map(|xid| request(xid, OpCode::GetData, &get_body("/n0"))));
-    let deaf = Vec::from_iter((0..50).map(|_| TcpStream::connect(server.address()).unwrap()));
-    deaf.iter().for_each(|mut socket| drop(socket.write_all(&reads)));
-    server.wait_for_log("exceeds zkctl.clientOutputMb");
-    assert_eq!(client.get("/n0").0, VALUE);
-}
-
-#[test]
+#[ignore = "fills three servers: make soak-slow"]
 fn a_follower_with_a_nearly_full_tree_takes_a_snapshot() {
     let mut ensemble = three_with_data_limit("two-trees", 320, "snapshotSizeFactor=-1\n");
     let (leader, follower) = (ensemble.leader(), ensemble.follower());
@@ -251,6 +241,7 @@ fn a_client_whose_watches_exhaust_the_memory_is_disconnected() {
 }
 
 #[test]
+#[ignore = "writes and lists 200 MB: make soak-slow"]
 fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory() {
     let ensemble = with_data_limit("ephemerals", 384);
     let server = &ensemble.servers[0];
@@ -268,9 +259,8 @@ fn a_session_closes_although_the_paths_of_its_ephemerals_take_half_of_the_memory
         );
     }
     let all = owner.call(OpCode::GetEphemerals, vec![0; 4]).unwrap();
-    assert_eq!(all.err, ErrorCode::MARSHALLINGERROR);
+    assert_eq!(jute::Reader::new(&all.body).strings().unwrap().iter().count(), 2000);
     let mut prefix = Vec::new();
-    // These paths take 8 MB, and this server keeps 9 MB of unsent output.
     jute::put_string(&mut prefix, &format!("{parent}/1-"));
     let some = owner.call(OpCode::GetEphemerals, prefix).unwrap();
     assert_eq!((some.err, &some.body[..4]), (ErrorCode::OK, &80_i32.to_be_bytes()[..]));
@@ -319,6 +309,7 @@ fn large_requests_of_many_connections_fit_beside_a_full_tree() {
 }
 
 #[test]
+#[ignore = "deploys an ensemble: make soak-slow"]
 fn status_and_upgrade_name_a_tree_near_its_limit() {
     let project = Project::new("tree-status");
     project.edit("nodes:", "config: { zkctl.treeLimitMb: 2 }\nnodes:");

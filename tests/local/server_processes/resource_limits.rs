@@ -44,8 +44,8 @@ fn a_multi_read_of_gigabytes_is_refused() {
         MultiOp::GetData(WatchedRequest { path: "/a", watch: false }).encode(&mut body);
     }
     put_multi_end(&mut body);
-    let reply = client.call(OpCode::MultiRead, body).unwrap();
-    assert_eq!(reply.err, ErrorCode::MARSHALLINGERROR);
+    assert!(client.call(OpCode::MultiRead, body).is_err(), "its connection is closed");
+    ensemble.servers[0].wait_for_log("the answer to its multiRead of /a is too long, at least 6");
     assert_eq!(client.get("/a").0.len(), BIG);
     assert!(resident(&ensemble.servers[0]) < RESIDENT_MAX);
 }

@@ -119,13 +119,8 @@ fn multi_reads_that_are_too_long_go_to_the_core_and_fail_early() {
     let (output, forward) = ask(&mut stage, &front, &reads);
     assert!(output.answers.is_empty() && forward == reads);
     stage.client_says(1, 1, &forward);
-    let mut refusals = take(&mut stage, 1, 1);
-    // A refusal has 20 bytes. About 1 MB was copied for each, and a turn ends at 8 MB.
-    assert!((4..=8).contains(&(refusals.len() / 20)), "{} bytes in the first turn", refusals.len());
     stage.pass(0);
-    refusals.extend(take(&mut stage, 1, 1));
-    let is_refusal = |reply: &&[u8]| reply.ends_with(&ErrorCode::MARSHALLINGERROR.0.to_be_bytes());
-    assert_eq!(refusals.chunks(20).filter(is_refusal).count(), 20);
+    assert!(take(&mut stage, 1, 1).is_empty() && stage.clients[&(1, 1)].closed);
 }
 
 /// Each of these reads searches 1,000 identities among 2,000 entries, while the core may be waiting for the tree.

@@ -28,5 +28,6 @@ mod refused_writes;
 mod repair;
 mod scale;
 mod snapshots;
+mod streamed_answers;
 mod unread_answers;
 mod work_per_turn;

@@ -119,7 +119,7 @@ impl World {
             Action::ClientSend { bytes, tell, .. } => {
                 self.send_to_client(conn, bytes);
                 if tell {
-                    self.give(sid, Event::ClientDrained(ConnId(conn)))?;
+                    self.drain(sid, conn)?;
                 }
             }
             Action::ClientPermit { permit, .. } => {

@@ -103,6 +103,12 @@ impl World {
         self.after(delay, SimEvent::Bytes(id));
     }
 
+    pub(crate) fn unsent_to_peers(&self, sid: u64) -> usize {
+        let pipes = self.wires.values().flat_map(|wire| wire.ends.iter().zip(&wire.pipes));
+        let own = pipes.filter(|((of, life, _), _)| *of == sid && *life == self.nodes[&sid].life);
+        own.flat_map(|(_, pipe)| &pipe.bytes).map(Vec::len).sum()
+    }
+
     pub(crate) fn close_wire(&mut self, sid: u64, life: u64, link: LinkId) {
         let Some(id) = self.by_link.remove(&(sid, life, link)) else { return };
         let Some(wire) = self.wires.get_mut(&id) else { return };

@@ -155,7 +155,7 @@ pub(crate) fn a_tail_is_copied_before_it_is_truncated() {
 fn with_a_megabyte(mut parts: ServerParts) -> Server {
     (parts.settings.slice, parts.settings.storage.snap_count) = (1000, Some(200));
     let mut server = Server::new(parts);
-    limit_memory(&mut server, MemoryLimit { tree: 1 << 20, capacity: 1 << 20 });
+    limit_memory(&mut server, MemoryLimit { capacity: Some(1 << 20), ..MemoryLimit::default() });
     server
 }
 
@@ -215,31 +215,6 @@ pub(crate) fn a_leader_is_not_read_while_its_txns_wait_for_the_disk() {
     assert!(!takes(&stage), "more than an eighth of the memory waits");
     stage.give(LEARNER, Event::Tick);
     assert!(takes(&stage));
-}
-
-#[test]
-fn a_list_of_children_that_does_not_fit_in_memory_is_refused() {
-    let mut stage = MemoryCluster::standalone_made(|parts| {
-        let mut server = Server::new(parts);
-        limit_memory(&mut server, MemoryLimit { tree: 8 << 20, capacity: 8 << 20 });
-        server
-    });
-    connect(&mut stage, 1, 1);
-    let list = [0, 0, 0, 1, b'/', 0];
-    let multi =
-        [&[0, 0, 0, 8, 0, 255, 255, 255, 255][..], &list, &[255, 255, 255, 255, 1, 255, 255, 255, 255]]
-            .concat();
-    for (names, expected) in [(0..60, ErrorCode::OK), (60..100, ErrorCode::MARSHALLINGERROR)] {
-        names.for_each(|n| stage.client_says(1, 1, &create(1, &format!("/{n}{}", "x".repeat(50_000)), b"")));
-        for (op, body) in [(OpCode::GetChildren, &list[..]), (OpCode::MultiRead, &multi)] {
-            take(&mut stage, 1, 1);
-            stage.client_says(1, 1, &request(2, op, body));
-            // A long multiRead gets a turn of its own.
-            stage.pass(0);
-            let answer = take(&mut stage, 1, 1);
-            assert_eq!(answer.get(16..20), Some(&expected.0.to_be_bytes()[..]), "{op:?} {:?}", stage.log);
-        }
-    }
 }
 
 #[test]

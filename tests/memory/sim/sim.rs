@@ -17,6 +17,7 @@ mod hiccups;
 mod invariants;
 mod io_threads;
 mod kerberos;
+mod memory;
 mod minimise;
 #[cfg(feature = "mutants")]
 mod mutants;
@@ -161,6 +162,19 @@ fn a_client_that_no_server_serves_may_lose_its_session() {
             panic!("{}", report(seed, &error, &world));
         }
     }
+}
+
+/// `SIM_MEMORY_SEEDS` asks for more seeds.
+#[test]
+fn servers_with_little_memory_hold_every_invariant() {
+    let mut counts = [("answer that waits for memory", 0), ("client cut off for its output", 0)];
+    for seed in 0..harness::wait::setting("SIM_MEMORY_SEEDS", 12) {
+        let world =
+            World::changed(seed, |options| (options.tree_limit, options.big) = (Some(3 << 10), false));
+        let world = run_in(world).unwrap_or_else(|(error, world)| panic!("{}", report(seed, &error, &world)));
+        counts.iter_mut().for_each(|(name, count)| *count += world.faults.get(name).unwrap_or(&0));
+    }
+    assert!(counts.iter().all(|(_, count)| *count > 0), "{counts:?}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crate::invariants::failover::Observed;
 use crate::invariants::{Check, Contact, Invariants, Seen, no_false_alarm};
 use crate::io_threads::AtFront;
 use crate::kerberos::{self, Gss};
+use crate::memory::Output;
 use crate::network::{Throttle, Wire};
 use crate::options::{Newcomer, Options};
 use crate::votes;
@@ -19,8 +20,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use zkctl_core::server::{
-    Action, Event, ExpirySettings, Front, Level, MemoryLimit, Party, ProcessFacts, Server, ServerParts,
-    Settings, limit_memory, with_failover,
+    Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
+    limit_memory, with_failover,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -68,6 +69,14 @@ pub(crate) enum SimEvent {
         conn: u64,
         to_core: bool,
     },
+    /// The socket of a server with little memory has taken all output.
+    Drained {
+        conn: u64,
+    },
+    CutOff {
+        conn: u64,
+        cause: Cause,
+    },
     HealCuts,
     /// What others had put on a server's disks goes.
     Emptied(u64),
@@ -78,6 +87,7 @@ pub(crate) struct Node {
     pub(crate) sid: u64,
     pub(crate) server: Option<Server>,
     pub(crate) fronts: Vec<Front>,
+    pub(crate) output: Output,
     pub(crate) gss: Gss,
     pub(crate) disk: SimDisk,
     /// Counts incarnations, so that what belongs to an older one is dropped.
@@ -318,6 +328,7 @@ impl World {
                 sid,
                 server: None,
                 fronts: Vec::new(),
+                output: Output::default(),
                 gss: Gss::default(),
                 disk,
                 life: 0,
@@ -417,6 +428,8 @@ impl World {
             SimEvent::ClientGone { node, life, conn } => self.client_gone(node, life, conn)?,
             SimEvent::Abandoned(conn) => self.drop_conn(conn, true)?,
             SimEvent::Front { conn, to_core } => self.front_step(conn, to_core)?,
+            SimEvent::Drained { conn } => self.drained(conn)?,
+            SimEvent::CutOff { conn, cause } => self.cut_off(conn, cause)?,
             SimEvent::HealCuts => self.heal_cuts(),
             SimEvent::Emptied(sid) => self.empty(sid),
             SimEvent::Cut(links) => self.cut_links(links),
@@ -432,9 +445,10 @@ impl World {
             SimEvent::Dialled { node, to, .. } => {
                 return [node, to].into_iter().find_map(|sid| self.paused(*sid));
             }
-            SimEvent::ClientBytes { conn, to_server: true, .. } | SimEvent::Front { conn, .. } => {
-                self.conns.get(conn)?.node
-            }
+            SimEvent::ClientBytes { conn, to_server: true, .. }
+            | SimEvent::Front { conn, .. }
+            | SimEvent::Drained { conn }
+            | SimEvent::CutOff { conn, .. } => self.conns.get(conn)?.node,
             _ => return None,
         };
         self.paused(sid)
@@ -520,6 +534,7 @@ impl World {
         let (settings, configured) =
             (kerberos::settings(&self.options, self.settings(sid)), self.members(sid, knows));
         self.nodes.get_mut(&sid).unwrap().configured = configured.clone();
+        let memory = self.memory_limit(sid);
         let repairable = self.can_be_repaired(sid);
         let node = self.nodes.get_mut(&sid).unwrap();
         let recovered = match repairable {
@@ -567,11 +582,7 @@ impl World {
         if let Some(failover) = self.options.failover {
             server = with_failover(server, failover);
         }
-        if let Some(tree) = self.options.tree_limit {
-            // Even a small tree is dropped before another one is loaded.
-            let capacity = if tree < 8 << 10 { 12 << 10 } else { u64::MAX };
-            limit_memory(&mut server, MemoryLimit { tree, capacity });
-        }
+        limit_memory(&mut server, memory);
         node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
         let mut actions = Vec::new();
         server.start(self.clock(sid), &mut actions);
@@ -583,6 +594,7 @@ impl World {
 
     /// Hands an event to a server and carries out what it wants.
     pub(crate) fn give(&mut self, sid: u64, event: Event<'_>) -> Check {
+        self.report_memory(sid);
         let now = self.clock(sid);
         let node = self.nodes.get_mut(&sid).unwrap();
         let Some(server) = &mut node.server else { return Ok(()) };
@@ -650,7 +662,7 @@ impl World {
         self.check_dead_clients(sid)
     }
 
-    fn carry_out(&mut self, sid: u64, actions: Vec<Action>) -> Check {
+    pub(crate) fn carry_out(&mut self, sid: u64, actions: Vec<Action>) -> Check {
         let life = self.nodes[&sid].life;
         for action in actions {
             match action {

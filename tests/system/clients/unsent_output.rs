@@ -107,8 +107,8 @@ fn watchers_get_all_events_of_a_large_session(ensemble: &Ensemble, open: &dyn Fn
     });
 }
 
-/// The budget holds two of the answers.
-fn clients_that_do_not_read_are_cut_off(ensemble: &Ensemble, open: &dyn Fn() -> Connection) {
+/// The budget would hold two of the answers.
+fn long_answers_wait_for_their_clients(ensemble: &Ensemble, open: &dyn Fn() -> Connection) {
     let server = &ensemble.servers[0];
     let mut other = Client::of(server.address());
     other.create("/a", &vec![7; 1_000_000]);
@@ -121,6 +121,25 @@ fn clients_that_do_not_read_are_cut_off(ensemble: &Ensemble, open: &dyn Fn() -> 
     };
     let mut deaf: Vec<_> = (0..6).map(|_| open()).collect();
     deaf.iter_mut().for_each(|client| client.send(&multi_read(15)));
+    let mut reader = open();
+    reader.send(&multi_read(8));
+    assert_eq!(reader.frame().iter().filter(|byte| **byte == 7).count() / 1_000_000, 8);
+    assert!(other.call(OpCode::Exists, harness::client::get_body("/a")).unwrap().err.is_ok());
+    assert!(deaf.iter_mut().all(|client| client.frame().len() / 1_000_000 == 15));
+}
+
+/// Watch events cannot wait. The budget holds those of two clients.
+fn clients_that_do_not_read_are_cut_off(ensemble: &Ensemble, open: &dyn Fn() -> Connection) {
+    let server = &ensemble.servers[0];
+    let (mut writer, path) = (Client::of(server.address()), format!("/a/{}", "x".repeat(100_000)));
+    let (mut deaf, mut recursive): (Vec<_>, _) = ((0..6).map(|_| open()).collect(), Vec::new());
+    PathIntRequest { path: "/a", value: 1 }.encode(&mut recursive);
+    for client in &mut deaf {
+        client.send(&request(1, OpCode::AddWatch.wire(), &recursive));
+        client.frame();
+    }
+    writer.create(&path, b"");
+    (0..180).for_each(|_| writer.set(&path, b""));
     let is_cut_off = |log: &str, client: &Connection| {
         log.contains(&format!("Closing the connection of {}: the unsent output", client.name))
     };
@@ -128,10 +147,7 @@ fn clients_that_do_not_read_are_cut_off(ensemble: &Ensemble, open: &dyn Fn() -> 
         let log = server.log();
         deaf.iter().filter(|client| is_cut_off(&log, client)).count() >= 4
     });
-    let mut reader = open();
-    reader.send(&multi_read(8));
-    assert_eq!(reader.frame().iter().filter(|byte| **byte == 7).count() / 1_000_000, 8);
-    assert!(other.call(OpCode::Exists, harness::client::get_body("/a")).unwrap().err.is_ok());
+    server.wait_for_log("bytes unsent); one of its watches is on /a");
 }
 
 #[test]
@@ -147,6 +163,7 @@ fn output_is_kept_for_clients_that_read_and_within_the_budget() {
         let ensemble = Ensemble::standalone("unsent-output", &settings);
         let open = || Connection::open(if tls.is_some() { secure } else { ensemble.servers[0].port }, tls);
         watchers_get_all_events_of_a_large_session(&ensemble, &open);
+        long_answers_wait_for_their_clients(&ensemble, &open);
         clients_that_do_not_read_are_cut_off(&ensemble, &open);
     }
 }

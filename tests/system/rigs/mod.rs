@@ -2,6 +2,7 @@
 
 pub(crate) mod ballast;
 pub(crate) mod browser;
+pub(crate) mod cgroup;
 pub(crate) mod disk_ensemble;
 pub(crate) mod disk_images;
 pub(crate) mod kubernetes;

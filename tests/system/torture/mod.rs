@@ -14,6 +14,7 @@ mod failover;
 mod file_systems;
 mod full_disk;
 mod histories;
+mod memory;
 mod multi_address;
 mod power;
 mod recovery_checks;

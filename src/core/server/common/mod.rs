@@ -2,6 +2,7 @@
 
 mod event;
 mod kerberos;
+mod logged_path;
 mod permit;
 mod rare_warning;
 mod settings;
@@ -9,6 +10,7 @@ mod settings;
 pub use event::{Action, AuditLine, Event, Intake, Level, OrderId, PeerPort, ProcessFacts};
 pub(crate) use kerberos::GssBacklog;
 pub use kerberos::{GssAction, GssEvent, GssOutcome, KerberosRoles, Party, PeerPrincipals};
+pub(crate) use logged_path::{LongRead, shown_path};
 pub use permit::Permit;
 pub(crate) use permit::{Holder, SessionScope};
 pub use rare_warning::{RareWarning, closed_text, not_logged};

@@ -3,7 +3,7 @@
 use crate::auth::AuthRules;
 use crate::auth::digest_md5::Login;
 use crate::pipeline::After;
-use crate::server::common::{Permit, SessionScope};
+use crate::server::common::{LongRead, Permit, SessionScope};
 use crate::server::front::AtFront;
 use crate::server::metrics::{Operation, SampleSequence, Stats, Traffic};
 use crate::server::writes::Ctx;
@@ -106,6 +106,7 @@ pub(crate) struct Client {
     pub(super) last_out: u32,
     /// Bytes of watch events in `out`.
     pub(super) events: usize,
+    pub(super) long_read: LongRead,
     pub(super) dirty: bool,
     pub(super) session: SessionId,
     pub(super) scope: SessionScope,
@@ -163,6 +164,7 @@ impl Client {
             out: Vec::new(),
             last_out: 0,
             events: 0,
+            long_read: LongRead::default(),
             dirty: false,
             session: SessionId(0),
             scope: SessionScope::Global,

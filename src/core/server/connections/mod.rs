@@ -6,6 +6,7 @@
 mod audit;
 mod authentication;
 mod client;
+mod cut_off;
 mod handshake;
 mod hold;
 mod kerberos;
@@ -13,6 +14,7 @@ mod leader_transfer;
 mod replies;
 mod requests;
 mod shared_events;
+mod streaming;
 mod table;
 mod turn_budget;
 mod watches;
@@ -33,6 +35,7 @@ use hold::Hold;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeBounds;
+use streaming::Streaming;
 use table::ClientTable;
 use turn_budget::TurnBudget;
 use watches::EventSharing;
@@ -74,6 +77,7 @@ pub(crate) struct Connections {
     audit: Audit,
     next_idle_check: Millis,
     sharing: EventSharing,
+    streaming: Streaming,
     kerberos: Option<Box<kerberos::ClientKerberos>>,
     /// `Some` while clients wait for the next leader.
     hold: Option<Hold>,
@@ -111,6 +115,7 @@ impl Connections {
             audit: Audit::new(settings.audit_user.clone()),
             next_idle_check: Millis(0),
             sharing: EventSharing::default(),
+            streaming: Streaming::default(),
             kerberos: None,
             hold: None,
         }
@@ -232,6 +237,7 @@ impl Connections {
         self.large_senders.remove(&conn);
         self.large_bytes -= client.pending.iter().map(|p| p.large).sum::<usize>();
         self.remove_watches(conn);
+        self.streaming.on_closed(ctx.db, conn);
         self.kerberos.iter_mut().for_each(|kerberos| kerberos.on_closed(conn));
         if self.by_session.get(&client.session) == Some(&conn) {
             self.by_session.remove(&client.session);
@@ -244,11 +250,11 @@ impl Connections {
         }
     }
 
-    /// Closes a connection after everything in its buffer is sent.
+    /// Closes a connection after everything in its buffer is sent. An answer that is being streamed breaks off.
     fn close(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
         let withholds = self.withholds_output(ctx);
         if let Some(client) = self.clients.get_mut(&conn) {
-            if withholds && client.session.0 != 0 {
+            if withholds && client.session.0 != 0 || self.streaming.contains(conn) {
                 client.out.clear();
             }
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
@@ -257,18 +263,6 @@ impl Connections {
             self.closed.push(conn);
             self.forget(ctx, conn);
         }
-    }
-
-    /// Closes a connection that has too much of this turn's output, and drops that output.
-    fn cut_off(&mut self, ctx: &mut Ctx<'_>, conn: ConnId) {
-        let Some(client) = self.clients.get_mut(&conn) else { return };
-        let bytes = std::mem::take(&mut client.out).len();
-        let text = format!(
-            "Closing the connection of {client}: the answers and watch events made at once exceed zkctl.clientOutputMb, \
-             and with {bytes} bytes it is among the largest"
-        );
-        ctx.out.push(Action::Log(Level::Warn, text));
-        self.close(ctx, conn);
     }
 
     /// Closes the connection of a session, if it has one at this server.
@@ -344,11 +338,12 @@ impl Connections {
             assert_eq!(self.outstanding, 0, "requests in flight belong to connections");
             assert_eq!(self.outstanding_bytes, 0, "so do their bytes");
         }
+        self.flush_streams(ctx);
         let withholds = self.withholds_output(ctx);
         for conn in self.dirty.drain(..) {
             let Some(client) = self.clients.get_mut(&conn) else { continue };
             client.dirty = false;
-            if withholds && client.session.0 != 0 {
+            if withholds && client.session.0 != 0 || self.streaming.contains(conn) {
                 continue;
             }
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {

@@ -8,16 +8,17 @@ use super::client::{Client, ClientStage, PendingRequest, RequestState};
 use super::handshake::error_for_client;
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::server::common::{AfterFrame, SessionScope, session_pairs};
+use crate::server::memory::Cause;
 use crate::server::metrics::Counter;
 use crate::server::writes::{Answer, Ctx, SessionMove, WritePath};
 use crate::tree::Outcome;
 use bytes::Bytes;
 use zkctl_proto::ids::ConnId;
+use zkctl_proto::mutant;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::reply::{ReplyHeader, put_header_only};
 use zkctl_proto::wire::txn::{Txn, TxnRecord};
-use zkctl_proto::{limits, mutant};
 
 /// The number of a createSession. A client may have a write with this number, too.
 const CREATE_SESSION_CXID: i32 = 0;
@@ -152,6 +153,9 @@ impl Connections {
 
     /// Everything sent to this client is written to the socket: goes on with its requests.
     pub(crate) fn on_drained(&mut self, ctx: &mut Ctx<'_>, writes: &mut WritePath, conn: ConnId) {
+        if self.streaming.on_drained(conn) {
+            return self.on_sign_of_life(ctx, conn);
+        }
         let Some(client) = self.clients.get_mut(&conn) else { return };
         if std::mem::take(&mut client.paused) {
             client.counted = client.pending.len();
@@ -193,7 +197,7 @@ impl Connections {
                 let is_read = matches!(request.state, RequestState::WaitingRead(_));
                 if is_read && self.budget.is_spent() && self.budget.is_above_share(bytes, self.clients.len())
                 {
-                    return self.cut_off(ctx, conn);
+                    return self.cut_off(ctx, conn, Cause::OneTurn);
                 }
                 if self.write_reply(ctx, conn, request) == After::Close {
                     return self.close(ctx, conn);
@@ -218,7 +222,7 @@ impl Connections {
     /// has cost enough.
     fn take_due_request(&mut self, conn: ConnId) -> Option<PendingRequest> {
         let client = self.clients.get(&conn).filter(|client| client.is_reply_due())?;
-        let is_full = client.paused || client.out.len() > limits::CLIENT_OUT_BYTES_MAX;
+        let is_full = client.paused || client.out.len() > self.budget.buffered_max();
         let waits = is_full || client.has_long_read || self.budget.is_spent() && client.is_read_next();
         if waits && !client.has_submitted_write() {
             if is_full {

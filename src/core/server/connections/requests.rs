@@ -2,23 +2,22 @@
 
 use super::Connections;
 use super::client::{Client, ClientStage, PendingRequest, RequestState};
-use crate::pipeline::read::LIST_UNSIZED;
 use crate::pipeline::{After, ReadRequest, Reads, WriteRequest};
-use crate::server::common::{AfterFrame, Level, SessionScope};
+use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
 use crate::server::metrics::Counter;
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
 use bytes::Bytes;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Error;
+use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::{OpCode, xid};
-use zkctl_proto::wire::request::RequestHeader;
+use zkctl_proto::wire::request::{RequestHeader, path_of};
 use zkctl_proto::wire::words::{self, Word};
-use zkctl_proto::{limits, mutant};
 
 /// After the disk has stalled for so many milliseconds, the clients that wait for it get answers to pings (`Client::keep_waiting`).
 const STALLED_DISK_MS: u64 = 1000;
@@ -72,7 +71,7 @@ impl Connections {
         let after = loop {
             let client = self.clients.get_mut(&conn)?;
             let (stage, postponed) = (client.stage, client.postponed);
-            if client.paused || client.out.len() > limits::CLIENT_OUT_BYTES_MAX {
+            if client.paused || client.out.len() > self.budget.buffered_max() {
                 self.pause(conn);
                 break AfterFrame::KeepOpen;
             }
@@ -303,25 +302,33 @@ impl Connections {
         let request =
             ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
         let before = client.out.len();
-        let answer_max = ctx.db.copy_bytes_max().max(LIST_UNSIZED);
-        reads.multi_max = reads.multi_max.min(answer_max);
+        reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(self.budget.client_share());
+        reads.gaps = Some(Vec::new());
         let after = if only_short {
             reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
         } else {
-            Some(reads.answer_within(&request, answer_max, &mut client.out))
+            Some(reads.answer(&request, &mut client.out))
         };
         if reads.discarded > 0 {
             // The limits for unsent output count bytes, not the capacity of their buffers.
             client.out.shrink_to_fit();
         }
-        let len = client.out.len() - before;
-        self.budget.add_answer(len, &reads);
+        self.budget.add_answer(client.out.len() - before, &reads);
+        let (len, gaps) = (client.out.len() - before + reads.gap_bytes, reads.gaps.unwrap_or_default());
+        if let Some(len) = reads.too_long {
+            client.out.truncate(before);
+            return Some(client.refuse_long_answer(ctx, op, body, len));
+        }
         if after.is_some() {
+            client.long_read.on_answer(&request, len);
             client.traffic.answered(op, xid, ctx.last_zxid(), since);
             ctx.metrics.tally().reply.record_frame(len);
             if let Some(meter) = ctx.metrics.meter().if_on() {
-                meter.on_read(&mut client.draws, &request, &client.out[before..]);
+                meter.on_read(&mut client.draws, &request, (&client.out, before), &gaps);
             }
+        }
+        if !gaps.is_empty() {
+            self.stream(ctx.db, conn, gaps);
         }
         after
     }
@@ -382,6 +389,20 @@ impl Client {
         if waits && ctx.replica.zab().has_disk_stalled_for(STALLED_DISK_MS, ctx.now.mono) {
             self.put_header(xid::PING, ctx.last_zxid(), ErrorCode::OK);
         }
+    }
+
+    /// Has the connection closed without an answer. Apache ZooKeeper sends such an answer, and its clients then drop the
+    /// connection. Pulsar relies on that: it falls back from a multiRead to single reads only after a lost connection.
+    fn refuse_long_answer(&self, ctx: &mut Ctx<'_>, op: OpCode, body: &[u8], len: usize) -> After {
+        ctx.log(Level::Warn, "long answer", || {
+            let path = shown_path(path_of(op, body).unwrap_or("/"));
+            format!(
+                "Closing the connection of {self}: the answer to its {} of {path} is too long, at least {len} bytes; the client \
+                 must ask for less at a time",
+                op.name()
+            )
+        });
+        After::Close
     }
 
     /// Has the connection closed for a fault of the client, and logs that.

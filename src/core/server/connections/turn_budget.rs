@@ -6,9 +6,11 @@
 use super::Connections;
 use super::shared_events::COMPARISON_WORK;
 use crate::pipeline::Reads;
+use crate::server::memory::{Budget, client_share};
 use crate::server::writes::{Ctx, WritePath};
 use std::collections::VecDeque;
 use zkctl_proto::ids::ConnId;
+use zkctl_proto::limits;
 
 /// The cost of a request, besides its own bytes and those of the answer, in bytes of answers.
 const REQUEST: usize = 1 << 10;
@@ -32,6 +34,8 @@ pub(super) struct TurnBudget {
     /// The bytes of answers to reads and of watch events that this turn has made, and how many it may make.
     output: usize,
     output_max: usize,
+    /// The output of earlier turns that is still in memory. `None` if the memory has no limit.
+    unsent: Option<usize>,
     /// From how many paths this turn has removed the watches of closed connections, and the connections that have more.
     unwatched: usize,
     still_watching: Vec<ConnId>,
@@ -46,8 +50,14 @@ impl TurnBudget {
         (self.done, self.output, self.unwatched) = (0, 0, 0);
     }
 
-    pub(super) fn limit_output(&mut self, bytes: usize) {
-        self.output_max = bytes;
+    /// A longer answer is sent in pieces.
+    pub(super) fn client_share(&self) -> usize {
+        self.unsent.map_or(usize::MAX, |unsent| client_share(self.output_max, unsent + self.output))
+    }
+
+    /// The requests of a client with more output wait until its socket has taken it.
+    pub(super) fn buffered_max(&self) -> usize {
+        self.client_share().min(limits::CLIENT_OUT_BYTES_MAX)
     }
 
     pub(super) fn add_output(&mut self, bytes: usize) {
@@ -91,8 +101,18 @@ impl TurnBudget {
 }
 
 impl Connections {
+    pub(crate) fn set_output_room(&mut self, budget: &Budget, unsent: usize) {
+        // A caller that has asked for no limit does not take shared events either.
+        if self.sharing.is_on() {
+            self.budget.output_max = budget.output_max();
+            self.budget.unsent = budget.is_limited().then_some(unsent);
+        }
+    }
+
     pub(crate) fn has_postponed(&self) -> bool {
-        !self.budget.postponed.is_empty() || !self.budget.still_watching.is_empty()
+        !self.budget.postponed.is_empty()
+            || !self.budget.still_watching.is_empty()
+            || self.streaming.has_drained()
     }
 
     /// Removes the watches of a closed connection, or leaves some of them for the next turns. They fire for no client.
@@ -127,6 +147,7 @@ impl Connections {
         for conn in std::mem::take(&mut self.budget.still_watching) {
             self.remove_watches(conn);
         }
+        self.continue_streams(ctx, writes);
         if std::mem::take(&mut self.budget.rests) {
             return;
         }

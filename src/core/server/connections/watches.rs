@@ -7,8 +7,9 @@ use super::Connections;
 use super::client::ClientStage;
 use super::shared_events::{COMPARISON_WORK, Recorder, SharedEvents};
 use crate::auth::{Access, AuthRules, SharedAcl};
-use crate::server::common::{Action, Level, Settings};
+use crate::server::common::{Action, Settings};
 use crate::server::database::Database;
+use crate::server::memory::Cause;
 use crate::server::metrics::{Counter, Metrics, Sample, Stats};
 use crate::server::writes::Ctx;
 use crate::tree::{Outcome, Trigger};
@@ -29,8 +30,6 @@ const WATCHER_WORK: usize = 64;
 /// Sharing costs each watcher about as much as so many short events, or as one event of so many bytes.
 const SHARING_EVENTS: usize = 16;
 const SHARING_BYTES: usize = 1 << 10;
-/// Milliseconds between two searches for the connection with the largest watches. Each visits all watches.
-const WATCH_CHECK_MS: u64 = 50;
 /// An event's length, header, kind, state and the path's length.
 const BESIDE_PATH: usize = 32;
 
@@ -44,6 +43,12 @@ pub(super) struct EventSharing {
     /// What copying events has cost in this turn, in bytes of answers.
     pub(super) work: usize,
     untaken: VecDeque<SharedEvents>,
+}
+
+impl EventSharing {
+    pub(super) fn is_on(&self) -> bool {
+        self.rules.is_some()
+    }
 }
 
 /// The events of the txn that is being applied.
@@ -60,9 +65,8 @@ struct TxnEvents {
 }
 
 impl Connections {
-    pub(crate) fn limit_output(&mut self, settings: &Settings, bytes: usize) {
-        self.budget.limit_output(bytes);
-        self.sharing.rules = Some(Arc::new(settings.rules.clone()));
+    pub(crate) fn share_events(&mut self, settings: &Settings) {
+        self.sharing.rules.get_or_insert_with(|| Arc::new(settings.rules.clone()));
     }
 
     pub(crate) fn take_shared_events(&mut self) -> Option<SharedEvents> {
@@ -94,7 +98,7 @@ impl Connections {
         if let Some(namespaces) = ctx.metrics.namespaces().filter(|_| outcome.err.is_ok()) {
             namespaces.on_txn(&record.txn);
         }
-        firing.cut_off.into_iter().for_each(|conn| self.cut_off(ctx, conn));
+        firing.cut_off.into_iter().for_each(|conn| self.cut_off(ctx, conn, Cause::OneTurn));
         if let Some(recorder) = firing.recorder {
             self.hand_out(ctx, *recorder);
         }
@@ -170,38 +174,20 @@ impl Connections {
             }
             let Some(client) = self.clients.get_mut(&conn) else { continue };
             client.revoke_permit();
+            shared.identities = client.identities_wire.clone();
+            if self.streaming.contains(conn) {
+                self.stream_events(ctx.db, conn, shared);
+                continue;
+            }
             if let Some(bytes) = client.take_output(ctx.metrics.tally()) {
                 let events = std::mem::take(&mut client.events);
                 ctx.out.push(Action::ClientSend { conn, bytes, events, tell: false });
             }
-            shared.identities = client.identities_wire.clone();
             self.sharing.untaken.push_back(shared);
             ctx.out.push(Action::ClientSend { conn, bytes: Vec::new(), events: 0, tell: client.paused });
             // For its next permit.
             self.mark_dirty(conn);
         }
-    }
-
-    /// Closes the connection whose watches take the most memory, if all watches together exhaust it.
-    pub(crate) fn limit_watches(&mut self, ctx: &mut Ctx<'_>) {
-        if !ctx.db.is_exhausted_by(self.watches.memory_bytes()) || ctx.now.mono < self.next_watch_check {
-            return;
-        }
-        self.next_watch_check = ctx.now.mono + WATCH_CHECK_MS;
-        // Those of closed connections are still being removed.
-        let held: Vec<_> =
-            self.range(..).map(|(conn, _)| (self.watches.memory_bytes_of(*conn), *conn)).collect();
-        let all = self.watches.memory_bytes().min(held.iter().map(|(bytes, _)| bytes).sum());
-        let Some((bytes, conn)) = held.into_iter().max().filter(|_| ctx.db.is_exhausted_by(all)) else {
-            return;
-        };
-        let Some(client) = self.clients.get(&conn) else { return };
-        let text = format!(
-            "Closing the connection of {client}: memory is nearly exhausted, and its watches take the most, {} KB",
-            bytes >> 10
-        );
-        ctx.out.push(Action::Log(Level::Warn, text));
-        self.close(ctx, conn);
     }
 
     /// Lets the fronts read the tree. Permits must have been revoked for all its changes.

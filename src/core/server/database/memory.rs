@@ -1,38 +1,24 @@
-//! The limit of the tree's size, and of what else clients can make a server keep.
+//! Keeps the memory budget up to date, and finds the limit of the tree that applies.
 
 use super::Database;
 use crate::server::common::{Action, Level, RareWarning};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::server::memory::{Budget, MemoryLimit, Used, VoterLimits};
+use crate::tree::{ExcerptId, Gap};
 use zkctl_proto::ids::Sid;
 use zkctl_proto::time::Millis;
 
 /// The memory of a session, in the table and in the leader's tracker.
 const SESSION_BYTES: u64 = 192;
-/// Watches, and likewise sessions, can take this part of the capacity even beside a full tree.
-const SPARE_PART: u64 = 16;
-/// Unanswered requests can take this part of the capacity, and at most these bytes. A leader holds several copies of each.
-const REQUESTS_PART: u64 = 128;
-const REQUEST_BYTES_MAX: u64 = 64 << 20;
-/// Copies of znodes or txns for one snapshot or learner can take this part of the capacity even beside a full tree.
-const COPIES_PART: u64 = 8;
 /// How often a tree near its limit is reported, in milliseconds.
 const WARNING_MS: u64 = 10 * 60 * 1000;
 
-/// How much of a server's memory its clients can fill, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryLimit {
-    /// With the tree.
-    pub tree: u64,
-    /// With the tree, watches and sessions together.
-    pub capacity: u64,
-}
-
 pub(super) struct Memory {
-    own: Option<MemoryLimit>,
-    /// The limits of the tree that followers have reported.
-    followers: BTreeMap<Sid, u64>,
-    /// The lowest among this server and the voters.
-    lowest: Option<u64>,
+    budget: Budget,
+    voters: VoterLimits,
+    /// This server's id, while it leads.
+    leader: Option<Sid>,
+    /// On a leader: the lowest limit of another voter, if it is below this server's own.
+    lower: Option<(u64, Sid)>,
     /// At 80 % of the limit, and at the limit.
     warnings: [RareWarning; 2],
     refused: u64,
@@ -41,101 +27,145 @@ pub(super) struct Memory {
 impl Memory {
     pub(super) fn new() -> Memory {
         let warnings = [RareWarning::new(WARNING_MS), RareWarning::new(WARNING_MS)];
-        Memory { own: None, followers: BTreeMap::new(), lowest: None, warnings, refused: 0 }
+        let (budget, voters) = (Budget::default(), VoterLimits::default());
+        Memory { budget, voters, leader: None, lower: None, warnings, refused: 0 }
+    }
+
+    fn find_lower_limit(&mut self) {
+        let counts = |(limit, sid): &(u64, Sid)| {
+            let is_overridden = self.budget.has_tree_setting() && self.voters.is_remembered(*sid);
+            let is_lower = self.budget.tree_max().is_none_or(|own| limit >> 10 < own >> 10);
+            self.leader.is_some_and(|me| me != *sid) && is_lower && !is_overridden
+        };
+        self.lower = self.voters.limits().filter(counts).min();
     }
 }
 
 impl Database {
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.memory.budget
+    }
+
     pub(crate) fn limit_memory(&mut self, limit: MemoryLimit) {
-        self.memory.own = Some(limit);
-        self.memory.lowest = self.memory.followers.values().copied().chain([limit.tree]).min();
+        self.memory.budget.used.tree = self.tree.memory_bytes();
+        self.memory.budget.set_limit(limit);
+        self.memory.find_lower_limit();
     }
 
-    pub(crate) fn own_tree_limit(&self) -> Option<u64> {
-        Some(self.memory.own?.tree)
+    pub(crate) fn limit_output(&mut self, bytes: usize) {
+        self.memory.budget.set_output(bytes);
     }
 
-    /// The lowest limit among this server and the voters that have followed it.
+    /// Tells the budget what is used. `watches` and `learners` are bytes.
+    pub(crate) fn count_memory(&mut self, watches: u64, local_sessions: usize, learners: usize) {
+        self.memory.budget.used = Used {
+            tree: self.tree.memory_bytes(),
+            unused_in_tree: self.tree.unused_bytes(),
+            watches_and_sessions: watches + self.session_bytes(local_sessions),
+            disk: self.storage.backlog() as u64,
+            learners: learners as u64,
+            snapshot: self.snapshot_cursor.map_or(0, |cursor| self.tree.saved_bytes(cursor) as u64),
+        };
+    }
+
+    /// This server's limit; on a leader the lowest among the voters.
     pub(crate) fn tree_limit(&self) -> Option<u64> {
-        self.memory.lowest
+        self.memory.lower.map(|(limit, _)| limit).or_else(|| self.budget().tree_max())
     }
 
     pub(crate) fn refused_growth(&self) -> u64 {
         self.memory.refused
     }
 
-    /// A follower has reported its limit, or that it has none.
-    pub(crate) fn on_follower_limit(&mut self, sid: Sid, limit: Option<u64>, voters: &BTreeSet<Sid>) {
-        let Memory { own, followers, lowest, .. } = &mut self.memory;
-        followers.retain(|known, _| *known != sid && voters.contains(known));
-        followers.extend(limit.filter(|_| voters.contains(&sid)).map(|limit| (sid, limit)));
-        *lowest = followers.values().copied().chain(own.map(|own| own.tree)).min();
+    pub(crate) fn voter_limits(&self) -> &VoterLimits {
+        &self.memory.voters
     }
 
-    /// Forgets the followers' limits, which may change while another server leads.
-    pub(crate) fn forget_follower_limits(&mut self) {
-        self.memory.followers.clear();
-        self.memory.lowest = self.own_tree_limit();
+    pub(crate) fn change_voter_limits<R>(&mut self, change: impl FnOnce(&mut VoterLimits) -> R) -> R {
+        let result = change(&mut self.memory.voters);
+        self.memory.find_lower_limit();
+        result
     }
 
-    /// Whether watches, or sessions, that take so many bytes leave no room for more.
-    pub(crate) fn is_exhausted_by(&self, bytes: u64) -> bool {
-        self.memory.own.is_some_and(|MemoryLimit { capacity, .. }| {
-            bytes > capacity / SPARE_PART && bytes + self.tree.memory_bytes() > capacity
-        })
-    }
-
-    /// Above so many bytes of unanswered requests, connections that have some are not read.
-    pub(crate) fn request_bytes_max(&self) -> usize {
-        self.memory
-            .own
-            .map_or(usize::MAX, |own| (own.capacity / REQUESTS_PART).min(REQUEST_BYTES_MAX) as usize)
-    }
-
-    /// The most bytes that are kept for one snapshot or learner that falls behind the writes. Then it is given up.
-    pub(crate) fn copy_bytes_max(&self) -> usize {
-        let Some(own) = self.memory.own else { return usize::MAX };
-        let half_of_the_rest = own.tree.saturating_sub(self.tree.memory_bytes()) / 2;
-        usize::try_from(half_of_the_rest.max(own.capacity / COPIES_PART)).unwrap_or(usize::MAX)
+    /// `leader` is this server's id if it leads from now on.
+    pub(crate) fn on_leader_changed(&mut self, leader: Option<Sid>) {
+        self.memory.leader = leader;
+        self.change_voter_limits(VoterLimits::on_leader_changed);
     }
 
     /// Whether more waits for the disk than fits beside a full tree.
     pub(crate) fn has_too_much_backlog(&self) -> bool {
-        self.memory.own.is_some_and(|own| self.storage.backlog() as u64 > own.capacity / COPIES_PART)
+        self.storage.backlog() > self.budget().txns_max()
     }
 
     pub(crate) fn lacks_room_for_two_trees(&self) -> bool {
-        let is_large = |limit: MemoryLimit| self.tree.memory_bytes() > limit.capacity / SPARE_PART;
-        self.memory.own.is_some_and(is_large) && self.tree.last_zxid().0 > 0
+        !self.budget().has_room_for_old_tree(self.tree.memory_bytes()) && self.tree.last_zxid().0 > 0
+    }
+
+    fn session_bytes(&self, local_sessions: usize) -> u64 {
+        (self.sessions.len() + local_sessions) as u64 * SESSION_BYTES
     }
 
     pub(crate) fn has_room_for_session(&self, local_sessions: usize) -> bool {
-        !self.is_exhausted_by((self.sessions.len() + local_sessions) as u64 * SESSION_BYTES)
+        !self.budget().is_exhausted_by(self.session_bytes(local_sessions))
+    }
+
+    /// Must be called before excerpts can grow.
+    pub(super) fn limit_excerpts(&mut self) {
+        let bytes_max = self.budget().excerpts_max();
+        self.tree.change().limit_excerpts(bytes_max);
+    }
+
+    pub(crate) fn open_excerpt(&mut self, id: ExcerptId, bytes: Vec<u8>, gaps: Vec<Gap>) {
+        self.limit_excerpts();
+        self.tree.change().open_excerpt(id, bytes, gaps);
+    }
+
+    /// See `Tree::read_excerpt`.
+    pub(crate) fn read_excerpt(&mut self, id: ExcerptId, enough: usize, out: &mut Vec<u8>) -> Option<bool> {
+        self.tree.change().read_excerpt(id, enough, out)
+    }
+
+    pub(crate) fn close_excerpt(&mut self, id: ExcerptId) {
+        self.tree.change().close_excerpt(id);
+    }
+
+    /// The tree's size, its limit and the reason for that limit, for the log.
+    pub(crate) fn describe_tree_limit(&self) -> String {
+        let (of, reason) = match self.memory.lower {
+            Some((_, sid)) if self.memory.voters.is_remembered(sid) => (
+                format!(" of server {sid}"),
+                "that server has not joined this leader; start it, remove it, or set zkctl.treeLimitMb on the leader",
+            ),
+            Some((_, sid)) => (format!(" of server {sid}"), "zkctl.treeLimitMb"),
+            None if self.budget().is_out_of_memory() && !self.budget().has_tree_setting() => {
+                (String::new(), "this process is nearly out of memory")
+            }
+            None => (String::new(), "zkctl.treeLimitMb"),
+        };
+        let (tree, limit) = (self.tree.memory_bytes() >> 20, self.tree_limit().unwrap_or(0) >> 20);
+        format!("the tree takes {tree} MB of memory, and the limit{of} is {limit} MB ({reason})")
     }
 
     /// Warns from time to time of a tree near its limit. `has_refused` counts a write that would have exceeded it.
     pub(crate) fn warn_of_memory(&mut self, now: Millis, has_refused: bool, out: &mut Vec<Action>) {
         self.memory.refused += u64::from(has_refused);
-        let Some(limit) = self.memory.lowest else { return };
+        let Some(limit) = self.tree_limit() else { return };
         let bytes = self.tree.memory_bytes();
         if !has_refused && bytes < limit / 5 * 4
             || self.memory.warnings[usize::from(has_refused)].admit(now).is_none()
         {
             return;
         }
-        let is_own = Some(limit) == self.own_tree_limit();
-        let smallest = self.memory.followers.iter().find(|(_, theirs)| **theirs == limit && !is_own);
-        let of = smallest.map(|(sid, _)| format!(" of server {sid}")).unwrap_or_default();
         let effect = if has_refused || bytes >= limit {
             "Writes that grow it fail"
         } else {
             "At the limit, writes that grow it will fail"
         };
         let text = format!(
-            "the tree takes {} MB of memory, and the limit{of} is {} MB (zkctl.treeLimitMb). {effect} with BADARGUMENTS. \
-             `zkctl data du` shows the largest subtrees: delete znodes, or give the servers more memory",
-            bytes >> 20,
-            limit >> 20
+            "{}. {effect} with BADARGUMENTS. `zkctl data du` shows the largest subtrees: delete znodes, or give the servers \
+             more memory",
+            self.describe_tree_limit()
         );
         out.push(Action::Log(Level::Warn, text));
     }

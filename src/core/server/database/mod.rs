@@ -3,7 +3,6 @@
 mod memory;
 mod snapshots;
 
-pub use memory::MemoryLimit;
 pub(crate) use snapshots::{IncomingSnapshot, SAVED_BYTES_MAX, SnapshotPiece};
 
 use crate::server::common::{Action, Level, OrderId, RareWarning, Settings};
@@ -111,6 +110,9 @@ impl Database {
 
     /// Applies a committed txn. `events` gets each change that can trigger watches.
     pub(crate) fn apply(&mut self, record: &TxnRecord<'_>, events: Events<'_>) -> Outcome {
+        if self.tree.excerpt_bytes() > 0 {
+            self.limit_excerpts();
+        }
         let outcome = self.tree.change().apply_with_acls(&record.header, &record.txn, record.digest, events);
         self.sessions.apply(&record.header, &record.txn);
         self.is_tree_exact |= outcome.digest == DigestCheck::Match;
@@ -170,6 +172,7 @@ impl Database {
     pub(crate) fn review_voters(&mut self, zab: &Zab, settings: &Settings) {
         let voters = zab.members().quorum().voters();
         self.storage.alone.is_alone = settings.zab.standalone || voters.iter().eq([&settings.me]);
+        self.change_voter_limits(|limits| limits.retain(voters));
     }
 
     pub(crate) fn submit(&mut self, ticket: Ticket, item: LogItem) {

@@ -192,8 +192,7 @@ impl Database {
             self.snapshot_cursor = Some(self.open_cursor());
         }
         let Some(cursor) = self.snapshot_cursor else { return };
-        // The same writes may leave a learner behind, whose backlog needs memory too.
-        if mutant!(self.tree.saved_bytes(cursor) > self.copy_bytes_max() / 2, BeforeImagesUnbounded => false)
+        if mutant!(self.tree.saved_bytes(cursor) > self.budget().snapshot_max(), BeforeImagesUnbounded => false)
         {
             let text = "a snapshot is postponed: there is no memory for the old values of the znodes that change while it is written";
             out.push(Action::Log(Level::Warn, text.into()));

@@ -34,6 +34,18 @@ pub struct Front {
     rules: AuthRules,
     /// Longer requests are left to the core, which has the limits for them.
     frame_max: usize,
+    /// See `client_share`. Longer answers are left to the core, which sends them in pieces.
+    share: usize,
+}
+
+/// Tells a front the present `client_share`.
+pub fn limit_answers(front: &mut Front, share: usize) {
+    front.share = share.min(LIST_UNSIZED);
+}
+
+/// The path of the last long answer that a front has made for this client.
+pub fn last_long_read(client: &FrontClient) -> Option<String> {
+    client.long_read.path().map(str::to_owned)
 }
 
 /// What a front has done with the bytes of a client.
@@ -57,14 +69,19 @@ struct NextRead<'a> {
 impl Front {
     pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> Front {
         let large_from = settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
-        Front { tree, rules: settings.rules.clone(), frame_max: settings.frame_max.min(large_from) }
+        Front {
+            tree,
+            rules: settings.rules.clone(),
+            frame_max: settings.frame_max.min(large_from),
+            share: LIST_UNSIZED,
+        }
     }
 
     /// A front that forwards everything, for the runtime's tests.
     #[doc(hidden)]
     pub fn without_core() -> Front {
         let mut tree = Shared::new(Tree::new(TreeOptions::default()));
-        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0 }
+        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0, share: 0 }
     }
 
     /// Answers the reads with which a client's bytes begin. Appends to `forward` what the core must get, as
@@ -96,7 +113,8 @@ impl Front {
                 break;
             }
             client.last_out = output.answers.len();
-            client.has_more = output.answers.len() > limits::FRONT_ANSWERS_MAX && !rest.is_empty();
+            client.has_more =
+                output.answers.len() > self.share.min(limits::FRONT_ANSWERS_MAX) && !rest.is_empty();
         }
         let is_incomplete = || {
             rest.len() <= INCOMPLETE_MAX
@@ -142,21 +160,23 @@ impl Front {
         };
         let holder = &*permit.holder;
         let (conn, session, identities) = (holder.conn, holder.session, &holder.identities[..]);
-        let enough = output.answers.len() + BATCH_BYTES;
+        let enough = output.answers.len() + self.share.min(BATCH_BYTES);
         for _ in 0..BATCH_REQUESTS {
             let Some(read) = self.next_read(rest) else { break };
             let NextRead { xid, op, body, len } = read;
             let before = output.answers.len();
             let request = ReadRequest { xid, op, body, session, conn, identities };
-            reads.answer_plain_within(&request, LIST_UNSIZED, &mut output.answers);
-            if reads.discarded > 0 {
+            reads.buffer_max = before + self.share;
+            reads.answer_plain(&request, &mut output.answers);
+            if reads.discarded > 0 || reads.too_long.is_some() {
                 output.answers.truncate(before);
                 output.answers.shrink_to_fit();
                 return false;
             }
             activity.count(now, &read, tree.last_zxid(), output.answers.len() - before);
+            client.long_read.on_answer(&request, output.answers.len() - before);
             if let Some(meter) = &mut meter {
-                meter.on_read(&mut client.draws, &request, &output.answers[before..]);
+                meter.on_read(&mut client.draws, &request, (&output.answers, before), &[]);
             }
             *rest = &rest[len..];
             if reads.are_acls_too_costly() {

@@ -1,7 +1,7 @@
 //! The two ends of a connection's permits: the core issues and revokes them, and a front holds one.
 
 use super::notes::Activity;
-use crate::server::common::{Holder, Permit, SessionScope};
+use crate::server::common::{Holder, LongRead, Permit, SessionScope};
 use crate::server::metrics::SampleSequence;
 use crate::tree::shared::Generation;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ pub struct FrontClient {
     /// Bytes of the front's last answers.
     pub(super) last_out: usize,
     pub(super) draws: SampleSequence,
+    pub(super) long_read: LongRead,
 }
 
 impl FrontClient {

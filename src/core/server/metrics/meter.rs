@@ -5,6 +5,7 @@
 
 use super::namespaces::NamespaceReads;
 use crate::pipeline::ReadRequest;
+use crate::tree::Gap;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::time::Millis;
 use zkctl_proto::top::{ClientName, Counts};
@@ -283,12 +284,20 @@ impl Meter {
 
     /// Counts a read. `answer` is its frame.
     #[inline]
-    pub(crate) fn on_read(&mut self, draws: &mut SampleSequence, read: &ReadRequest<'_>, answer: &[u8]) {
+    /// The answer is in `buffer` from position `from` on, except for its `gaps`.
+    pub(crate) fn on_read(
+        &mut self,
+        draws: &mut SampleSequence,
+        read: &ReadRequest<'_>,
+        (buffer, from): (&[u8], usize),
+        gaps: &[Gap],
+    ) {
         if let Some(sampler) = &mut self.sampler {
-            sampler.on_request(read.conn, draws, read.op, read.body, answer.len());
+            let len = buffer.len() - from + gaps.iter().map(|gap| gap.len).sum::<usize>();
+            sampler.on_request(read.conn, draws, read.op, read.body, len);
         }
         if let Some(reads) = &mut self.reads {
-            reads.add(read.op, read.body, answer);
+            reads.add(read.op, read.body, (buffer, from), gaps);
         }
     }
 

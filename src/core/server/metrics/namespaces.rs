@@ -4,6 +4,7 @@
 
 use super::distribution::{Distribution, bucket};
 use super::stats::Latencies;
+use crate::tree::Gap;
 use std::collections::{BTreeMap, BTreeSet};
 use zkctl_proto::jute::{Error, Reader};
 use zkctl_proto::wire::measure::{KeyedMeasure, Value};
@@ -36,12 +37,19 @@ pub(super) struct NamespaceReads(BTreeMap<Box<str>, BTreeMap<usize, Latencies>>)
 
 impl NamespaceReads {
     /// Counts a read by its request's body and its answer's frame. Reads that fail do not count.
-    pub(super) fn add(&mut self, op: OpCode, body: &[u8], answer: &[u8]) {
+    pub(super) fn add(&mut self, op: OpCode, body: &[u8], (buffer, from): (&[u8], usize), gaps: &[Gap]) {
+        let mut answer = Reader::new(buffer);
         // A request that cannot be decoded has failed.
-        let _ = self.add_frame(op, body, &mut Reader::new(answer));
+        let _ = answer.take(from).and_then(|_| self.add_frame(op, body, &mut answer, gaps));
     }
 
-    fn add_frame(&mut self, op: OpCode, body: &[u8], answer: &mut Reader<'_>) -> Result<(), Error> {
+    fn add_frame(
+        &mut self,
+        op: OpCode,
+        body: &[u8],
+        answer: &mut Reader<'_>,
+        gaps: &[Gap],
+    ) -> Result<(), Error> {
         use OpCode::{Exists, GetChildren, GetChildren2, GetData, MultiRead};
         if !matches!(op, Exists | GetChildren | GetChildren2 | GetData | MultiRead) {
             return Ok(());
@@ -51,24 +59,34 @@ impl NamespaceReads {
             return Ok(());
         }
         if op != MultiRead {
-            return self.add_result(op, decode_path(body)?, answer);
+            return self.add_result(op, decode_path(body)?, answer, gaps);
         }
         for operation in MultiOps::new(body) {
             let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = operation? else { break };
             let (op, _is_last, _error) = (answer.i32()?, answer.bool()?, answer.i32()?);
             match OpCode::from_wire(op) {
-                Some(op @ (GetData | GetChildren)) => self.add_result(op, get.path, answer)?,
+                Some(op @ (GetData | GetChildren)) => self.add_result(op, get.path, answer, gaps)?,
                 _ => drop(answer.i32()?),
             }
         }
         Ok(())
     }
 
-    fn add_result(&mut self, op: OpCode, path: &str, result: &mut Reader<'_>) -> Result<(), Error> {
-        let bytes = match op {
-            OpCode::Exists => 0,
-            OpCode::GetData => (result.buffer()?.map_or(0, <[u8]>::len), result.take(Stat::LEN)?).0,
-            _ => result.strings()?.iter().map(java_length).sum(),
+    fn add_result(
+        &mut self,
+        op: OpCode,
+        path: &str,
+        result: &mut Reader<'_>,
+        gaps: &[Gap],
+    ) -> Result<(), Error> {
+        // A gap follows the length of its data or list.
+        let gap = gaps.binary_search_by_key(&(result.position() + 4), |gap| gap.at).ok();
+        let bytes = match (op, gap.map(|found| gaps[found].len)) {
+            (OpCode::Exists, _) => 0,
+            (OpCode::GetData, Some(len)) => result.take(4 + Stat::LEN).map(|_| len)?,
+            (OpCode::GetData, None) => (result.buffer()?.map_or(0, <[u8]>::len), result.take(Stat::LEN)?).0,
+            (_, Some(len)) => len - 4 * result.i32()? as usize,
+            (_, None) => result.strings()?.iter().map(java_length).sum(),
         };
         let Some(name) = namespace(path) else { return Ok(()) };
         let size = size(path, bytes + Stat::LEN);

@@ -8,7 +8,7 @@ use crate::server::common::{Action, Level};
 use crate::server::database::SAVED_BYTES_MAX;
 use crate::server::metrics::Sample;
 use crate::storage::{LogPart, LogPosition};
-use crate::tree::CursorId;
+use crate::tree::{CursorId, Tree};
 use crate::zab::{Input, Message};
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::wire::quorum::SNAP_SIGNATURE;
@@ -52,6 +52,10 @@ impl OutgoingStream {
         OutgoingStream { source, queued: Vec::new(), queued_at_start: None, unsent: 0 }
     }
 
+    fn memory_bytes(&self, tree: &Tree) -> usize {
+        self.queued.len() + self.cursor().map_or(0, |cursor| tree.saved_bytes(cursor))
+    }
+
     pub(super) fn cursor(&self) -> Option<CursorId> {
         if let Source::Tree(cursor) = self.source { Some(cursor) } else { None }
     }
@@ -71,6 +75,11 @@ fn log_diff_max(ctx: &PeerCtx<'_>) -> Option<u64> {
 }
 
 impl Peers {
+    /// The memory that is held for the learners that are being synchronized.
+    pub(crate) fn transfer_bytes(&self, tree: &Tree) -> usize {
+        self.links.links.values().filter_map(|link| Some(link.sending.as_ref()?.memory_bytes(tree))).sum()
+    }
+
     /// Begins to send the current tree to a learner.
     pub(crate) fn send_snapshot(&mut self, ctx: &mut PeerCtx<'_>, link: LinkId) {
         let others = self.links.links.values().filter(|link| link.cursor().is_some()).count();
@@ -186,7 +195,7 @@ impl Peers {
             let Some(sending) = &mut link.sending else { continue };
             let saved = sending.cursor().map_or(0, |cursor| ctx.db.tree().saved_bytes(cursor));
             let backlog = sending.queued.len() - *sending.queued_at_start.get_or_insert(sending.queued.len());
-            if saved + backlog > limits::PEER_OUT_BYTES_MAX.min(ctx.db.copy_bytes_max()) {
+            if saved + backlog > ctx.db.budget().learner_max(sending.memory_bytes(ctx.db.tree())) {
                 too_slow.push(id);
                 continue;
             }

@@ -4,6 +4,7 @@
 //! A write is answered by its txn, unless it is refused because disks are full. zkctl servers use the (session, number)
 //! pairs in PINGs, which normally list touched sessions, for more: a learner reports its disk space, the limit of its tree
 //! and the times of its lease under session ids that cannot exist, and a leader lists the writes that it has refused.
+//! Both send the limits of all voters (`memory::voters`).
 
 use super::{Answer, Ctx, Requester, WritePath};
 use crate::failover::{Features, Report};
@@ -43,10 +44,15 @@ impl WritePath {
         if zab.leader_is_zkctl() && ctx.db.storage().watches_disk_space() {
             notices.push((DISK_SPACE_KEY, zab.disk_space().wire()));
         }
-        // An observer master of an earlier release would pass an observer's limit on as its own.
+        // An observer master of an earlier release would pass an observer's limit on as its own. A follower reports its limit
+        // while it joins too, or the leader would take it for one without a limit.
         let follows = zab.leader_is_zkctl() && matches!(ctx.replica.service(), Service::Following { .. });
-        if follows && let Some(bytes) = ctx.db.own_tree_limit() {
+        let votes = zab.leader_is_zkctl() && zab.members().quorum().voters().contains(&ctx.settings.me);
+        if votes && let Some(bytes) = ctx.db.budget().tree_max() {
             notices.push((TREE_LIMIT_KEY, capped(bytes >> 10)));
+        }
+        if follows && ctx.db.budget().is_limited() {
+            notices.extend(ctx.db.voter_limits().pairs());
         }
         if failover.agreed().has(Features::ANNOUNCES) {
             let service_ms = ctx.settings.zab.sync_ms() + ctx.sessions.expiry_delay().observers_service_ms();
@@ -62,7 +68,11 @@ impl WritePath {
     /// On a learner: handles a message from the leader.
     pub(crate) fn on_leader_message(&mut self, ctx: &mut Ctx<'_>, message: Message) -> Option<Answer> {
         match message {
-            Message::Ping { touched, .. } => touched.map(Answer::Refused),
+            Message::Ping { touched, .. } => {
+                let body = touched?;
+                let is_table = ctx.db.change_voter_limits(|limits| limits.on_leader_ping(&body));
+                (!is_table).then_some(Answer::Refused(body))
+            }
             Message::Revalidate { body, .. } => {
                 let mut reader = Reader::new(&body);
                 let (session, valid) = (SessionId(reader.i64().ok()?), reader.bool().ok()?);
@@ -141,9 +151,7 @@ impl WritePath {
             ctx.replica.input(ctx.now, Input::LearnerDiskSpace { link, room });
         }
         if self.leader.is_some() {
-            let limit = session_pairs(touched).find(|(session, _)| *session == TREE_LIMIT_KEY);
-            let limit = limit.and_then(|(_, kb)| Some(u64::try_from(kb).ok()? << 10));
-            ctx.db.on_follower_limit(sid, limit, ctx.replica.zab().members().quorum().voters());
+            note_tree_limits(ctx, link, sid, touched);
             touch_all(ctx, touched);
         }
     }
@@ -179,15 +187,29 @@ impl WritePath {
     }
 }
 
+/// On a leader: takes the limits in a learner's PING, and sends it those of all voters if it has others.
+fn note_tree_limits(ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, ping: &[u8]) {
+    let (own, voters) = (ctx.db.budget().tree_max(), ctx.replica.zab().members().quorum().voters());
+    let is_outdated = ctx.db.change_voter_limits(|limits| {
+        limits.on_report(ctx.settings.me, own);
+        limits.on_report(sid, reported(ping, TREE_LIMIT_KEY).map(|kb| kb << 10));
+        limits.on_follower_ping(ping, voters)
+    });
+    if is_outdated {
+        let table = encode_session_pairs(ctx.db.voter_limits().pairs());
+        ctx.replica.drive(|zab, out| zab.ping_with(ctx.now.mono, link, table, out));
+    }
+}
+
 /// The sessions among the pairs of a PING or a REVALIDATE.
 fn sessions_in(body: &[u8]) -> impl Iterator<Item = (SessionId, i32)> {
     session_pairs(body).filter(|(session, _)| !(DISK_SPACE_KEY..=SERVICE_KEY).contains(session))
 }
 
-/// The milliseconds that a learner has reported under this key.
-fn reported_ms(body: &[u8], key: SessionId) -> Option<u64> {
-    let (_, ms) = session_pairs(body).find(|(session, _)| *session == key)?;
-    u64::try_from(ms).ok()
+/// The number that a learner has reported under this key.
+fn reported(body: &[u8], key: SessionId) -> Option<u64> {
+    let (_, number) = session_pairs(body).find(|(session, _)| *session == key)?;
+    u64::try_from(number).ok()
 }
 
 /// Notes which sessions a learner serves, in case it falls silent.
@@ -224,12 +246,12 @@ fn note_report(ctx: &mut Ctx<'_>, link: LinkId, learner: Sid, body: &[u8]) {
         }
         return;
     };
-    let since_renewal_ms = reported_ms(body, EARLIER_RENEWAL_KEY).unwrap_or(0);
+    let since_renewal_ms = reported(body, EARLIER_RENEWAL_KEY).unwrap_or(0);
     let report = Report {
         learner,
         asked_at: last.asked_at,
         has_lease: last.has_lease,
-        service_ms: reported_ms(body, SERVICE_KEY),
+        service_ms: reported(body, SERVICE_KEY),
         earlier_renewal: Millis(now.0.saturating_sub(since_renewal_ms)),
     };
     let quorum = zab.members().quorum();

@@ -11,7 +11,9 @@ mod reconfig;
 pub(crate) use moves::SessionMove;
 
 use crate::pipeline::{Prepare, WriteRequest};
-use crate::server::common::{Action, AfterFrame, Level, SessionScope, Settings, encode_session_pairs};
+use crate::server::common::{
+    Action, AfterFrame, Level, SessionScope, Settings, encode_session_pairs, shown_path,
+};
 use crate::server::database::Database;
 use crate::server::metrics::Metrics;
 use crate::server::peers::Peers;
@@ -27,6 +29,7 @@ use zkctl_proto::mutant;
 use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::AuthInfo;
+use zkctl_proto::wire::request::path_of;
 use zkctl_proto::zxid::Zxid;
 
 /// How often exceeded quotas are reported, in milliseconds.
@@ -58,6 +61,21 @@ impl Ctx<'_> {
             Some(line) => self.out.push(line),
             None => self.metrics.debug(text),
         }
+    }
+
+    fn report_refused_growth(&mut self, request: &WriteRequest<'_>) {
+        self.db.warn_of_memory(self.now.mono, true, self.out);
+        let WriteRequest { session, op, body, identities, .. } = *request;
+        let limit = self.db.describe_tree_limit();
+        self.log(Level::Warn, "growth", || {
+            let address =
+                identities.iter().find(|it| it.scheme == "ip").map_or("of unknown address", |it| &it.id);
+            let (path, len) = (shown_path(path_of(op, body).unwrap_or("/")), body.len());
+            format!(
+                "refused a {} of {path} ({len} bytes) from client {address}, session {session}: {limit}",
+                op.name()
+            )
+        });
     }
 
     /// The zxid for the header of a reply.
@@ -194,14 +212,14 @@ impl WritePath {
                 prepare.prepare_reconfig(ctx.db.tree(), tracker, request, zxid, ctx.now, members)
             }
         };
-        if prepare.take_refused_growth() {
-            ctx.db.warn_of_memory(ctx.now.mono, true, ctx.out);
-        }
         if let Some(limit) = prepare.take_exceeded_limit() {
             if let Some(namespaces) = ctx.metrics.namespaces().filter(|_| limit.limit.is_hard()) {
                 namespaces.on_quota_error(&limit.path);
             }
             *exceeded = Some(limit);
+        }
+        if prepare.take_refused_growth() {
+            ctx.report_refused_growth(request);
         }
         ctx.broadcast(zxid, bytes);
         AfterFrame::KeepOpen

@@ -14,6 +14,7 @@ use crate::base::failure::{Failure, exit};
 use crate::hosts::agent::{ClientPort, client_address_of, configuration, read_config};
 use zkctl_proto::config::{ClientAddress, names_members, without};
 use zkctl_proto::format::files::SnapshotName;
+use zkctl_proto::memory::CONTAINER_TOO_SMALL;
 use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// How long the server may take for the write that brings it up to date. An election fits into it.
@@ -89,6 +90,7 @@ pub async fn backup_here_with(
                         doubt,
                     ));
                 }
+                Err(why) if why == CONTAINER_TOO_SMALL => return Err(failed(why)),
                 Err(why) => {
                     skipped += 1;
                     why

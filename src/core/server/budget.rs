@@ -1,0 +1,67 @@
+//! What the caller tells a server about memory, and what it asks. `Server` is a released type, so these are no methods.
+
+use super::memory::{CutOff, MemoryLimit};
+use super::{Action, Server};
+use zkctl_proto::ids::{ConnId, LinkId};
+use zkctl_proto::mutant;
+use zkctl_proto::time::Now;
+
+/// The bytes that the caller holds because sockets have not taken them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Unsent {
+    pub clients: usize,
+    pub peers: usize,
+}
+
+/// Limits what clients can make a server keep in memory. It may be called at any time. The caller must handle shared
+/// events, as after `Server::limit_output`.
+pub fn limit_memory(server: &mut Server, limit: MemoryLimit) {
+    server.db.limit_memory(limit);
+    server.connections.share_events(&server.settings);
+    let (budget, (txns, bytes)) = (server.db.budget(), server.settings.zab.window);
+    server.replica.drive(|zab, _| zab.limit_diffs(budget.txns_max(), (txns, bytes.min(budget.window_max()))));
+    server.count_memory();
+}
+
+/// Tells the server what is unsent. Returns the room for the output of clients, for the caller's `OutputLedger`.
+pub fn note_unsent(server: &mut Server, unsent: Unsent) -> usize {
+    server.unsent = unsent;
+    server.count_memory();
+    let budget = server.db.budget();
+    budget.output_max() - server.db.tree().excerpt_bytes().min(budget.excerpts_max())
+}
+
+/// The memory of the server's tree in bytes, as its limit counts it.
+pub fn tree_bytes(server: &Server) -> u64 {
+    server.db.tree().memory_bytes()
+}
+
+/// Whether a link to another server may stay open with so many unsent bytes.
+pub fn keeps_peer_output(server: &Server, bytes: usize) -> bool {
+    bytes <= server.db.budget().link_max(bytes)
+}
+
+/// Whether the runtime should read from a link to another server now. The others can send faster than this one's disk writes.
+pub fn takes_peer_bytes(server: &Server, link: LinkId) -> bool {
+    mutant!(!server.db.has_too_much_backlog(), PeersReadAheadOfDisk => true)
+        || !server.peers.is_quorum_link(link)
+}
+
+/// The caller has closed a connection for its unsent output. `Event::ClientClosed` must follow.
+pub fn on_cut_off(server: &mut Server, now: Now, conn: ConnId, why: &CutOff, out: &mut Vec<Action>) {
+    server.connections.log_cut_off(ctx!(server, now, out), conn, why);
+}
+
+impl Server {
+    /// Brings the budget up to date with what the parts use.
+    pub(super) fn count_memory(&mut self) {
+        let learners = self.unsent.peers + self.peers.transfer_bytes(self.db.tree());
+        self.db.count_memory(
+            self.connections.watches().memory_bytes(),
+            self.sessions.local().len(),
+            learners,
+        );
+        self.connections
+            .set_output_room(self.db.budget(), self.unsent.clients + self.db.tree().excerpt_bytes());
+    }
+}

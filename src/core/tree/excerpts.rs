@@ -1,0 +1,302 @@
+//! Answers that are copied from the tree piece by piece, as their clients read them, and still show it at one zxid.
+//!
+//! An excerpt is an answer with gaps. A gap stands for the data of a znode, or for a list of znodes, of which it keeps about
+//! a bit each. Before a txn changes what a gap has yet to copy, the old data or name is saved. Lists have no order, so a saved
+//! name can be sent at any time.
+
+use super::arena::{Arena, NIL};
+use super::{Tree, Znode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use zkctl_proto::jute;
+
+/// Saved names are kept in buffers of this many bytes.
+const SAVED_BUFFER: usize = 8 << 10;
+/// The memory of an entry of `List::slots` or `Excerpts::users`.
+const ENTRY_BYTES: usize = 32;
+
+/// Chosen by the caller, so that it is not used again after the tree was replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ExcerptId(pub(crate) u64);
+
+#[derive(Default)]
+struct List {
+    /// The slots that are not copied yet, as a bitmap without its empty words.
+    slots: BTreeMap<u32, u64>,
+    /// The encoded entries of znodes that were deleted before they were copied.
+    saved: Vec<Vec<u8>>,
+}
+
+impl List {
+    /// False if the slot was not in the list.
+    fn remove(&mut self, slot: u32) -> bool {
+        let Some(word) = self.slots.get_mut(&(slot / 64)) else { return false };
+        let was_listed = *word >> (slot % 64) & 1 == 1;
+        *word &= !(1 << (slot % 64));
+        if *word == 0 {
+            self.slots.remove(&(slot / 64));
+        }
+        was_listed
+    }
+
+    fn pop(&mut self) -> Option<u32> {
+        let mut word = self.slots.last_entry()?;
+        let bit = word.get().ilog2();
+        let slot = word.key() * 64 + bit;
+        *word.get_mut() ^= 1 << bit;
+        if *word.get() == 0 {
+            word.remove();
+        }
+        Some(slot)
+    }
+
+    fn save(&mut self, entry: &[u8]) {
+        match self.saved.last_mut().filter(|last| last.len() + entry.len() <= SAVED_BUFFER) {
+            Some(last) => last.extend_from_slice(entry),
+            None => self.saved.push(entry.to_vec()),
+        }
+    }
+}
+
+enum Source {
+    /// `saved` is the data as it was, once the znode has changed. All gaps for that znode share it.
+    Data {
+        copied: usize,
+        saved: Option<Arc<[u8]>>,
+    },
+    List(List),
+}
+
+/// A part of an answer that is still in the tree.
+pub(crate) struct Gap {
+    /// Its position in the answer's buffer.
+    pub(crate) at: usize,
+    pub(crate) len: usize,
+    /// The znode with the data, or the parent of the listed names. `NIL` for a list of whole paths.
+    slot: u32,
+    source: Source,
+}
+
+impl Gap {
+    pub(crate) fn of_data(at: usize, znode: Znode<'_>) -> Gap {
+        Gap {
+            at,
+            len: znode.node.data_len(),
+            slot: znode.index,
+            source: Source::Data { copied: 0, saved: None },
+        }
+    }
+
+    pub(crate) fn of_children(at: usize, parent: Znode<'_>) -> Gap {
+        let arena = &parent.tree.arena;
+        let children = arena.children(parent.index).map(|slot| (slot, arena.node(slot).name().len()));
+        Gap::of_list(at, parent.index, children)
+    }
+
+    pub(crate) fn of_paths<'a>(at: usize, znodes: impl Iterator<Item = (String, Znode<'a>)>) -> Gap {
+        Gap::of_list(at, NIL, znodes.map(|(path, znode)| (znode.index, path.len())))
+    }
+
+    /// `entries` are slots, each with the length of its text.
+    fn of_list(at: usize, slot: u32, entries: impl Iterator<Item = (u32, usize)>) -> Gap {
+        let (mut list, mut len) = (List::default(), 0);
+        for (entry, text_len) in entries {
+            *list.slots.entry(entry / 64).or_default() |= 1 << (entry % 64);
+            len += 4 + text_len;
+        }
+        Gap { at, len, slot, source: Source::List(list) }
+    }
+
+    fn memory_at_start(&self) -> usize {
+        let words = if let Source::List(list) = &self.source { list.slots.len() } else { 0 };
+        size_of::<Gap>() + (1 + words) * ENTRY_BYTES
+    }
+
+    /// Appends to `out` until it has about `enough` bytes. Returns the bytes of saved entries that this has freed.
+    fn copy(&mut self, arena: &Arena, enough: usize, out: &mut Vec<u8>) -> usize {
+        let (before, mut freed) = (out.len(), 0);
+        match &mut self.source {
+            Source::Data { copied, saved } => {
+                let data = saved.as_deref().or_else(|| arena.node(self.slot).data()).unwrap_or_default();
+                out.extend_from_slice(&data[*copied..][..self.len.min(enough - before)]);
+                *copied += out.len() - before;
+            }
+            Source::List(list) => {
+                while out.len() < enough.min(before + self.len) {
+                    if let Some(saved) = list.saved.pop() {
+                        freed += saved.len();
+                        out.extend_from_slice(&saved);
+                    } else {
+                        put_entry(arena, self.slot, list.pop().expect("a list has its measured length"), out);
+                    }
+                }
+            }
+        }
+        self.len -= out.len() - before;
+        freed
+    }
+}
+
+/// Encodes a znode for the list of this `parent`.
+fn put_entry(arena: &Arena, parent: u32, slot: u32, out: &mut Vec<u8>) {
+    if parent != NIL {
+        return jute::put_buffer(out, arena.node(slot).name());
+    }
+    let mut path = Vec::new();
+    arena.push_path(slot, &mut path);
+    jute::put_buffer(out, &path);
+}
+
+struct Excerpt {
+    bytes: Vec<u8>,
+    copied: usize,
+    /// The next one is the last.
+    gaps: Vec<Gap>,
+    /// The memory that only this excerpt holds, and that of the saved data which it shares.
+    own_bytes: usize,
+    shared_bytes: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Excerpts {
+    open: BTreeMap<ExcerptId, Excerpt>,
+    /// `Gap::slot` of every gap, with its excerpt and its position there.
+    users: BTreeSet<(u32, ExcerptId, usize)>,
+    bytes: usize,
+    /// Above this, the largest excerpts are closed.
+    bytes_max: usize,
+}
+
+impl Excerpts {
+    fn users_of(&self, slot: u32) -> Vec<(ExcerptId, usize)> {
+        let users = self.users.range((slot, ExcerptId(0), 0)..).take_while(|(of, ..)| *of == slot);
+        users.map(|(_, id, at)| (*id, *at)).collect()
+    }
+
+    fn drop_next_gap(&mut self, id: ExcerptId, excerpt: &mut Excerpt) {
+        let Some(gap) = excerpt.gaps.pop() else { return };
+        self.users.remove(&(gap.slot, id, excerpt.gaps.len()));
+        if let Source::Data { saved: Some(data), .. } = gap.source {
+            excerpt.shared_bytes -= data.len();
+            self.bytes -= if Arc::strong_count(&data) == 1 { data.len() } else { 0 };
+        }
+    }
+
+    fn close(&mut self, id: ExcerptId) {
+        let Some(mut excerpt) = self.open.remove(&id) else { return };
+        while !excerpt.gaps.is_empty() {
+            self.drop_next_gap(id, &mut excerpt);
+        }
+        self.bytes -= excerpt.own_bytes;
+    }
+
+    /// This cannot wait for the end of the txn: closing one session can delete gigabytes of paths.
+    fn enforce_limit(&mut self) {
+        while self.bytes > self.bytes_max
+            && let Some((&largest, _)) = self.open.iter().max_by_key(|(_, e)| e.own_bytes + e.shared_bytes)
+        {
+            self.close(largest);
+        }
+    }
+
+    /// Must precede any change or removal of a znode's data.
+    pub(super) fn save_data(&mut self, arena: &Arena, slot: u32) {
+        if self.open.is_empty() {
+            return;
+        }
+        let mut copy = None;
+        for (id, at) in self.users_of(slot) {
+            if let Some(excerpt) = self.open.get_mut(&id)
+                && let Source::Data { saved: saved @ None, .. } = &mut excerpt.gaps[at].source
+            {
+                let data = arena.node(slot).data().unwrap_or_default();
+                *saved = Some(Arc::clone(copy.get_or_insert_with(|| Arc::from(data))));
+                excerpt.shared_bytes += data.len();
+                self.users.remove(&(slot, id, at));
+            }
+        }
+        self.bytes += copy.map_or(0, |copy| copy.len());
+        self.enforce_limit();
+    }
+
+    /// Must precede the removal of a znode.
+    pub(super) fn save_name(&mut self, arena: &Arena, slot: u32) {
+        if self.open.is_empty() {
+            return;
+        }
+        for parent in [arena.node(slot).parent(), NIL] {
+            for (id, at) in self.users_of(parent) {
+                if let Some(excerpt) = self.open.get_mut(&id)
+                    && let Source::List(list) = &mut excerpt.gaps[at].source
+                    && list.remove(slot)
+                {
+                    let mut entry = Vec::new();
+                    put_entry(arena, parent, slot, &mut entry);
+                    list.save(&entry);
+                    excerpt.own_bytes += entry.len();
+                    self.bytes += entry.len();
+                    self.enforce_limit();
+                }
+            }
+        }
+    }
+}
+
+impl Tree {
+    /// Keeps `bytes` with their gaps. No txn may have been applied since the gaps were made.
+    pub(crate) fn open_excerpt(&mut self, id: ExcerptId, bytes: Vec<u8>, mut gaps: Vec<Gap>) {
+        let all = &mut self.excerpts;
+        gaps.reverse();
+        all.users.extend(gaps.iter().enumerate().map(|(at, gap)| (gap.slot, id, at)));
+        let own_bytes = bytes.len() + gaps.iter().map(Gap::memory_at_start).sum::<usize>();
+        all.bytes += own_bytes;
+        all.open.insert(id, Excerpt { bytes, copied: 0, gaps, own_bytes, shared_bytes: 0 });
+        all.enforce_limit();
+    }
+
+    /// Appends to `out` until it has about `enough` bytes. True if that was all, and the excerpt is closed. `None` if it was
+    /// closed earlier, for lack of memory.
+    pub(crate) fn read_excerpt(&mut self, id: ExcerptId, enough: usize, out: &mut Vec<u8>) -> Option<bool> {
+        let all = &mut self.excerpts;
+        let mut excerpt = all.open.remove(&id)?;
+        let is_complete =
+            |excerpt: &Excerpt| excerpt.gaps.is_empty() && excerpt.copied == excerpt.bytes.len();
+        while out.len() < enough && !is_complete(&excerpt) {
+            match excerpt.gaps.last_mut() {
+                Some(gap) if gap.at == excerpt.copied => {
+                    let freed = gap.copy(&self.arena, enough, out);
+                    excerpt.own_bytes -= freed;
+                    all.bytes -= freed;
+                    if gap.len == 0 {
+                        all.drop_next_gap(id, &mut excerpt);
+                    }
+                }
+                next => {
+                    let end = next.map_or(excerpt.bytes.len(), |gap| gap.at);
+                    let len = (end - excerpt.copied).min(enough - out.len());
+                    out.extend_from_slice(&excerpt.bytes[excerpt.copied..][..len]);
+                    excerpt.copied += len;
+                }
+            }
+        }
+        if is_complete(&excerpt) {
+            all.bytes -= excerpt.own_bytes;
+            return Some(true);
+        }
+        all.open.insert(id, excerpt);
+        Some(false)
+    }
+
+    pub(crate) fn close_excerpt(&mut self, id: ExcerptId) {
+        self.excerpts.close(id);
+    }
+
+    pub(crate) fn limit_excerpts(&mut self, bytes_max: usize) {
+        self.excerpts.bytes_max = bytes_max;
+    }
+
+    /// The memory of all excerpts.
+    pub(crate) fn excerpt_bytes(&self) -> usize {
+        self.excerpts.bytes
+    }
+}

@@ -1,0 +1,73 @@
+//! Starts servers with little memory.
+
+use crate::rigs::cgroup::{Cgroup, left_by_aborted_runs};
+use harness::ensemble::{COMMON, Ensemble, three_servers};
+use harness::ports::free_port;
+use harness::run_dir::kill_processes_in;
+use harness::server::Server;
+use harness::wait::until;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Limit {
+    /// An rlimit stands in for it where the test cannot make one.
+    Cgroup,
+    Rlimit,
+}
+
+/// The servers' directory. The usual one may be on a tmpfs, whose files would count as their memory.
+struct DiskDir(PathBuf);
+
+impl Drop for DiskDir {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+pub(super) struct Limited {
+    pub(super) ensemble: Ensemble,
+    pub(super) cgroups: Vec<Cgroup>,
+    _dir: DiskDir,
+}
+
+impl Limited {
+    /// One server or three, each with `mb` of memory.
+    pub(super) fn start(count: usize, limit: Limit, mb: u64, lines: &str) -> Limited {
+        let port = free_port();
+        let base = Path::new(env!("CARGO_TARGET_TMPDIR"));
+        for old in left_by_aborted_runs(base) {
+            kill_processes_in(&old);
+            let _ = fs::remove_dir_all(old);
+        }
+        let dir = base.join(format!("zkctl-test-{}-{port}", std::process::id()));
+        let mut servers = match count {
+            1 => vec![Server::new(dir.join("1"), port, &format!("{COMMON}{lines}"))],
+            _ => three_servers(&dir, lines),
+        };
+        let mut cgroups = Vec::new();
+        for server in &mut servers {
+            let cgroup = if limit == Limit::Cgroup { Cgroup::with_limit(mb) } else { None };
+            match &cgroup {
+                Some(cgroup) => server.run_under(&cgroup.wrapper()),
+                None => server.run_under(&["prlimit", &format!("--data={}", mb << 20)]),
+            }
+            cgroups.extend(cgroup);
+            server.start();
+        }
+        let limited = Limited { ensemble: Ensemble::of(dir.clone(), servers), cgroups, _dir: DiskDir(dir) };
+        limited.ensemble.wait_serving();
+        limited
+    }
+}
+
+pub(super) fn metric(server: &Server, name: &str) -> u64 {
+    until(name, || server.metric(name)).parse().unwrap()
+}
+
+/// A figure of `/proc/PID/status`. Panics if the process has ended.
+pub(super) fn status_mb(server: &Server, key: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).ok();
+    zkctl_proto::memory::number(status.as_deref(), key).expect("the server has not aborted or been killed")
+        >> 10
+}

@@ -1,0 +1,6 @@
+//! Servers under a memory limit that the kernel enforces: a cgroup where the machine allows one, or else an rlimit.
+
+mod containers;
+mod limited;
+mod mixes;
+mod workload;
