@@ -149,6 +149,11 @@ pub fn with_failover(mut server: Server, failover: Failover) -> Server {
     server
 }
 
+/// Lets a server keep the files for its next start few, and replace those that something else deletes.
+pub fn watch_needed_files(server: &mut Server) {
+    server.db.watch_needed_files();
+}
+
 impl Server {
     pub fn new(parts: ServerParts) -> Server {
         let ServerParts { settings, members, recovered } = parts;

@@ -40,12 +40,13 @@ enum Presence {
 
 #[derive(Debug, Default)]
 pub(super) struct NeededFiles {
+    /// Until `watch` is called, nothing is recorded, listed or limited.
+    is_watched: bool,
     snapshot: Option<(Zxid, Presence)>,
     /// By their first zxids.
     segments: BTreeMap<Zxid, Presence>,
     /// No listing has shown the older files yet, after a start or a truncation.
     is_incomplete: bool,
-    /// `None` if the directories are not listed.
     next_listing: Option<Millis>,
     next_snapshot: Millis,
     stop: Stop,
@@ -62,20 +63,20 @@ enum Stop {
 
 impl NeededFiles {
     pub(super) fn watch(&mut self) {
-        (self.next_listing, self.is_incomplete) = (Some(Millis(0)), true);
+        (self.is_watched, self.next_listing, self.is_incomplete) = (true, Some(Millis(0)), true);
     }
 
     /// Storage itself deletes files. The next listing shows what is left.
     pub(super) fn forget(&mut self) {
         self.snapshot = None;
         self.segments.clear();
-        if self.next_listing.is_some() {
+        if self.is_watched {
             self.watch();
         }
     }
 
     pub(super) fn begin_stop(&mut self) {
-        if self.stop == Stop::NotBegun {
+        if self.is_watched && self.stop == Stop::NotBegun {
             (self.stop, self.next_listing) = (Stop::Begun, Some(Millis(0)));
         }
     }
@@ -120,8 +121,10 @@ impl NeededFiles {
     }
 
     pub(super) fn on_segment_begun(&mut self, first: Zxid) {
-        self.segments.insert(first, Presence::Unwritten);
-        self.drop_covered_segments();
+        if self.is_watched {
+            self.segments.insert(first, Presence::Unwritten);
+            self.drop_covered_segments();
+        }
     }
 
     pub(super) fn on_snapshot_written(&mut self, zxid: Zxid) {

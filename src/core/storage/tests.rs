@@ -87,13 +87,13 @@ fn only_a_large_spare_is_put_off() {
 #[test]
 fn new_log_files_are_reserved_while_writes_are_large_and_zeroed_while_they_are_small() {
     let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
-    // Appends a record after a snapshot, carries out all batches, and returns the operations that prepared a spare.
+    // Appends a record, carries out all batches, and returns the operations that prepared a spare.
     let mut zxid = 0;
     let mut write = |bytes: usize| {
         zxid += 1;
         let record = Proposal { zxid: Zxid(zxid), bytes: vec![1; bytes].into() };
+        // The spares keep their length while snapshots are frequent.
         storage.reset_snapshot_counters();
-        storage.replace_needed_files(Zxid(zxid - 1));
         storage.submit(Ticket(zxid), LogItem::Append(record));
         let mut prepared = Vec::new();
         loop {

@@ -97,6 +97,8 @@ pub(crate) struct Options {
     /// How snapshots are compressed.
     pub(crate) compression: Option<Compression>,
     pub(crate) log_bytes: Option<u64>,
+    /// With `watch_needed_files`, as in production. The mutants' seeds were found without it.
+    pub(crate) watches_files: bool,
     /// Proposals and bytes that DIFF is served from.
     pub(crate) window: (usize, usize),
     /// Events between two reconfigs to members that are drawn anew.
@@ -214,6 +216,7 @@ impl Options {
             compression: [None, None, Some(Compression::Gzip), Some(Compression::Snappy)]
                 [compressions.below(4) as usize],
             log_bytes: prng.chance(1, 3).then_some(3000),
+            watches_files: true,
             window: [(3, 1 << 20), (20, 1 << 20), (100, 2000), (50_000, 16 << 20)][prng.below(4) as usize],
             hand_over_every: one_of(&mut hand_overs, &[0, 0, 0, 100, 600]),
             reconfig_every: one_of(&mut reconfigs, &[0, 0, 0, 100, 600]),

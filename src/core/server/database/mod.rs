@@ -55,8 +55,7 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    pub(crate) fn new(tree: Tree, sessions: SessionTable, mut storage: Storage) -> Database {
-        storage.watch_needed_files();
+    pub(crate) fn new(tree: Tree, sessions: SessionTable, storage: Storage) -> Database {
         Database {
             tree: Shared::new(tree),
             sessions,
@@ -216,6 +215,10 @@ impl Database {
         }
         out.extend(self.batches.drain(..).map(Action::Disk));
         false
+    }
+
+    pub(crate) fn watch_needed_files(&mut self) {
+        self.storage.watch_needed_files();
     }
 
     /// Reports needed files that something else has deleted. Storage replaces them by a snapshot.
