@@ -108,8 +108,9 @@ impl<H: Copy> Blocks<H> {
             self.segments.push(Segment::default());
             self.segments.len() as u32 - 1
         });
-        self.segments[number as usize] =
-            Segment { bytes: Vec::with_capacity(count * size), blocks: Vec::with_capacity(count) };
+        // The first segment grows as it is filled, so that a small tree stays small.
+        let bytes = Vec::with_capacity(if number == 0 { 0 } else { count * size });
+        self.segments[number as usize] = Segment { bytes, blocks: Vec::with_capacity(count) };
         if count > 1 {
             self.classes[class].push(number);
         }
