@@ -58,7 +58,7 @@ pub use snapshot_file::SnapshotSink;
 use crate::zab::{DiskSpace, Proposal, Ticket};
 use disk_space::{DiskSpaceGauge, FileSizes};
 use needed_files::Listing;
-use segment::{LogEnd, Spare};
+use segment::{EXTENSION_MAX, LogEnd, Spare};
 use small_files::{SmallFiles, epoch_file};
 use std::collections::VecDeque;
 use zkctl_proto::format::compressed::Compression;
@@ -378,7 +378,7 @@ impl Storage {
         let mut last = None;
         let segment_before = self.log.segment.map(|s| s.first);
         self.small_files.write_if_due(self.options.recovery.seed, &mut ops);
-        self.log.is_space_low = self.disk_space() != DiskSpace::Ample;
+        self.log.is_space_low = self.disk_space() != DiskSpace::Ample || !self.has_plenty_for(EXTENSION_MAX);
         while bytes < BATCH_BYTES_MAX {
             if self.queue.front().is_some_and(|(_, item)| self.must_wait(item)) {
                 break;
@@ -549,6 +549,10 @@ impl Storage {
             return;
         }
         let wanted = self.wanted_spare_len();
+        if !self.log.needed.has_room_for_segment() && !self.has_plenty_for(wanted) {
+            // The newest segment needs that space to grow.
+            return;
+        }
         let len = self.gauge.as_ref().map_or(Some(wanted), |g| g.preallocation(wanted));
         let Some(len) = len else { return };
         self.preparing_spare = true;
@@ -556,6 +560,10 @@ impl Storage {
         self.spare_is_reserved = reserve;
         self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
         self.continue_spare(0);
+    }
+
+    fn has_plenty_for(&self, bytes: u64) -> bool {
+        self.gauge.as_ref().and_then(DiskSpaceGauge::plenty).is_none_or(|plenty| bytes <= plenty)
     }
 
     /// A segment should hold the log between two snapshots, as long as the disk has plenty of space for that.

@@ -17,7 +17,7 @@ use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::zxid::Zxid;
 
 /// The most bytes by which a full segment is lengthened at once. A file system that cannot reserve blocks writes as many zeros.
-const EXTENSION_MAX: u64 = 4 << 20;
+pub(super) const EXTENSION_MAX: u64 = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
@@ -70,7 +70,7 @@ pub(super) struct LogEnd {
     /// The next record begins a new segment, once `needed` has room for one.
     pub(super) roll: bool,
     pub(super) needed: NeededFiles,
-    /// The disk has little space, so a full segment grows only by its records.
+    /// The disk has little space, so a full segment gives way to a spare, or else grows only by its records.
     pub(super) is_space_low: bool,
     pub(super) force_sync: bool,
     /// A segment that has reached this offset gets no more records.
@@ -116,7 +116,8 @@ impl LogEnd {
         let is_long = self.segment.is_some_and(|s| self.bytes_max.is_some_and(|max| s.offset >= max));
         let is_full = self.segment.is_some_and(|s| !s.fits(size));
         let should_roll = (self.roll || is_slow || is_full) && self.needed.has_room_for_segment();
-        if should_roll || is_long || self.segment.is_none() {
+        let needs_spare = self.is_space_low && self.spare.is_some() && (is_full || grows);
+        if should_roll || needs_spare || is_long || self.segment.is_none() {
             self.write_pending(ops);
             self.begin(proposal.zxid);
         } else if is_full {
@@ -195,10 +196,11 @@ impl LogEnd {
         }
     }
 
-    /// Preallocated bytes on disk that hold no records yet.
+    /// Preallocated bytes on disk that the next records can use.
     pub(super) fn preallocated(&self) -> u64 {
         let segment = self.segment.and_then(|s| Some(s.zeroed?.saturating_sub(s.offset)));
-        segment.unwrap_or(0) + self.spare.as_ref().map_or(0, |spare| spare.len)
+        let spare = self.spare.as_ref().filter(|_| self.needed.has_room_for_segment());
+        segment.unwrap_or(0) + spare.map_or(0, |spare| spare.len)
     }
 
     /// Writes all pending records and ends the segment: the next record begins a new one. Called before the log is
