@@ -49,7 +49,8 @@ pub mod pipeline {
         pub use zkctl_core::pipeline::prepare::{Prepare, WriteRequest};
     }
     pub mod read {
-        pub use zkctl_core::pipeline::read::{AddWatch, ReadRequest, Reads, is_plain_read};
+        pub use zkctl_core::pipeline::Reads;
+        pub use zkctl_core::pipeline::read::{AddWatch, ReadRequest, is_plain_read};
     }
     pub mod reply {
         pub use zkctl_core::pipeline::reply::{After, AnsweredRequest, answer};

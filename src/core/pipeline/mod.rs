@@ -9,10 +9,13 @@ mod growth;
 mod outstanding;
 pub mod prepare;
 pub mod read;
+mod released_reads;
 pub mod reply;
 
 pub use prepare::{Prepare, WriteRequest};
-pub use read::{AddWatch, ReadRequest, Reads, is_plain_read};
+pub(crate) use read::Reading;
+pub use read::{AddWatch, ReadRequest, is_plain_read};
+pub use released_reads::Reads;
 pub use reply::{After, AnsweredRequest, answer};
 
 #[cfg(test)]

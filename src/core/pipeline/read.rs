@@ -61,20 +61,20 @@ impl<'a> Deref for ReadJob<'a> {
     }
 }
 
-pub struct Reads<'a, W> {
-    pub tree: &'a Tree,
-    pub watches: &'a mut W,
-    pub rules: &'a AuthRules,
+pub(crate) struct Reading<'a, W> {
+    pub(crate) tree: &'a Tree,
+    pub(crate) watches: &'a mut W,
+    pub(crate) rules: &'a AuthRules,
     /// How many znodes were visited to count, filter or measure them. The length of the answers does not show that work.
-    pub visited: usize,
+    pub(crate) visited: usize,
     /// How many bytes were copied or measured for multiReads and lists, and are not in the answer's buffer.
-    pub discarded: usize,
+    pub(crate) discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
-    pub multi_max: usize,
+    pub(crate) multi_max: usize,
     /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
-    pub acl_cost: Cell<usize>,
+    pub(crate) acl_cost: Cell<usize>,
     /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
-    pub acl_cost_max: usize,
+    pub(crate) acl_cost_max: usize,
     /// Data and lists are not copied if the answer's buffer would then have more bytes than this.
     pub(crate) buffer_max: usize,
     /// What was not copied, for an excerpt of the tree. With `None` such a request fails.
@@ -85,9 +85,9 @@ pub struct Reads<'a, W> {
     pub(crate) too_long: Option<usize>,
 }
 
-impl<'a, W> Reads<'a, W> {
-    pub fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reads<'a, W> {
-        Reads {
+impl<'a, W> Reading<'a, W> {
+    pub(crate) fn new(tree: &'a Tree, watches: &'a mut W, rules: &'a AuthRules) -> Reading<'a, W> {
+        Reading {
             tree,
             watches,
             rules,
@@ -103,7 +103,7 @@ impl<'a, W> Reads<'a, W> {
         }
     }
 
-    pub fn are_acls_too_costly(&self) -> bool {
+    pub(crate) fn are_acls_too_costly(&self) -> bool {
         self.acl_cost.get() > self.acl_cost_max
     }
 
@@ -178,11 +178,11 @@ fn marshalling_error(_: jute::Error) -> ErrorCode {
     ErrorCode::MARSHALLINGERROR
 }
 
-impl Reads<'_, WatchTable> {
+impl Reading<'_, WatchTable> {
     /// Appends the reply to `out` as one frame; events that setWatches causes come before it, each in a frame of its
     /// own. An operation that is no read is answered with UNIMPLEMENTED, and the connection must be closed; so it must after the
     /// closeSession of a local session.
-    pub fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
+    pub(crate) fn answer(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> After {
         if is_plain_read(request.op) {
             self.answer_plain(request, out);
             return After::Keep;
@@ -324,9 +324,9 @@ impl Reads<'_, WatchTable> {
     }
 }
 
-impl<'a, W: AddWatch> Reads<'a, W> {
+impl<'a, W: AddWatch> Reading<'a, W> {
     /// Appends the reply to `out` as one frame. Only for operations that `is_plain_read` accepts.
-    pub fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
+    pub(crate) fn answer_plain(&mut self, request: &ReadRequest<'_>, out: &mut Vec<u8>) {
         let request = &ReadJob::new(request, self.rules);
         let xid = if request.op == OpCode::Ping { xid::PING } else { request.xid };
         self.reply(xid, out, |reads, out| reads.plain_body(request, out));

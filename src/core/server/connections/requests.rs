@@ -2,7 +2,7 @@
 
 use super::Connections;
 use super::client::{Client, ClientStage, PendingRequest, RequestState};
-use crate::pipeline::{After, ReadRequest, Reads, WriteRequest};
+use crate::pipeline::{After, ReadRequest, Reading, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
 use crate::server::metrics::Counter;
 use crate::server::writes::{Ctx, WritePath};
@@ -298,7 +298,7 @@ impl Connections {
         }
         let Some(client) = self.clients.get_mut(&conn) else { return Some(After::Keep) };
         client.make_room();
-        let mut reads = Reads::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
+        let mut reads = Reading::new(ctx.db.tree(), &mut self.watches, &ctx.settings.rules);
         let request =
             ReadRequest { xid, op, body, session: client.session, conn, identities: &client.identities };
         let before = client.out.len();

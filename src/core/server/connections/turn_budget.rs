@@ -5,7 +5,7 @@
 
 use super::Connections;
 use super::shared_events::COMPARISON_WORK;
-use crate::pipeline::Reads;
+use crate::pipeline::Reading;
 use crate::server::memory::{Budget, client_share};
 use crate::server::writes::{Ctx, WritePath};
 use std::collections::VecDeque;
@@ -88,7 +88,7 @@ impl TurnBudget {
     }
 
     /// Adds an answer of so many bytes, and what else `reads` has done for it.
-    pub(super) fn add_answer<W>(&mut self, bytes: usize, reads: &Reads<'_, W>) {
+    pub(super) fn add_answer<W>(&mut self, bytes: usize, reads: &Reading<'_, W>) {
         self.done += bytes + reads.discarded + reads.visited * ZNODE;
         self.add_acl_cost(reads.acl_cost.get());
         self.add_output(bytes);

@@ -12,7 +12,7 @@ pub use permits::FrontClient;
 
 use crate::auth::AuthRules;
 use crate::pipeline::read::LIST_UNSIZED;
-use crate::pipeline::{ReadRequest, Reads, is_plain_read};
+use crate::pipeline::{ReadRequest, Reading, is_plain_read};
 use crate::server::common::Settings;
 use crate::tree::shared::{Reader, Shared};
 use crate::tree::{Tree, TreeOptions};
@@ -153,10 +153,10 @@ impl Front {
             return false;
         };
         let (watches, activity, mut meter) = notes.of(permit, &mut client.note);
-        let mut reads = Reads {
+        let mut reads = Reading {
             multi_max: limits::FRONT_ANSWERS_MAX,
             acl_cost_max: limits::FRONT_ACL_COST_MAX,
-            ..Reads::new(tree, watches, &self.rules)
+            ..Reading::new(tree, watches, &self.rules)
         };
         let holder = &*permit.holder;
         let (conn, session, identities) = (holder.conn, holder.session, &holder.identities[..]);
