@@ -13,6 +13,7 @@ use super::votes::{
     Appointment, NO_VOTE, ReceivedVote, Vote, observes_by_its_own_list, votes_by_unnamed_list,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use zkctl_proto::config::MemberList;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
 use zkctl_proto::mutant;
@@ -98,6 +99,8 @@ pub(super) struct Election {
     /// voter's name, which displaces the voter's own.
     unanswered: BTreeMap<Sid, Millis>,
     zkctl: BTreeMap<Sid, bool>,
+    /// The member lists that members with Apache ZooKeeper have sent.
+    apache_lists: BTreeMap<Sid, MemberList>,
     /// The last notifications of voters that began to look for a leader before we did. They do not repeat them soon, so
     /// they are counted when our election begins.
     early_notifications: BTreeMap<Sid, Notification>,
@@ -142,6 +145,7 @@ impl Election {
             heard: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             zkctl: BTreeMap::new(),
+            apache_lists: BTreeMap::new(),
             early_notifications: BTreeMap::new(),
             answered: BTreeMap::new(),
             elected: None,
@@ -162,6 +166,14 @@ impl Election {
 
     pub(super) fn has_apache_voter(&self, quorum: &Majority) -> bool {
         quorum.voters().iter().any(|sid| self.zkctl.get(sid) == Some(&false))
+    }
+
+    /// The list of an Apache server, if it differs from the `decided` one of a reconfig only by its version and client addresses.
+    /// Without `reconfigEnabled`, that server cannot adopt a later version, and would restart its election whenever it hears of one.
+    pub(super) fn equivalent_list_of(&self, sid: Sid, decided: &MemberList) -> Option<&MemberList> {
+        self.apache_lists
+            .get(&sid)
+            .filter(|list| decided.is_from_reconfig() && list.is_same_but_for_clients(decided))
     }
 
     pub(super) fn is_zkctl(&self, sid: Sid) -> bool {
@@ -453,6 +465,13 @@ impl Election {
             Some((state, vote)) => self.notification(state, vote),
             None => self.notification(PeerState::Looking, self.vote),
         };
+        self.apache_lists.remove(&from);
+        if !n.zkctl
+            && ctx.members.list().get(from).is_some()
+            && let Ok(list) = MemberList::from_dynamic_text("members", &n.config)
+        {
+            self.apache_lists.insert(from, list);
+        }
         let listed = ctx.members.is_elector(from);
         if listed {
             self.unreachable.remove(&from);

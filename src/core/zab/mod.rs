@@ -431,6 +431,10 @@ impl Zab {
                     let lists = self.shared.members.lists();
                     let config = if self.election.is_zkctl(to) {
                         lists.to_text()
+                    } else if !self.shared.cfg.reconfig
+                        && let Some(own) = self.election.equivalent_list_of(to, &lists.decided)
+                    {
+                        own.to_dynamic_text()
                     } else {
                         lists.decided.to_dynamic_text()
                     };

@@ -462,3 +462,14 @@ fn restart_with_a_full_disk(day: &mut Day<'_>) {
     day.happen(Fill(3, Data));
     assert_says(&day.expect("restart zk3", 1), &["its disk is full"]);
 }
+
+/// Apache's server restarted its election without end, because the others' member list had a later version.
+#[test]
+#[ignore = "restarts servers many times: make soak-bad-days"]
+fn the_way_back_to_apache_is_open_after_a_membership_change() {
+    tell(&[|day| {
+        day.tell(&[Runs(Main, Verb::Add(5)), Interrupts(Verb::Migrate(0), 9)]);
+        assert_says(&day.expect("status", 0), &["Apache 3.9"]);
+        day.assert_whole();
+    }]);
+}
