@@ -13,6 +13,9 @@ const SEGMENT: usize = SHARED_ALLOCATION_MAX + (64 << 10);
 /// mimalloc adds a unit to each segment. So a size that has so many segments gets further ones that are so many times as large.
 const MANY_SEGMENTS: usize = 32;
 const LARGER_BY: usize = 4;
+/// Each block of this size, which most of a tree has, is a segment. mimalloc packs such allocations without an added unit, and
+/// they leave it no gaps, since the newest is always freed first.
+pub(super) const PLAIN_BLOCK: usize = 32 << 10;
 
 /// The size of the block for `len` bytes. There are four sizes between two powers of two.
 pub(super) fn block_size(len: usize) -> usize {
@@ -27,6 +30,9 @@ fn class_of(size: usize) -> usize {
 
 /// `position` is the number of earlier segments of this size.
 fn blocks_per_segment(size: usize, position: usize) -> usize {
+    if size == PLAIN_BLOCK {
+        return 1;
+    }
     let count = (SEGMENT / size).max(SHARED_ALLOCATION_MAX / size + 1);
     if position < MANY_SEGMENTS { count } else { count * LARGER_BY }
 }
@@ -52,7 +58,7 @@ pub(super) struct Blocks<H> {
     blocks: Pool<Block<H>>,
     segments: Vec<Segment>,
     free_segments: Vec<u32>,
-    /// The segments of each class. All but the last are full. A segment for a single block is not listed.
+    /// The segments of each class. All but the last are full. The segment of a block that mimalloc serves alone is not listed.
     classes: Vec<Vec<u32>>,
 }
 
@@ -111,7 +117,7 @@ impl<H: Copy> Blocks<H> {
         // The first segment grows as it is filled, so that a small tree stays small.
         let bytes = Vec::with_capacity(if number == 0 { 0 } else { count * size });
         self.segments[number as usize] = Segment { bytes, blocks: Vec::with_capacity(count) };
-        if count > 1 {
+        if size <= SHARED_ALLOCATION_MAX {
             self.classes[class].push(number);
         }
         number

@@ -4,10 +4,10 @@
 //! Here a page is divided into cells of one size, and 8 bytes locate a cell. A long payload has a page of its own. Empty
 //! pages are freed, except one of each cell size. Scattered deletes empty no page, so `arena` then has the payloads relocated.
 
-use super::blocks::{Blocks, block_size};
+use super::blocks::{Blocks, PLAIN_BLOCK, block_size};
 
 /// Bytes in a page of cells.
-const PAGE: usize = 32 << 10;
+const PAGE: usize = PLAIN_BLOCK;
 /// Cell sizes are multiples of this.
 const GRAIN: usize = 8;
 /// The longest payload in a cell.
