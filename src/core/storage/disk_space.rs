@@ -90,7 +90,21 @@ impl DiskSpaceGauge {
 
     pub(super) fn count_log_bytes(&mut self, bytes: u64) {
         self.bytes_until_due = self.bytes_until_due.saturating_sub(bytes);
+        self.count_unusable(bytes);
+    }
+
+    /// Counts bytes that records cannot use: a spare that is not ready, or the rest of a segment that was left.
+    pub(super) fn count_unusable(&mut self, bytes: u64) {
         self.unmeasured = (self.unmeasured.0 + bytes, self.unmeasured.1 + bytes);
+    }
+
+    pub(super) fn count_ready_spare(&mut self, bytes: u64) {
+        self.preallocated = (self.preallocated.0 + bytes, self.preallocated.1 + bytes);
+    }
+
+    /// Whether the records that were accepted still fit above the reserve if `bytes` become unusable.
+    pub(super) fn can_do_without(&self, bytes: u64) -> bool {
+        self.above_reserve.is_none_or(|above| self.unmeasured.0 + bytes <= above + self.preallocated.0)
     }
 
     /// Whether the log may have reached the reserve since the last measurement, which a burst of writes can outrun.
@@ -163,7 +177,8 @@ impl DiskSpaceGauge {
         if self.has_failed {
             return Some(len);
         }
-        let max = self.above_reserve? / 2;
+        let promised = self.unmeasured.0.saturating_sub(self.preallocated.0);
+        let max = self.above_reserve?.saturating_sub(promised) / 2;
         let block = limits::DISK_SPACE_SEGMENT_BLOCK;
         let len = if wanted <= max { wanted } else { max / block * block };
         (len > 0).then_some(len)

@@ -195,6 +195,8 @@ pub struct Storage {
     /// Number of spares so far. It is part of their temporary names, so that no name is used twice.
     spare_count: u64,
     spare_len: u64,
+    /// The bytes that the spare will still take from the disk, beyond those of the queued operations.
+    spare_unallocated: u64,
     spare_is_reserved: bool,
     gauge: Option<DiskSpaceGauge>,
     snapshot: Option<SnapshotSink>,
@@ -268,6 +270,7 @@ impl Storage {
             spare_from: None,
             spare_count: 0,
             spare_len: 0,
+            spare_unallocated: 0,
             spare_is_reserved: false,
             gauge: None,
             snapshot: None,
@@ -379,6 +382,7 @@ impl Storage {
         let segment_before = self.log.segment.map(|s| s.first);
         self.small_files.write_if_due(self.options.recovery.seed, &mut ops);
         self.log.is_space_low = self.disk_space() != DiskSpace::Ample || !self.has_plenty_for(EXTENSION_MAX);
+        self.log.needs_rest = !self.can_do_without(self.log.segment.map_or(0, |segment| segment.rest()));
         while bytes < BATCH_BYTES_MAX {
             if self.queue.front().is_some_and(|(_, item)| self.must_wait(item)) {
                 break;
@@ -398,6 +402,7 @@ impl Storage {
         if self.log.segment.map(|s| s.first) != segment_before
             && let Some(gauge) = &mut self.gauge
         {
+            gauge.count_unusable(std::mem::take(&mut self.log.abandoned));
             gauge.measure_soon();
         }
         let id = self.next_log_id;
@@ -539,7 +544,10 @@ impl Storage {
     /// reserved while writes were large is filled with zeros once they are small again.
     fn prepare_spare(&mut self) {
         let reserve = self.log.has_large_writes();
-        if let Some(spare) = self.log.spare.take_if(|spare| spare.is_reserved && !reserve) {
+        let should_zero = |spare: &Spare| spare.is_reserved && !reserve && self.can_do_without(spare.len);
+        if self.log.spare.as_ref().is_some_and(should_zero)
+            && let Some(spare) = self.log.spare.take()
+        {
             self.preparing_spare = true;
             self.spare_len = spare.len;
             self.spare_is_reserved = false;
@@ -557,9 +565,14 @@ impl Storage {
         let Some(len) = len else { return };
         self.preparing_spare = true;
         self.spare_len = len;
+        self.spare_unallocated = len;
         self.spare_is_reserved = reserve;
         self.spare_count = mutant!(self.spare_count + 1, SpareNameReused => 0);
         self.continue_spare(0);
+    }
+
+    fn can_do_without(&self, bytes: u64) -> bool {
+        bytes == 0 || self.gauge.as_ref().is_none_or(|gauge| gauge.can_do_without(bytes))
     }
 
     fn has_plenty_for(&self, bytes: u64) -> bool {
@@ -580,11 +593,16 @@ impl Storage {
         let name = names::spare_name(self.spare_count);
         if done > 0 && done < self.spare_len && self.disk_space() == DiskSpace::Full {
             // The disk has become full: use the spare with the length that it has now.
-            self.spare_len = done;
+            (self.spare_len, self.spare_unallocated) = (done, 0);
             self.bulk_queue.push_back((BulkWork::Spare(done), vec![DiskOp::Sync(FileRef::log(name))]));
             return;
         }
         let all = self.spare_len;
+        match &mut self.gauge {
+            Some(gauge) if done == 0 => gauge.count_unusable(all),
+            Some(gauge) if done == all => gauge.count_ready_spare(all),
+            _ => {}
+        }
         if done == all {
             self.preparing_spare = false;
             self.log.spare = Some(Spare { name, len: all, is_reserved: self.spare_is_reserved });
@@ -592,6 +610,7 @@ impl Storage {
         }
         let file = FileRef::log(name);
         let len = ZERO_SLICE.min(all - done);
+        self.spare_unallocated = self.spare_unallocated.saturating_sub(len);
         let (spare, offset) = (file.clone(), done);
         let mut ops = vec![match self.spare_is_reserved {
             true => DiskOp::Reserve { file: spare, offset, len },
@@ -776,7 +795,7 @@ impl Storage {
         let unwritten =
             self.queued_txn_bytes as u64 + self.log_in_flight.as_ref().map_or(0, |batch| batch.bytes);
         if let Some(gauge) = self.gauge.as_mut().filter(|g| g.is_due(now)) {
-            gauge.begin_measuring(now, unwritten, self.log.preallocated());
+            gauge.begin_measuring(now, unwritten + self.spare_unallocated, self.log.preallocated());
             self.bulk_queue.push_back((BulkWork::Measure, vec![DiskOp::Measure]));
         }
     }

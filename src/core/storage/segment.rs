@@ -36,6 +36,11 @@ impl Segment {
         self.zeroed.is_none_or(|len| self.offset + bytes <= len)
     }
 
+    /// The preallocated bytes after the last record.
+    pub(super) fn rest(&self) -> u64 {
+        self.zeroed.map_or(0, |len| len.saturating_sub(self.offset))
+    }
+
     pub(super) fn mark(&self) -> DurableMark {
         DurableMark { segment: self.first, offset: self.offset, checksum: self.checksum }
     }
@@ -72,6 +77,10 @@ pub(super) struct LogEnd {
     pub(super) needed: NeededFiles,
     /// The disk has little space, so a full segment gives way to a spare, or else grows only by its records.
     pub(super) is_space_low: bool,
+    /// Accepted records need the rest of the segment, so it is not left before it is full.
+    pub(super) needs_rest: bool,
+    /// The preallocated bytes of segments that were left, until storage has counted them.
+    pub(super) abandoned: u64,
     pub(super) force_sync: bool,
     /// A segment that has reached this offset gets no more records.
     bytes_max: Option<u64>,
@@ -115,7 +124,8 @@ impl LogEnd {
             self.spare.as_ref().is_some_and(|s| grows || self.segment_is_reserved && !s.is_reserved);
         let is_long = self.segment.is_some_and(|s| self.bytes_max.is_some_and(|max| s.offset >= max));
         let is_full = self.segment.is_some_and(|s| !s.fits(size));
-        let should_roll = (self.roll || is_slow || is_full) && self.needed.has_room_for_segment();
+        let leaves_early = (self.roll || is_slow) && !self.needs_rest;
+        let should_roll = (leaves_early || is_full) && self.needed.has_room_for_segment();
         let needs_spare = self.is_space_low && self.spare.is_some() && (is_full || grows);
         if should_roll || needs_spare || is_long || self.segment.is_none() {
             self.write_pending(ops);
@@ -148,6 +158,7 @@ impl LogEnd {
     /// Begins a new segment, in a preallocated file if one is ready.
     fn begin(&mut self, first: Zxid) {
         self.roll = false;
+        self.abandoned += self.segment.map_or(0, |segment| segment.rest());
         self.needed.on_segment_begun(first);
         self.spare_in_use = self.spare.take();
         self.segment_is_reserved = self.spare_in_use.as_ref().is_some_and(|spare| spare.is_reserved);
@@ -198,9 +209,7 @@ impl LogEnd {
 
     /// Preallocated bytes on disk that the next records can use.
     pub(super) fn preallocated(&self) -> u64 {
-        let segment = self.segment.and_then(|s| Some(s.zeroed?.saturating_sub(s.offset)));
-        let spare = self.spare.as_ref().filter(|_| self.needed.has_room_for_segment());
-        segment.unwrap_or(0) + spare.map_or(0, |spare| spare.len)
+        self.segment.map_or(0, |segment| segment.rest()) + self.spare.as_ref().map_or(0, |spare| spare.len)
     }
 
     /// Writes all pending records and ends the segment: the next record begins a new one. Called before the log is

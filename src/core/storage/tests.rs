@@ -207,3 +207,53 @@ fn no_file_of_storage_is_in_an_import_circle() {
     }
     assert!(imports.is_empty(), "{imports:#?}");
 }
+
+/// Bursts of writes fill a small disk, while both lanes run in any order. Spares, and the rests of segments that a snapshot
+/// ends, must not take the space of records that were accepted.
+#[test]
+fn accepted_records_always_fit_on_the_disk() {
+    let record = bytes::Bytes::from(vec![1; 100_000]);
+    for seed in 0..100 {
+        let mut prng = Prng::new(seed);
+        let mut storage = begin(StorageOptions { prealloc_bytes: 2 * ZERO_SLICE, ..storage(None).options });
+        storage.watch_disk_space(DiskSpaceMarks { soft: Some(2 * MB), hard: Some(MB) });
+        let total = prng.between(8, 30) * MB;
+        let spaces = |free| Spaces { data: Space { total, free }, log: Space { total, free }, shared: true };
+        storage.judge_disk_space(&spaces(total), 0);
+        let mut lengths = std::collections::BTreeMap::<String, u64>::new();
+        let (mut batches, mut zxid) = (Vec::new(), 0);
+        for now in 0..100 {
+            let burst = if prng.chance(1, 4) { prng.below(200) } else { 0 };
+            for _ in 0..burst {
+                if storage.disk_space() != DiskSpace::Full && !storage.may_have_reached_reserve() {
+                    zxid += 1;
+                    storage.submit(Ticket(zxid), LogItem::Append(Proposal { zxid: Zxid(zxid), bytes: record.clone() }));
+                }
+            }
+            storage.log.roll |= prng.chance(1, 20);
+            storage.flush(Millis(now * 50), &mut batches);
+            let lane = if prng.chance(1, 2) { Lane::Log } else { Lane::Bulk };
+            let Some(next) = batches.iter().position(|batch| batch.lane == lane) else { continue };
+            let Batch { id, ops, .. } = batches.remove(next);
+            let measures = ops.contains(&DiskOp::Measure);
+            for op in ops {
+                let (name, end) = match op {
+                    DiskOp::Append { file, offset, bytes } => (file.name, offset + bytes.len() as u64),
+                    DiskOp::Zero { file, offset, len } | DiskOp::Reserve { file, offset, len } => (file.name, offset + len),
+                    DiskOp::Rename { from, to, .. } => (to, lengths.remove(&from).unwrap()),
+                    _ => continue,
+                };
+                let length = lengths.entry(name).or_default();
+                *length = end.max(*length);
+            }
+            let used: u64 = lengths.values().sum();
+            assert!(used <= total, "seed {seed}: {lengths:?} on a disk of {total} bytes");
+            let found = measures.then(|| Found::Spaces(spaces(total - used)));
+            storage.on_done(BatchDone { lane, id, result: Ok(found) }, &mut Vec::new());
+            if measures {
+                storage.judge_disk_space(&spaces(total - used), 0);
+            }
+        }
+        assert!(zxid * 100_000 > total / 5, "seed {seed}: only {zxid} records were accepted");
+    }
+}
