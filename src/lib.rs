@@ -9,32 +9,20 @@
 //!
 //! Modules that these docs do not show are public for zkctl's own tests. They keep working from release to release too.
 //!
-//! # Example
+//! # Examples
 //!
-//! Read a zoo.cfg, and count the children of `/` on that server:
+//! `docs/examples` has three programs: a watch, a lock, and reading a snapshot. This is the first. Start a server with
+//! `zkctl serve --dev`, and run `cargo run --example watch localhost:2181 /config`.
 //!
-//! ```
-//! use zkctl::client::{Client, ClientError, Options};
-//! use zkctl::config::{Draft, MyId};
-//!
-//! async fn count_children(port: u16) -> Result<usize, ClientError> {
-//!     let client = Client::connect(vec![("localhost".into(), port)], Options::default()).await?;
-//!     let children = client.children("/").await?;
-//!     client.close().await?;
-//!     Ok(children.len())
-//! }
-//!
-//! let draft = Draft::read("zoo.cfg", "dataDir=/var/lib/zookeeper\nclientPort=2181\n", &[]);
-//! let (config, _warnings) = draft.finish(MyId::Unchecked, None)?;
-//! assert_eq!(config.client.map(|address| address.port), Some(2181));
-//! // On a tokio runtime: count_children(2181).await
-//! # Ok::<(), zkctl::config::ConfigErrors>(())
+//! ```no_run
+#![doc = include_str!("../docs/examples/watch.rs")]
 //! ```
 
 #[doc(hidden)]
 pub mod cli;
 mod compat;
 mod exports;
+mod sasl;
 
 pub use exports::documented::{client, config, format, ids, jute, runtime, time, tools, wire, zxid};
 #[doc(hidden)]

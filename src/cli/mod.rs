@@ -5,26 +5,30 @@
 //! | `commands` | one file for each command, with its flags, help and run function |
 //! | `invocation` | what commands share: global flags, completion, the way to `ops` |
 //! | `output` | results on stdout; progress, questions and errors on stderr |
+//! | `suggestions` | what an unknown command may have meant |
 //! | `compat` | flags and JSON keys of earlier releases |
 
 mod commands;
 mod compat;
 mod invocation;
+#[cfg(test)]
+mod option_tests;
 mod output;
+mod suggestions;
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args as _, Command};
 
 use invocation::{Globals, Invocation};
-use zkctl_proto::config::nearest;
 
 const EXAMPLES: &str = "\
 Examples
   zkctl init --local
   zkctl deploy inventories/local.yaml
   zkctl status
+  zkctl ls / --server zk1:2181
+  zkctl create -p /app/key --file key.p12 --acl auth::cdrwa --auth digest:me:pw
   zkctl help deploy";
 
 const DETAILS: &str = "\
@@ -32,7 +36,8 @@ Which inventory a command acts on
   The one named as argument or with -i; else ZKCTL_INVENTORY; else the one that
   was deployed last in this project (.zkctl/current); else the only file in
   inventories/. The project is this directory, or the nearest one above that has
-  either of these.
+  either of these. `-i prod` means inventories/prod.yaml, if no file is named
+  prod.
 
 Exit codes
   0 done   1 failed   2 wrong usage, or no inventory   3 the inventory is wrong
@@ -40,6 +45,7 @@ Exit codes
   6 another operator holds the lock   7 changes are pending (--exit-code)
   8 a host cannot work as it is   9 declined, or --yes is needed
   130 interrupted
+  ls, get, set, create, delete: 12 no such znode, 13 exists or other version
   status: 0 healthy, 4 unknown, 10 degraded, 11 no quorum
   serve: those of Apache ZooKeeper (0 to 4, 10, 12 to 14); its own from 64";
 
@@ -70,7 +76,7 @@ pub fn main() -> ExitCode {
     let matches = definition().try_get_matches();
     let ran = matches.and_then(|matches| commands::run(&matches, Invocation::new(&matches, definition)?));
     ExitCode::from(ran.unwrap_or_else(|error| {
-        let error = with_nearest_command(error);
+        let error = suggestions::add_to(error, &definition());
         let _ = error.print();
         u8::try_from(error.exit_code()).unwrap_or(2)
     }))
@@ -95,21 +101,6 @@ fn definition() -> Command {
         .arg_required_else_help(true)
 }
 
-/// Suggests only the command that a mistyped one resembles most.
-fn with_nearest_command(mut error: clap::Error) -> clap::Error {
-    if error.kind() == ErrorKind::InvalidSubcommand
-        && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
-    {
-        let root = definition();
-        let names = root.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name);
-        match nearest(word, names).map(str::to_owned) {
-            Some(near) => error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(vec![near])),
-            None => error.remove(ContextKind::SuggestedSubcommand),
-        };
-    }
-    error
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -126,7 +117,10 @@ mod tests {
     #[test]
     fn the_audit_log_hides_the_values_of_these_flags() {
         let hidden: BTreeSet<String> = hidden(&definition()).into_iter().collect();
-        assert_eq!(Vec::from_iter(hidden), ["auth", "contains", "defines", "second_auth", "target_auth"]);
+        assert_eq!(
+            Vec::from_iter(hidden),
+            ["acl", "auth", "contains", "defines", "second_auth", "target_auth", "value"]
+        );
     }
 
     #[test]

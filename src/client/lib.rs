@@ -13,6 +13,7 @@ pub mod bench;
 mod connection;
 mod driver;
 mod error;
+mod multi;
 mod operations;
 mod path;
 mod port;
@@ -32,12 +33,12 @@ mod word;
 
 pub use driver::{Event, Link};
 pub use error::ClientError;
+pub use multi::{MultiError, Op, OpResult, advance_zxid};
 pub use operations::{AclItem, CreateMode, NewZnode, WatchMode};
 pub use port::{mismatch, takes_only_tls};
 #[doc(hidden)]
 pub use routes::Route;
-#[doc(hidden)]
-pub use sasl::Sasl;
+pub use sasl::{Authentication, Sasl};
 pub use servers::ServerList;
 pub use session::{Client, ConnectFailure, Events, Options, connect_with_cause};
 pub use stream::Tls;

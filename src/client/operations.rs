@@ -11,10 +11,9 @@ use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::wire::acl::{AclBuf, AclEntry, AclList};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
-use zkctl_proto::wire::reply::{Stat, put_multi_end};
+use zkctl_proto::wire::reply::Stat;
 use zkctl_proto::wire::request::{
-    AuthPacket, CreateRequest, MultiOp, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
-    WatchedRequest,
+    AuthPacket, CreateRequest, PathIntRequest, ReconfigRequest, SetAclRequest, SetDataRequest, WatchedRequest,
 };
 
 /// Kinds of znodes that a client can create. Values are the numbers on the wire.
@@ -42,7 +41,7 @@ impl CreateMode {
         matches!(self, EphemeralSequential | PersistentSequential | PersistentSequentialWithTtl)
     }
 
-    fn op(self) -> OpCode {
+    pub(super) fn op(self) -> OpCode {
         match self {
             CreateMode::Container => OpCode::CreateContainer,
             CreateMode::PersistentWithTtl | CreateMode::PersistentSequentialWithTtl => OpCode::CreateTtl,
@@ -61,6 +60,18 @@ pub struct NewZnode<'a> {
     pub mode: CreateMode,
     /// Time to live in milliseconds, for the two modes that have one.
     pub ttl_ms: i64,
+}
+
+impl<'a> NewZnode<'a> {
+    pub(super) fn request(&self, path: &'a str, acl: Option<&'a AclBuf>) -> CreateRequest<'a> {
+        CreateRequest {
+            path,
+            data: self.data,
+            acl: acl.map_or(AclList::OPEN, AclBuf::list),
+            flags: self.mode as i32,
+            ttl_ms: (self.mode.op() == OpCode::CreateTtl).then_some(self.ttl_ms),
+        }
+    }
 }
 
 /// One entry of an access control list.
@@ -91,7 +102,7 @@ pub(super) fn body(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-fn acl_buf(acl: &[AclItem]) -> AclBuf {
+pub(super) fn acl_buf(acl: &[AclItem]) -> AclBuf {
     let mut list = AclBuf::new();
     for item in acl {
         list.push(AclEntry { perms: item.perms, scheme: item.scheme.as_bytes(), id: item.id.as_bytes() });
@@ -101,7 +112,7 @@ fn acl_buf(acl: &[AclItem]) -> AclBuf {
 
 impl Client {
     /// Checks a path and prepends the chroot.
-    fn with_chroot(&self, path: &str) -> Result<String, ClientError> {
+    pub(super) fn with_chroot(&self, path: &str) -> Result<String, ClientError> {
         path::check(path).map_err(ClientError::Path)?;
         Ok(match (&*self.chroot, path) {
             ("", _) => path.to_owned(),
@@ -119,7 +130,7 @@ impl Client {
     }
 
     /// Removes the chroot from a path, if the path is below it.
-    fn without_chroot(&self, path: &str) -> String {
+    pub(super) fn without_chroot(&self, path: &str) -> String {
         self.below_chroot(path).unwrap_or(path).to_owned()
     }
 
@@ -149,25 +160,21 @@ impl Client {
 
     /// Creates a znode. Returns its path.
     pub async fn create_znode(&self, new: NewZnode<'_>) -> Result<String, ClientError> {
+        let (path, acl) = (self.path_to_create(&new)?, new.acl.map(acl_buf));
+        let request = new.request(&path, acl.as_ref());
+        let answer = self.send(new.mode.op(), body(|out| request.encode(out))).await?;
+        Ok(self.without_chroot(Reader::new(&answer).string()?))
+    }
+
+    pub(super) fn path_to_create(&self, new: &NewZnode<'_>) -> Result<String, ClientError> {
         // The name of a sequential znode may be nothing but its number. Its path is then given as `/parent/`.
-        let path = match new.path.strip_suffix('/') {
+        match new.path.strip_suffix('/') {
             Some(parent) if new.mode.is_sequential() => {
                 let parent = self.with_chroot(if parent.is_empty() { "/" } else { parent })?;
-                format!("{}/", parent.trim_end_matches('/'))
+                Ok(format!("{}/", parent.trim_end_matches('/')))
             }
-            _ => self.with_chroot(new.path)?,
-        };
-        let acl = new.acl.map(acl_buf);
-        let op = new.mode.op();
-        let request = CreateRequest {
-            path: &path,
-            data: new.data,
-            acl: acl.as_ref().map_or(AclList::OPEN, AclBuf::list),
-            flags: new.mode as i32,
-            ttl_ms: (op == OpCode::CreateTtl).then_some(new.ttl_ms),
-        };
-        let answer = self.send(op, body(|out| request.encode(out))).await?;
-        Ok(self.without_chroot(Reader::new(&answer).string()?))
+            _ => self.with_chroot(new.path),
+        }
     }
 
     /// Deletes a znode that has this version; -1 stands for any.
@@ -175,40 +182,6 @@ impl Client {
         let path = self.with_chroot(path)?;
         let request = PathIntRequest { path: &path, value: version };
         self.send(OpCode::Delete, body(|out| request.encode(out))).await.map(|_| ())
-    }
-
-    /// Deletes znodes in this order. If one cannot be deleted, none is.
-    pub async fn delete_together(&self, paths: &[String]) -> Result<(), ClientError> {
-        let paths = paths.iter().map(|path| self.with_chroot(path)).collect::<Result<Vec<_>, _>>()?;
-        let ops = paths.iter().map(|path| MultiOp::Delete(PathIntRequest { path, value: -1 })).collect();
-        self.multi(ops).await
-    }
-
-    /// Commits a write that changes nothing. It appears in no audit log.
-    pub async fn write_nothing(&self) -> Result<(), ClientError> {
-        self.multi(vec![MultiOp::Check(PathIntRequest { path: "/zookeeper", value: -1 })]).await
-    }
-
-    /// Sends a multi of deletes and checks, and returns the first error.
-    async fn multi(&self, ops: Vec<MultiOp<'_>>) -> Result<(), ClientError> {
-        let mut request = Vec::new();
-        ops.into_iter().for_each(|op| op.encode(&mut request));
-        put_multi_end(&mut request);
-        let answer = self.send(OpCode::Multi, request).await?;
-        let mut reader = Reader::new(&answer);
-        loop {
-            let (kind, done, _) = (reader.i32()?, reader.bool()?, reader.i32()?);
-            if done {
-                return Ok(());
-            }
-            if kind == OpCode::Error.wire() {
-                let code = ErrorCode(reader.i32()?);
-                // Those before the failed one are reported with error 0.
-                if !code.is_ok() {
-                    return Err(ClientError::Server(code));
-                }
-            }
-        }
     }
 
     async fn read(&self, op: OpCode, path: &str, effect: Option<Effect>) -> Result<Vec<u8>, ClientError> {

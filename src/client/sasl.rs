@@ -14,16 +14,60 @@ use super::connection::{framed, read_frame};
 use super::stream::Stream;
 use zkctl_gssapi::{Cause, ClientExchange, Initiator};
 use zkctl_proto::jute::{self, Reader};
-use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::reply::ReplyHeader;
-use zkctl_proto::wire::request::RequestHeader;
+use zkctl_proto::wire::request::{AuthPacket, RequestHeader};
 
 type Respond = dyn Fn(&[u8]) -> Option<(Vec<u8>, Vec<u8>)> + Send + Sync;
 type Target = dyn Fn(&str) -> String + Send + Sync;
 
 const WRONG_PASSWORD: &str = "the server did not accept the username and password";
 
-/// A mechanism with a user's credentials.
+/// All that a client presents on each of its connections.
+#[derive(Clone, Default)]
+pub struct Authentication {
+    pub sasl: Option<Sasl>,
+    /// `SCHEME:CREDENTIALS` for `addauth`.
+    pub identities: Vec<String>,
+}
+
+impl fmt::Debug for Authentication {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Authentication")
+    }
+}
+
+impl Authentication {
+    pub(super) fn auth_bodies(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.identities.iter().filter_map(|line| line.split_once(':')).map(|(scheme, auth)| {
+            let mut body = Vec::new();
+            AuthPacket { scheme, auth: auth.as_bytes() }.encode(&mut body);
+            body
+        })
+    }
+
+    /// For the load generator: begins the exchange that follows `done` others, and returns its first request. `None` after the last.
+    pub(super) fn begin(
+        &self,
+        done: usize,
+        server: SocketAddr,
+    ) -> Result<Option<(Login, Vec<u8>)>, SaslError> {
+        if let (Some(sasl), 0) = (&self.sasl, done) {
+            return Login::begin_at(sasl, server).map(Some);
+        }
+        let Some(body) = self.auth_bodies().nth(done - usize::from(self.sasl.is_some())) else {
+            return Ok(None);
+        };
+        let request = framed(|out| {
+            RequestHeader { xid: xid::AUTH, op: OpCode::Auth.wire() }.encode(out);
+            out.extend(body);
+        });
+        Ok(Some((Login::Identity, request)))
+    }
+}
+
+/// A SASL mechanism with a user's credentials, for `Client::connect_as` and `Client::open_as`. The module `client::sasl` has
+/// DIGEST-MD5 and Kerberos.
 #[derive(Clone)]
 pub struct Sasl {
     mechanism: Mechanism,
@@ -47,6 +91,7 @@ pub(super) enum SaslError {
     /// The connection ended before the server had judged the credentials.
     Lost,
     Refused(&'static str),
+    IdentityRefused,
     /// The client has no ticket for the server, or cannot verify its answer.
     Kerberos(zkctl_gssapi::Error),
 }
@@ -55,6 +100,7 @@ impl fmt::Display for SaslError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SaslError::Lost => f.write_str("the connection was lost during SASL"),
+            SaslError::IdentityRefused => f.write_str("the server refuses the identity of --auth"),
             SaslError::Refused(why) => write!(f, "SASL authentication failed: {why}"),
             SaslError::Kerberos(error) => {
                 let advice = match error.cause {
@@ -75,11 +121,13 @@ impl Sasl {
     }
 
     /// Kerberos, with mutual authentication. `target` gives a server's principal for its host in the server list, and may block.
+    #[doc(hidden)]
     pub fn kerberos(initiator: Initiator, target: impl Fn(&str) -> String + Send + Sync + 'static) -> Sasl {
         Sasl { mechanism: Mechanism::Kerberos(initiator, Arc::new(target)), hosts: Arc::default() }
     }
 
     /// For the load generator, which connects to addresses: `servers` are its `HOST:PORT`s, each with the host whose principal it has.
+    #[doc(hidden)]
     pub fn with_hosts(self, servers: impl Iterator<Item = (String, String)>) -> Sasl {
         let addresses = |(server, host): (String, String)| {
             server.to_socket_addrs().into_iter().flatten().map(move |address| (address, host.clone()))
@@ -126,6 +174,8 @@ pub(super) enum Login {
     /// The server must send this, to show that it knows the password.
     Proof(Vec<u8>),
     Kerberos(Box<ClientExchange>),
+    /// The answer to `addauth`.
+    Identity,
 }
 
 impl fmt::Debug for Login {
@@ -158,7 +208,7 @@ impl Login {
     }
 
     /// Like `begin`, for a connection of the load generator.
-    pub(super) fn begin_at(sasl: &Sasl, server: SocketAddr) -> Result<(Login, Vec<u8>), SaslError> {
+    fn begin_at(sasl: &Sasl, server: SocketAddr) -> Result<(Login, Vec<u8>), SaslError> {
         let known = sasl.hosts.iter().find(|(address, _)| *address == server);
         Login::begin(sasl, &known.map_or_else(|| server.ip().to_string(), |(_, host)| host.clone()), false)
     }
@@ -174,6 +224,8 @@ impl Login {
         let is_ok = ReplyHeader::read(&mut reader).is_ok_and(|header| header.err.is_ok());
         let token = reader.buffer().ok().flatten().filter(|token| is_ok && !token.is_empty());
         let answer = match (&mut *self, token) {
+            (Login::Identity, _) if is_ok => return Ok(None),
+            (Login::Identity, _) => return Err(SaslError::IdentityRefused),
             (Login::Challenge(respond), token) => {
                 let answer = token.and_then(|challenge| respond(challenge));
                 let (answer, proof) =

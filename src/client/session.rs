@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::driver::{Answer, Driver, Event, Link, Operation, QUEUE, Request};
 use super::error::ClientError;
-use super::sasl::Sasl;
+use super::sasl::{Authentication, Sasl};
 use super::servers::ServerList;
 use super::stream::Tls;
 use super::watches::{Effect, SharedWatches};
@@ -98,7 +98,6 @@ impl Client {
     }
 
     /// Like `connect`. With `sasl`, each connection is authenticated before its first request.
-    #[doc(hidden)]
     pub async fn connect_as(
         servers: Vec<(String, u16)>,
         options: Options,
@@ -114,14 +113,22 @@ impl Client {
     }
 
     /// Like `open`. With `sasl`, each connection is authenticated before its first request.
-    #[doc(hidden)]
     pub fn open_as(list: ServerList, options: Options, sasl: Option<Sasl>) -> (Client, Events) {
+        Client::open_authenticated(list, options, &Authentication { sasl, identities: Vec::new() })
+    }
+
+    pub(super) fn open_authenticated(
+        list: ServerList,
+        options: Options,
+        authentication: &Authentication,
+    ) -> (Client, Events) {
         let (state, link) = watch::channel(Link::Connecting("no server was tried yet".into()));
         let (report, events) = mpsc::unbounded_channel();
         let watches = SharedWatches::default();
         let connection_wait = Some(options.open);
         let mut driver = Driver::new(list.servers, options, state, watches.clone());
-        (driver.events, driver.sasl) = (Some(report), sasl);
+        (driver.events, driver.sasl) = (Some(report), authentication.sasl.clone());
+        driver.identities = authentication.auth_bodies().collect();
         let (requests, queue) = mpsc::channel(QUEUE);
         driver.spawn(None, queue);
         let chroot = list.chroot.as_str().into();

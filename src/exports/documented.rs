@@ -4,13 +4,28 @@ pub mod client {
     //! An async ZooKeeper client. Start with [`Client`].
     #[doc(hidden)]
     pub use crate::compat::client::Code;
-    pub use zkctl_client::{
-        AclItem, Client, ClientError, CreateMode, ErrorCode, Event, Events, Link, NewZnode, Options,
-        ReconfigRequest, ServerList, Stat, Tls, WatchKind, WatchMode, WordError, four_letter_word, mismatch,
-        takes_only_tls,
-    };
     #[doc(hidden)]
-    pub use zkctl_client::{Route, Sasl};
+    pub use zkctl_client::Route;
+    pub use zkctl_client::{
+        AclItem, Client, ClientError, CreateMode, ErrorCode, Event, Events, Link, MultiError, NewZnode, Op,
+        OpResult, Options, ReconfigRequest, Sasl, ServerList, Stat, Tls, WatchKind, WatchMode, WordError,
+        four_letter_word, mismatch, takes_only_tls,
+    };
+
+    pub mod sasl {
+        //! SASL authentication, for [`Client::connect_as`](super::Client::connect_as) and [`Client::open_as`](super::Client::open_as).
+        //!
+        //! ```no_run
+        //! # async fn example() -> Result<(), zkctl::client::ClientError> {
+        //! use zkctl::client::{Client, Options, sasl};
+        //!
+        //! let anna = sasl::digest_md5("anna", "her password");
+        //! let client = Client::connect_as(vec![("localhost".into(), 2181)], Options::default(), Some(anna)).await?;
+        //! println!("{:?}", client.who_am_i().await?);
+        //! # Ok(()) }
+        //! ```
+        pub use crate::sasl::{digest_md5, kerberos};
+    }
 
     pub mod bench {
         //! A load generator: many sessions in one thread. Requests are encoded once and then copied, to save CPU time.

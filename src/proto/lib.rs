@@ -19,5 +19,6 @@ pub mod released_mutants;
 pub mod text;
 pub mod time;
 pub mod top;
+pub mod vitals;
 pub mod wire;
 pub mod zxid;

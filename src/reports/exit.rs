@@ -23,5 +23,9 @@ pub const UNKNOWN: u8 = PARTIAL;
 pub const DEGRADED: u8 = 10;
 /// `status`: no writes are acknowledged.
 pub const NO_QUORUM: u8 = 11;
+/// The znode does not exist, or the parent of a new one.
+pub const NO_ZNODE: u8 = 12;
+/// The znode exists already, or has another version.
+pub const CONFLICT: u8 = 13;
 /// Interrupted by the operator.
 pub const INTERRUPTED: u8 = 130;

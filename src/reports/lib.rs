@@ -7,6 +7,7 @@ pub mod changes;
 pub mod ensemble;
 pub mod exit;
 pub mod http;
+pub mod names;
 pub mod sessions;
 pub mod znode;
 

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::hex;
+use super::names::natural_order;
 use zkctl_proto::wire::reply::Stat;
 
 /// Children in one answer. The web UI asks for more when it is told to.
@@ -95,7 +96,8 @@ impl Search {
     /// The paths that were found, how many znodes were looked at, and whether those are all.
     pub fn answer(&self) -> Value {
         let mut found: Vec<&String> = self.found.iter().collect();
-        found.sort_unstable_by_key(|path| (path.matches('/').count(), *path));
+        let depth = |path: &str| path.matches('/').count();
+        found.sort_unstable_by(|a, b| depth(a).cmp(&depth(b)).then_with(|| natural_order(a, b)));
         json!({ "found": found, "seen": self.seen, "is_whole": self.left.is_empty() && !self.is_cut })
     }
 }

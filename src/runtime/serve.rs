@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
-use zkctl_core::server::{watch_needed_files, with_failover};
+use zkctl_core::server::{share_client_ports, watch_needed_files, with_failover};
 use zkctl_core::zab::Failover;
 use zkctl_gssapi::jaas::user_name;
 use zkctl_proto::config::{ExtraSettings, ServerConfig};
@@ -135,6 +135,7 @@ fn run(
     let server = server.loaded_in(loaded_in, txns).with_namespace_metrics(config.observation.namespaces());
     let mut server = with_failover(server, failover(&config));
     watch_needed_files(&mut server);
+    share_client_ports(&mut server);
     startup::set_safeguards(&mut server, &config, &dirs)?;
     let (inspector, inspections) = Inspector::new(&waker);
     let is_asked = config.observation.admin().is_some() || run_dir.is_some();

@@ -121,3 +121,40 @@ pub fn unlisted_ports_are_asked_for(ensemble: &Ensemble) {
     let found = status(&project, &named, 0, "healthy: 3 of 3 voters serve");
     assert_eq!(column(&found, "node"), all.iter().map(ToString::to_string).collect::<Value>());
 }
+
+/// Repeats a command until it exits with `code` and prints all `texts`. Returns its stdout.
+#[track_caller]
+pub fn shows(project: &Project, line: &str, code: i32, texts: &[&str]) -> String {
+    until(&format!("{line} exits with {code}: {texts:?}"), || {
+        let output = project.run(line);
+        let said = String::from_utf8_lossy(&output.stdout).into_owned();
+        println!("{said}");
+        (output.status.code() == Some(code) && texts.iter().all(|text| said.contains(text))).then_some(said)
+    })
+}
+
+/// Production runs its servers 1 and 3. Staging has the same ids and peer ports, and runs 1 and 2.
+pub fn a_stranger_is_not_counted(engine: Engine) {
+    let project = Project::empty("direct-stranger");
+    let ports = [(); 3].map(|()| format!("{}:{}", free_port(), free_port()));
+    let mut servers = [(1, 1), (2, 2), (1, 3), (2, 1)].map(|(host, sid)| {
+        let members: String =
+            (1..).zip(&ports).map(|(sid, ports)| format!("server.{sid}=127.0.0.{host}:{ports}\n")).collect();
+        let lines = format!("tickTime=2000\ninitLimit=30\nsyncLimit=30\npreAllocSize=1024\n{members}");
+        let mut server = Server::new(project.path.join(format!("{host}-{sid}")), free_port(), &lines);
+        server.engine = engine;
+        server.identify(sid);
+        std::fs::write(server.data().join("initialize"), "").unwrap();
+        server.start();
+        server
+    });
+    let [one, stranger, three, _] = servers.each_mut().map(|server| {
+        server.wait_serving();
+        server.address()
+    });
+    for named in [format!("{one},{stranger},{three}"), format!("{stranger},{three},{one}")] {
+        let found = status(&project, &named, 10, "degraded: 2 of 3 voters serve");
+        assert_eq!(found["nodes"][3]["node"], stranger.to_string());
+        assert!(found["nodes"][3]["remark"].as_str().unwrap().contains("another ensemble"), "{found}");
+    }
+}

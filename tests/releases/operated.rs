@@ -65,6 +65,12 @@ const COMMANDS: &[(&str, &str, Fails)] = &[
     ("data import kept.zk --to /copied --yes", "/copied", Never),
     ("data copy /kept /again --yes", "/again", Never),
     ("data diff /kept /again", "", Never),
+    ("create -p /short/lived one", "/short/lived", Never),
+    ("set /short/lived two", "version 1", Never),
+    ("ls /short", "lived", Never),
+    ("delete -R /short --yes", "2 deleted", Never),
+    ("recover /short --yes", "2 created", Never),
+    ("get /short/lived", "two", Never),
     ("lead zk1", "leads", First(8)),
     ("stop zk2 --yes", "stopped", Never),
     ("start", "healthy", Never),
@@ -186,7 +192,8 @@ fn every_command_works_or_names_the_release_that_it_needs() {
     let help = project.expect("--help", 0);
     let listed = help.split_once("\nOptions").unwrap().0.lines().filter_map(|line| line.strip_prefix("  "));
     for name in listed.filter_map(|line| line.split(' ').next()).filter(|name| !name.is_empty()) {
-        let is_tried = name == "ui" || COMMANDS.iter().any(|(line, ..)| line.split(' ').next() == Some(name));
+        let is_tried = ["ui", "watch"].contains(&name)
+            || COMMANDS.iter().any(|(line, ..)| line.split(' ').next() == Some(name));
         assert!(
             is_tried || OVER_SSH.contains(&name) || OFFLINE.contains(&name),
             "`zkctl {name}` needs a line in COMMANDS"

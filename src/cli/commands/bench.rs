@@ -12,9 +12,10 @@ use signal_hook::iterator::Signals;
 use super::prelude::*;
 use crate::cli::invocation::time;
 use zkctl_client::bench::scaling::{self, Row};
-use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_app, run_as};
-use zkctl_client::{ServerList, Tls, mismatch};
+use zkctl_client::bench::{BenchError, BenchOptions, Length, Mix, run_authenticated};
+use zkctl_client::{Authentication, ServerList, Tls, mismatch};
 use zkctl_ops::features::ClientPorts;
+use zkctl_ops::features::direct::Login;
 use zkctl_ops::runner::event::Question;
 
 /// Load servers and measure them
@@ -23,7 +24,7 @@ use zkctl_ops::runner::event::Question;
 #[command(after_help = "\
 Examples
   zkctl bench
-  zkctl bench --mix set -c 50 -p 16 127.0.0.1:2181
+  zkctl bench --mix set -c 50 -p 16 --server 127.0.0.1:2181
   zkctl bench --null -c 64 -p 16
   zkctl bench --mix watch -c 5000 127.0.0.1:2181  # with maxClientCnxns: 0
   zkctl bench --mix get -c 64 --scaling
@@ -33,7 +34,7 @@ when interrupted. At a fixed rate requests leave when they are due, as those of
 many independent clients do, and latency counts from when a request was due.")]
 pub(super) struct Bench {
     /// Servers as HOST:PORT; the inventory's nodes by default. Sessions are spread over them in turn
-    #[arg(value_name = "SERVER", value_delimiter = ',')]
+    #[arg(value_name = "SERVER", value_delimiter = ',', conflicts_with = "server")]
     servers: Vec<String>,
     /// Sessions, each with a connection of its own
     #[arg(short, long, value_name = "N", default_value_t = 16)]
@@ -66,11 +67,11 @@ pub(super) struct Bench {
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
     /// Measure a server that does nothing: the cost of the kernel alone
-    #[arg(long, conflicts_with_all = ["user", "Kerberos"])]
+    #[arg(long, conflicts_with_all = ["server", "user", "Kerberos"])]
     null: bool,
     /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and
     /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
-    #[arg(long, conflicts_with_all = ["servers", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
+    #[arg(long, conflicts_with_all = ["servers", "server", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
     #[arg(long)]
@@ -79,9 +80,7 @@ pub(super) struct Bench {
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
-    tls: TlsFiles,
-    #[command(flatten)]
-    sasl: SaslUser,
+    client: ClientFlags,
 }
 
 /// Mixes of operations.
@@ -106,6 +105,19 @@ enum Operations {
 }
 
 impl Bench {
+    fn prepare(&self, cli: &Invocation) -> Result<(Login, BenchOptions), Failure> {
+        let login = self.client.login()?;
+        let mut options = self.options(login.tls.as_ref());
+        if let Some(list) = self.client.list(&cli.globals)? {
+            if !list.chroot.is_empty() {
+                let failure = Failure::new(exit::USAGE, "the load writes below /, not below a chroot");
+                return Err(failure.next(format!("leave {} out of --server", list.chroot)));
+            }
+            options.servers = list.to_string().split(',').map(str::to_owned).collect();
+        }
+        Ok((login, options))
+    }
+
     /// `tls`: how to connect, if the operator has named files for it.
     fn options(&self, tls: Option<&Tls>) -> BenchOptions {
         BenchOptions {
@@ -215,12 +227,14 @@ fn with_host(server: &str) -> Option<(String, String)> {
 
 impl Run for Bench {
     fn run(self, cli: Invocation) -> u8 {
-        let options =
-            self.tls.load().and_then(|tls| Ok((self.options(tls.as_ref()), tls, self.sasl.load()?)));
-        let (mut options, given, mut sasl) = match options {
-            Ok(options) => options,
-            Err(text) => return fail(&text, 2),
+        let (Login { tls: given, sasl, mut identities }, mut options) = match self.prepare(&cli) {
+            Ok(prepared) => prepared,
+            Err(failure) => return fail(&failure.to_string(), failure.exit),
         };
+        let mut sasl = sasl.map(|(_, sasl)| sasl);
+        if self.null {
+            identities.clear();
+        }
         zkctl_runtime::raise_file_limit();
         if let Err(error) = stop_on_interrupt(&options.stop) {
             return fail(&error.to_string(), 1);
@@ -248,12 +262,12 @@ impl Run for Bench {
             options.servers.push(server);
         } else if lacks_servers {
             let ask = |cluster: &str| Some(Question::plain(format!("Put cluster {cluster} under load?")));
-            match cli.servers("zkctl bench HOST:PORT", given, ask) {
+            match cli.servers(given, ask) {
                 Ok(_) if options.stop.load(Ordering::Relaxed) => {
                     return fail(&BenchError::Interrupted.to_string(), 130);
                 }
                 Ok((reached, tls)) => {
-                    match self.sasl.at(&reached, sasl) {
+                    match self.client.sasl.at(&reached, sasl) {
                         Ok(user) => sasl = user.map(|(_, sasl)| sasl),
                         Err(failure) => return cli.screen.fail(&failure),
                     }
@@ -273,8 +287,7 @@ impl Run for Bench {
         {
             return fail(&format!("{}:{}: {why}", server.0, server.1), 1);
         }
-        let run = if is_app { run_app } else { run_as };
-        match run(&options, sasl.as_ref()) {
+        match run_authenticated(&options, &Authentication { sasl, identities }, is_app) {
             Ok(report) if cli.screen.json => out(&format!("{}\n", report.to_json())),
             Ok(report) => out(&report.to_table()),
             Err(error @ BenchError::Option(_)) => return fail(&error.to_string(), 2),

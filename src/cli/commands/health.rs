@@ -10,7 +10,7 @@ use tokio::net::UnixStream;
 
 use super::prelude::*;
 use crate::cli::invocation::time;
-use zkctl_client::{ServerList, Tls, four_letter_word};
+use zkctl_client::{Tls, four_letter_word};
 use zkctl_proto::container::run_dir;
 use zkctl_proto::wire::order;
 use zkctl_proto::wire::words::{Mode, NOT_SERVING};
@@ -18,7 +18,7 @@ use zkctl_runtime::container::{ROOT_ACL_PENDING, is_claimed};
 
 /// Probe a server's liveness or readiness
 #[derive(Parser)]
-#[command(name = "health", args = ignores_all())]
+#[command(name = "health", args = ignores_all(), mut_arg("server", |arg| arg.short('s')))]
 #[command(after_help = "\
 Examples
   zkctl health --live
@@ -26,7 +26,8 @@ Examples
   zkctl health --ready --server zk1:2181
 
 In a container it asks that container's server through its control socket, so it
-needs no certificate or password. Elsewhere it sends `srvr` to localhost:2181.
+needs no certificate or password. Elsewhere it sends `srvr` to localhost:2181,
+or to the one server of --server. That needs no authentication other than TLS.
 
 Exit code: 0 healthy, 1 not.")]
 pub(super) struct Health {
@@ -36,19 +37,11 @@ pub(super) struct Health {
     /// The server leads, is synchronized with a leader, or is standalone; the default
     #[arg(long)]
     ready: bool,
-    /// Send `srvr` to this client port
-    #[arg(short, long, value_name = "HOST:PORT", value_parser = one_server)]
-    server: Option<(String, u16)>,
     /// How long to wait for the answer: seconds, or a duration such as 500ms
     #[arg(short, long, value_name = "SECONDS", default_value = "5", value_parser = time::seconds)]
     timeout: Duration,
     #[command(flatten)]
-    tls: TlsFiles,
-}
-
-fn one_server(text: &str) -> Result<(String, u16), String> {
-    let only = <[_; 1]>::try_from(text.parse::<ServerList>()?.servers);
-    only.map(|[server]| server).map_err(|_| "name one server".into())
+    client: ClientFlags,
 }
 
 /// What a server that lives is doing: its mode, or why it does not serve.
@@ -92,13 +85,18 @@ async fn ask_port((host, port): (String, u16), tls: Option<&Tls>, within: Durati
 
 impl Run for Health {
     fn run(self, _: Invocation) -> u8 {
-        let tls = match self.tls.load() {
+        let server = match self.client.server.as_ref().map(|list| list.servers.as_slice()) {
+            None => None,
+            Some([server]) => Some(server.clone()),
+            Some(_) => return refuse(exit::USAGE, "--server: name one server; `zkctl status` asks several"),
+        };
+        let tls = match self.client.tls.load() {
             Ok(tls) => tls,
             Err(why) => return refuse(exit::USAGE, &why),
         };
         let asked = block_on(async {
-            let Some(dir) = run_dir().filter(|_| self.server.is_none()) else {
-                let server = self.server.unwrap_or(("localhost".into(), 2181));
+            let Some(dir) = run_dir().filter(|_| server.is_none()) else {
+                let server = server.unwrap_or(("localhost".into(), 2181));
                 return ask_port(server, tls.as_ref(), self.timeout).await;
             };
             let silent = |_| format!("no answer within {} ms", self.timeout.as_millis());

@@ -32,12 +32,14 @@ mod serve;
 mod shell;
 mod snapshot;
 mod status;
+mod target;
 mod tls;
 mod top;
 mod txnlog;
 mod ui;
 mod upgrade;
 mod words;
+mod znodes;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args as _, Command};
@@ -83,6 +85,18 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<exec::Exec>(),
             entry::<backup::Backup>(),
             entry::<restore::Restore>(),
+        ],
+    ),
+    (
+        "Read and change znodes",
+        &[
+            entry::<znodes::Ls>(),
+            entry::<znodes::Get>(),
+            entry::<znodes::Set>(),
+            entry::<znodes::Create>(),
+            entry::<znodes::Delete>(),
+            entry::<znodes::Watch>(),
+            entry::<data::Recover>(),
             entry::<data::Data>(),
             entry::<shell::Shell>(),
             entry::<ui::Ui>(),

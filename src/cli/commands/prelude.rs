@@ -6,10 +6,8 @@ pub(super) use clap::{Args, Parser, Subcommand};
 pub(super) use serde_json::json;
 
 pub(super) use crate::cli::compat;
-pub(super) use crate::cli::invocation::flags::{
-    Converge, DryRun, EngineName, Nodes, TlsFiles, ignores, ignores_all,
-};
-pub(super) use crate::cli::invocation::sasl::SaslUser;
+pub(super) use crate::cli::invocation::client_flags::ClientFlags;
+pub(super) use crate::cli::invocation::flags::{Converge, DryRun, EngineName, Nodes, ignores, ignores_all};
 pub(super) use crate::cli::invocation::{Invocation, Run, block_on, complete};
 pub(super) use crate::cli::output::{
     Screen, can_redraw, err, failure_json, missing, out, paint, print_json, refuse,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::prelude::*;
-use crate::cli::invocation::direct::DirectFlags;
 use crate::cli::output::status;
+use zkctl_ops::features::Examination;
 
 /// Show every node, and whether writes are acknowledged
 #[derive(Parser)]
@@ -15,11 +15,11 @@ Examples
   zkctl status --wide
   zkctl status -w
   zkctl status -o json | jq -r .health
-  zkctl status --server zk1:2181,zk2:2181,zk3:2181
+  zkctl status --server zk1:2181
 
 Writes are proven by opening a session on each node that serves. Exit code: 0
 healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too few servers
-could be asked.
+could be asked. Notes on limits, elections and failing clients do not change it.
 
 With --server it needs no inventory or ssh. It finds the other members in
 /zookeeper/config, and shows what their client ports tell.")]
@@ -33,26 +33,34 @@ pub(super) struct Status {
     #[arg(short, long)]
     watch: bool,
     #[command(flatten)]
-    direct: DirectFlags,
+    client: ClientFlags,
 }
 
 impl Run for Status {
     fn run(self, cli: Invocation) -> u8 {
         let (inventory, nodes) = self.nodes.split();
         cli.on(inventory).operate(async |context, screen| {
-            let direct = self.direct.only_with_server(context, &nodes)?;
+            let direct = self.client.only_with_server(context, &nodes)?;
             let context = if self.watch && direct.is_none() { context.settled()? } else { context.clone() };
             loop {
-                let (status, builds) = match &direct {
-                    Some(direct) => (direct.survey(true).await.status, features::Builds::new()),
-                    None => features::show_builds(&context, &nodes).await?,
+                let Examination { status, builds, notes } = match &direct {
+                    Some(direct) => {
+                        let (survey, notes) = direct.examine(true).await;
+                        Examination { status: survey.status, builds: features::Builds::new(), notes }
+                    }
+                    None => features::examine(&context, &nodes).await?,
                 };
                 if screen.json {
-                    print_json(&status::json(&status, &builds));
+                    print_json(&status::json(&status, &builds, &notes));
                 } else {
                     // Watching clears the screen and prints from its top.
                     out(if self.watch { "\x1b[H\x1b[2J" } else { "" });
-                    status::print(&status::with_builds(&status, &builds), self.wide, screen.colour_out);
+                    status::print(
+                        &status::with_builds(&status, &builds),
+                        &notes,
+                        self.wide,
+                        screen.colour_out,
+                    );
                 }
                 if !self.watch {
                     return Ok(status.exit());

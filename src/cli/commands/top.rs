@@ -6,7 +6,6 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::prelude::*;
-use crate::cli::invocation::direct::DirectFlags;
 use crate::cli::invocation::time;
 use crate::cli::output::full_screen::FullScreen;
 use crate::cli::output::top::{Column, Layout, List};
@@ -46,7 +45,7 @@ of the members tell.")]
 pub(super) struct Top {
     #[command(flatten)]
     nodes: Nodes,
-    /// Print so many times, and exit
+    /// Exit after printing this many updates
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// Count for so long each time: seconds, or a duration such as 1m
@@ -68,7 +67,7 @@ pub(super) struct Top {
     #[arg(long, value_name = "DIR", conflicts_with_all = ["nodes", "server"])]
     run_dir: Option<PathBuf>,
     #[command(flatten)]
-    direct: DirectFlags,
+    client: ClientFlags,
 }
 
 fn delay(text: &str) -> Result<Duration, String> {
@@ -86,7 +85,7 @@ impl Run for Top {
                 names.is_empty() && locate(directory, argument.as_deref(), environment.as_deref()).is_err()
             };
             let run_dir = self.run_dir.clone().or_else(|| container::run_dir().filter(|_| is_alone()));
-            let mut viewer = match (self.direct.only_with_server(context, &names)?, run_dir) {
+            let mut viewer = match (self.client.only_with_server(context, &names)?, run_dir) {
                 (Some(direct), _) => of_ports(&direct.survey(false).await, &direct.login, self.delay),
                 (None, Some(dir)) => Viewer::of_socket(dir, self.delay),
                 (None, None) => Viewer::of_inventory(context, &names, self.delay).await?,

@@ -1,7 +1,6 @@
 //! `zkctl ui`: starts the web UI and prints its address.
 
 use super::prelude::*;
-use crate::cli::invocation::direct::DirectFlags;
 use zkctl_ops::features::direct::Direct;
 use zkctl_web::{Servers, serve_on};
 
@@ -37,7 +36,7 @@ pub(super) struct Ui {
     #[arg(long)]
     allow_changes: bool,
     #[command(flatten)]
-    direct: DirectFlags,
+    client: ClientFlags,
 }
 
 impl Run for Ui {
@@ -51,12 +50,12 @@ impl Run for Ui {
                     err("open this address in a browser; it works once. Ctrl-C stops the web UI\n");
                 }
             };
-            let login = self.direct.login()?;
-            let servers = match self.direct.named(context, &[])? {
+            let login = self.client.login()?;
+            let servers = match self.client.named(context, &[])? {
                 Some(servers) => Servers::of_ports(Direct::new(servers, login)).await,
                 None => {
                     let sasl = login.sasl.clone().map(|(_, sasl)| sasl);
-                    Servers::of_inventory(context, login, |ports| self.direct.sasl.at(ports, sasl)).await?
+                    Servers::of_inventory(context, login, |ports| self.client.sasl.at(ports, sasl)).await?
                 }
             };
             serve_on(context, servers, self.port, self.allow_changes, opened).await.map(|()| 0)

@@ -12,14 +12,18 @@ use crate::cli::output::table;
 Examples
   zkctl words mntr
   zkctl words conf -o json
+  zkctl words srvr --server zk1:2181,zk2:2181
 
-A line whose values differ begins with an asterisk.")]
+A line whose values differ begins with an asterisk. With --server, only the
+named servers are asked. A word needs no authentication other than TLS.")]
 pub(super) struct Words {
     /// The word, such as mntr
     #[arg(add = complete::words())]
     word: String,
     #[command(flatten)]
     nodes: Nodes,
+    #[command(flatten)]
+    client: ClientFlags,
 }
 
 /// Values that are longer do not go into the table if they are the same on all servers.
@@ -31,7 +35,11 @@ const KEYED: [&str; 4] = ["srvr", "mntr", "conf", "envi"];
 impl Run for Words {
     fn run(self, cli: Invocation) -> u8 {
         cli.on(self.nodes.inventory()).operate(async |context, screen| {
-            let said = features::words(context, &self.nodes.names(), &self.word).await?;
+            let names = self.nodes.names();
+            let said = match self.client.only_with_server(context, &names)? {
+                Some(direct) => direct.words(&self.word).await?,
+                None => features::words(context, &names, &self.word).await?,
+            };
             let code = missing(&said);
             let answers = said.iter().filter_map(|said| Some((&*said.node, said.result.as_deref().ok()?)));
             let answers: Vec<(&str, &str)> = answers.collect();

@@ -45,7 +45,7 @@ pub(crate) fn words() -> ArgValueCandidates {
 
 /// Whether an argument names an inventory rather than a node or a zoo.cfg.
 pub(crate) fn is_yaml(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "yaml" || end == "yml")
+    path.extension().is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"))
 }
 
 fn yaml_files(current: &OsStr) -> Vec<CompletionCandidate> {

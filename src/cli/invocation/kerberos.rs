@@ -6,10 +6,9 @@ use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
 
+use crate::sasl::{HOST, initiator, principal_of};
 use zkctl_client::Sasl;
-use zkctl_gssapi::{Cause, Credentials, Error, Initiator, Library, canonical_name};
-
-const HOST: &str = "_HOST";
+use zkctl_gssapi::{Cause, Error, Initiator, canonical_name};
 
 /// Each flag turns Kerberos on.
 #[derive(Args)]
@@ -34,17 +33,8 @@ impl Kerberos {
         self.kerberos || self.keytab.is_some() || self.principal.is_some() || self.server_principal.is_some()
     }
 
-    /// Loads the library and checks the keytab. Asks no KDC.
     pub(super) fn initiator(&self) -> Result<Initiator, Error> {
-        let (library, principal) = (Library::load(None)?, self.principal.clone());
-        let credentials = match &self.keytab {
-            Some(path) => {
-                library.check_keytab(path, principal.as_deref())?;
-                Credentials::Keytab { path: Some(path.clone()), principal }
-            }
-            None => Credentials::TicketCache { name: None, principal },
-        };
-        Ok(Initiator::new(library, credentials))
+        initiator(self.keytab.as_deref(), self.principal.clone())
     }
 
     /// `known` has the principals of the inventory's hosts. For another host, `_HOST` is its name as given or, if the KDC does not know
@@ -57,7 +47,7 @@ impl Kerberos {
             if let Some(principal) = known().get(host) {
                 return principal.clone();
             }
-            let of = |host: &str| pattern.replace(HOST, &host.trim_end_matches('.').to_lowercase());
+            let of = |host: &str| principal_of(&pattern, host);
             if !pattern.contains(HOST) {
                 return pattern.clone();
             }

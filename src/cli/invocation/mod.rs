@@ -1,8 +1,8 @@
 //! What commands share: the global flags, and running an operation of `ops` with progress, questions and Ctrl-C.
 
+pub(crate) mod client_flags;
 pub(super) mod command_line;
 pub(crate) mod complete;
-pub(crate) mod direct;
 pub(crate) mod flags;
 mod kerberos;
 pub(crate) mod sasl;
@@ -29,8 +29,11 @@ use zkctl_client::Tls;
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::{self, ClientPorts, Context, NOT_BEGUN, Outcome};
 use zkctl_ops::hosts::transport::SshClient;
+use zkctl_ops::inventory::locate;
 use zkctl_ops::planner::status::Status;
 use zkctl_ops::runner::event::Question;
+
+const OR_SERVER: &str = "without an inventory, name the servers with --server HOST:PORT";
 
 /// A command: its flags and help, and what it does.
 pub(crate) trait Run: clap::Parser {
@@ -88,6 +91,13 @@ impl Invocation {
         Invocation { allow_older: older.allow_older, ..self }
     }
 
+    /// Prints a line on stderr, unless `--quiet` is given.
+    pub(crate) fn note(&self, text: &str) {
+        if !self.globals.quiet {
+            err(&format!("{text}\n"));
+        }
+    }
+
     /// Runs an operation that has no plan. Returns the exit code.
     pub(crate) fn operate(&self, work: impl AsyncFnOnce(&Context, Screen) -> Result<u8, Failure>) -> u8 {
         self.until_interrupted(None, async |context| work(context, self.screen).await)
@@ -103,16 +113,14 @@ impl Invocation {
     }
 
     /// The client ports of the inventory's nodes and their TLS settings, unless the operator has `given` these.
-    /// `question` is asked about the cluster first. `otherwise` is the command line to suggest if there is no inventory.
+    /// `question` is asked about the cluster first.
     pub(crate) fn servers(
         &self,
-        otherwise: &str,
         given: Option<Tls>,
         question: impl Fn(&str) -> Option<Question>,
     ) -> Result<(ClientPorts, Option<Tls>), Failure> {
         let context = self.context(false)?;
-        let (_, inventory) =
-            context.load().map_err(|failure| failure.next(format!("or name servers: {otherwise}")))?;
+        let (_, inventory) = context.load().map_err(|failure| failure.next(OR_SERVER))?;
         if let Some(question) = question(&inventory.ensemble.name) {
             features::confirm(&context, &question)?;
         }
@@ -173,11 +181,23 @@ impl Invocation {
                     Some(_) => Err(Failure::new(exit::INTERRUPTED, NOT_BEGUN)),
                     None => Ok(exit::INTERRUPTED),
                 },
-                result = work(&context) => result,
+                result = work(&context) => result.map_err(|failure| self.offer_server(&context, failure)),
             }
         });
         let result = result.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())));
         result.unwrap_or_else(|failure| self.screen.fail(&failure))
+    }
+
+    /// Names `--server` if the command has it, and has failed because there is no inventory.
+    fn offer_server(&self, context: &Context, failure: Failure) -> Failure {
+        let located = locate(&context.directory, context.argument.as_deref(), context.environment.as_deref());
+        let has_flag = |name| {
+            let command = (self.definition)().find_subcommand(name).cloned().unwrap_or_default();
+            command.get_arguments().any(|arg| arg.get_long() == Some("server"))
+        };
+        let is_offered = located.is_err_and(|why| why.to_string() == failure.what)
+            && self.matches.subcommand_name().is_some_and(has_flag);
+        if is_offered { failure.next(OR_SERVER) } else { failure }
     }
 
     /// Prints the outcome of a change. Returns the exit code.
@@ -202,7 +222,7 @@ impl Invocation {
             return if dry.exit_code && !plan.is_empty() { exit::PENDING } else { 0 };
         }
         if let Some(status) = status.as_ref().filter(|_| !screen.json) {
-            status::print(status, false, screen.colour_out);
+            status::print(status, &[], false, screen.colour_out);
         }
         if let Some(failure) = features::left_over(plan) {
             return screen.print_error(&failure);

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 
 use clap::Args;
 
 use super::kerberos::Kerberos;
 use crate::cli::output::err;
+use crate::sasl::digest_md5;
 use zkctl_client::{Sasl, Tls};
-use zkctl_core::auth::digest_md5::{CLIENTS, respond};
 use zkctl_gssapi::{Cause, Error};
 use zkctl_ops::base::failure::{Failure, exit};
 use zkctl_ops::features::ClientPorts;
@@ -52,7 +51,7 @@ impl SaslUser {
                     .into(),
             );
         }
-        Ok(Some(digest_md5((user.clone(), password))))
+        Ok(Some(digest_md5(user, &password)))
     }
 
     pub(crate) fn is_given(&self) -> bool {
@@ -104,7 +103,7 @@ impl SaslUser {
 /// The authentication that the JVM's flags set up for Apache's client, if any.
 pub(crate) fn of_flags(flags: &JvmFlags) -> Result<Option<Sasl>, String> {
     match flags.client_kerberos()? {
-        None => Ok(flags.client_credentials()?.map(digest_md5)),
+        None => Ok(flags.client_credentials()?.map(|(user, password)| digest_md5(&user, &password))),
         kerberos => Ok(kerberos),
     }
 }
@@ -113,13 +112,4 @@ pub(crate) fn of_flags(flags: &JvmFlags) -> Result<Option<Sasl>, String> {
 pub(crate) fn tls_of_flags(flags: &JvmFlags) -> Result<Option<Tls>, String> {
     let is_secure = flags.get("zookeeper.client.secure").is_some_and(|on| on.eq_ignore_ascii_case("true"));
     is_secure.then(|| flags.client_tls()).transpose()
-}
-
-/// DIGEST-MD5 authentication with these credentials.
-fn digest_md5((user, password): (String, String)) -> Sasl {
-    Sasl::new(move |challenge| {
-        // The keys of these hashers come from the kernel's random source.
-        let cnonce = [0, 1].map(|part| format!("{:016x}", RandomState::new().hash_one(part))).concat();
-        respond(CLIENTS, (&user, &password), &cnonce, challenge)
-    })
 }

@@ -4,12 +4,13 @@ use comfy_table::{Cell, CellAlignment, Color, Table};
 use serde::Serialize;
 
 use super::streams::out;
+use super::top::printable;
 use zkctl_ops::features::Builds;
 use zkctl_ops::planner::status::{Health, NodeState, Row, Status, TlsStates, duration};
 
 /// Prints the table, as wide as the terminal allows.
-pub(crate) fn print(status: &Status, wide: bool, colour: bool) {
-    out(&text(status, wide, colour, Table::new().width()));
+pub(crate) fn print(status: &Status, notes: &[String], wide: bool, colour: bool) {
+    out(&text(status, notes, wide, colour, Table::new().width()));
 }
 
 /// The status with the checksum of each zkctl server's binary behind its version, as in `3.9.5-zkctl.0.2.0+27bcd093b120`.
@@ -26,7 +27,7 @@ pub(crate) fn with_builds(status: &Status, builds: &Builds) -> Status {
 }
 
 /// The status as JSON, in which each node has a `build`.
-pub(crate) fn json<'a>(status: &'a Status, builds: &'a Builds) -> impl Serialize + 'a {
+pub(crate) fn json<'a>(status: &'a Status, builds: &'a Builds, notes: &'a [String]) -> impl Serialize + 'a {
     #[derive(Serialize)]
     struct Node<'a> {
         #[serde(flatten)]
@@ -42,10 +43,11 @@ pub(crate) fn json<'a>(status: &'a Status, builds: &'a Builds) -> impl Serialize
         #[serde(skip_serializing_if = "Option::is_none")]
         tls: Option<TlsStates>,
         nodes: Vec<Node<'a>>,
+        notes: &'a [String],
     }
     let Status { schema, cluster, health, summary, tls, nodes } = status;
     let nodes = nodes.iter().map(|row| Node { row, build: builds.get(&row.node) }).collect();
-    Json { schema, cluster, health, summary, tls: *tls, nodes }
+    Json { schema, cluster, health, summary, tls: *tls, nodes, notes }
 }
 
 /// The columns, each with whether only `--wide` shows it.
@@ -71,7 +73,7 @@ const COLUMNS: &[(&str, bool)] = &[
 const SPARED: [&str; 6] = ["VERSION", "LATENCY", "CLIENTS", "UPTIME", "HOST", "ROLE"];
 
 /// The table and the remarks. Columns are dropped until the table fits into `width`.
-fn text(status: &Status, wide: bool, colour: bool, width: Option<u16>) -> String {
+fn text(status: &Status, notes: &[String], wide: bool, colour: bool, width: Option<u16>) -> String {
     let mut shown: Vec<usize> =
         COLUMNS.iter().enumerate().filter(|(_, (_, only_wide))| wide || !only_wide).map(|(i, _)| i).collect();
     let fits = |shown: &[usize]| {
@@ -95,6 +97,9 @@ fn text(status: &Status, wide: bool, colour: bool, width: Option<u16>) -> String
     }
     for row in status.nodes.iter().filter(|r| r.remark.is_some()) {
         out.push_str(&format!("{}: {}\n", row.node, row.remark.as_deref().unwrap_or("")));
+    }
+    for note in notes {
+        out.push_str(&format!("note: {}\n", printable(note)));
     }
     if let Some(tls) = &status.tls {
         out.push_str(&format!(
@@ -207,7 +212,7 @@ mod tests {
             nodes: vec![row("zk1"), row("zk2")],
         };
         let header = |width: Option<u16>| {
-            let text = text(&all, false, false, width);
+            let text = text(&all, &[], false, false, width);
             let widest = text.lines().map(|l| l.chars().count()).max().unwrap();
             assert!(width.is_none_or(|w| widest <= w.into()), "{text}");
             text.lines().next().unwrap().split_whitespace().map(str::to_owned).collect::<Vec<_>>().join(" ")
@@ -217,15 +222,17 @@ mod tests {
         assert_eq!(header(Some(110)), "NODE ID HOST ROLE MODE STATE WRITES ZXID CLIENTS LATENCY UPTIME");
         assert_eq!(header(Some(80)), "NODE ID HOST ROLE MODE STATE WRITES ZXID");
         assert_eq!(header(Some(60)), "NODE ID MODE STATE WRITES ZXID");
-        let has_legend = |width| text(&all, false, false, Some(width)).contains("LATENCY: min/avg/max");
+        let has_legend = |width| text(&all, &[], false, false, Some(width)).contains("LATENCY: min/avg/max");
         assert!(has_legend(110) && !has_legend(80));
         let mut mixed = all.clone();
         mixed.nodes[0].version = Some("Apache 3.8.0".into());
-        let text = text(&mixed, false, false, Some(100));
+        let text = text(&mixed, &[], false, false, Some(100));
         assert!(
             text.contains("Apache 3.8.0") && text.lines().all(|line| line.chars().count() <= 100),
             "{text}"
         );
-        assert!(super::text(&all, true, false, Some(80)).starts_with("NODE  ID  HOST            CLIENT"));
+        assert!(
+            super::text(&all, &[], true, false, Some(80)).starts_with("NODE  ID  HOST            CLIENT")
+        );
     }
 }

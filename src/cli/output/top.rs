@@ -9,6 +9,7 @@ use dialoguer::console::{measure_text_width, truncate_str};
 use serde_json::Value;
 
 use super::streams::paint;
+use zkctl_reports::names::natural_order;
 
 /// Rows of each table where the terminal's height is not the limit.
 const ROWS: usize = 15;
@@ -23,6 +24,7 @@ pub(crate) enum Column {
     Requests,
     Bytes,
     Events,
+    Failed,
     Watches,
     Ephemerals,
     Path,
@@ -40,6 +42,7 @@ impl Column {
             Column::Requests => ("requests_per_s", "REQ/S"),
             Column::Bytes => ("bytes_per_s", "BYTES/S"),
             Column::Events => ("events_per_s", "EVENTS/S"),
+            Column::Failed => ("failed_per_s", "FAILED/S"),
             Column::Watches => ("watches", "WATCHES"),
             Column::Ephemerals => ("ephemerals", "EPHEMERALS"),
             Column::Path => ("path", "PATH"),
@@ -54,7 +57,12 @@ impl Column {
     fn is_number(self) -> bool {
         matches!(
             self,
-            Column::Requests | Column::Bytes | Column::Events | Column::Watches | Column::Ephemerals
+            Column::Requests
+                | Column::Bytes
+                | Column::Events
+                | Column::Failed
+                | Column::Watches
+                | Column::Ephemerals
         )
     }
 
@@ -84,8 +92,10 @@ impl List {
         use Column::*;
         match self {
             List::Paths => ("paths", &[Requests, Bytes, Events, Path]),
-            List::Clients => ("clients", &[Requests, Bytes, Events, Address, Session, Identity, Node, Path]),
-            List::Operations => ("operations", &[Requests, Bytes, Events, Operation]),
+            List::Clients => {
+                ("clients", &[Requests, Bytes, Events, Failed, Address, Session, Identity, Node, Path])
+            }
+            List::Operations => ("operations", &[Requests, Bytes, Events, Failed, Operation]),
             List::Sessions => ("sessions", &[Watches, Ephemerals, Address, Session, Node, Identity]),
         }
     }
@@ -118,7 +128,9 @@ impl Layout {
         let key = self.sort.names().0;
         let order = |a: &Value, b: &Value| {
             let order = match (&a[key], &b[key]) {
-                (Value::String(a), Value::String(b)) => a.cmp(b),
+                // Session ids are hexadecimal.
+                (Value::String(a), Value::String(b)) if self.sort == Column::Session => a.cmp(b),
+                (Value::String(a), Value::String(b)) => natural_order(a, b),
                 (a, b) => b.as_f64().partial_cmp(&a.as_f64()).unwrap_or(Ordering::Equal),
             };
             a[key].is_null().cmp(&b[key].is_null()).then(if self.is_reversed {
@@ -157,23 +169,33 @@ impl Layout {
 
     fn table(&self, list: List, rows: &[Value], width: Option<usize>) -> Vec<String> {
         let mut columns = list.parts().1.to_vec();
-        let is_wanted =
-            |column: Column| column == self.sort || rows.iter().any(|row| !row["identity"].is_null());
-        columns.retain(|column| *column != Column::Identity || is_wanted(*column));
-        for spared in SPARED.iter().filter(|spared| **spared != self.sort) {
-            let lines = self.cells(&columns, rows, width.is_some());
+        columns.retain(|column| match column {
+            _ if *column == self.sort => true,
+            Column::Identity => rows.iter().any(|row| !row["identity"].is_null()),
+            Column::Failed => rows.iter().any(|row| row["failed"].as_u64() > Some(0)),
+            _ => true,
+        });
+        let Some(width) = width else { return self.cells(&columns, rows, [usize::MAX; 2]) };
+        // The columns that the last cell has, and those that it would take.
+        let measure = |columns: &[Column]| {
+            let lines = self.cells(columns, rows, [CELL_CHARS, usize::MAX]);
             let last = columns.last().map_or("", |column| column.names().1);
             let last_at = lines.first().and_then(|head| head.rfind(last)).unwrap_or(0);
-            let widest = lines.iter().map(|line| line.trim_end().chars().count()).max().unwrap_or(0);
-            if width.is_none_or(|width| widest.min(last_at + LAST_CHARS) <= width) {
-                return lines;
+            let widest = lines.iter().map(|line| measure_text_width(line.trim_end())).max().unwrap_or(0);
+            (width.saturating_sub(last_at), widest.saturating_sub(last_at))
+        };
+        for spared in SPARED.iter().filter(|spared| **spared != self.sort) {
+            let (room, wanted) = measure(&columns);
+            if room >= wanted.min(LAST_CHARS) {
+                break;
             }
             columns.retain(|column| column != spared);
         }
-        self.cells(&columns, rows, true)
+        self.cells(&columns, rows, [CELL_CHARS, measure(&columns).0])
     }
 
-    fn cells(&self, columns: &[Column], rows: &[Value], is_cut: bool) -> Vec<String> {
+    /// The last column is cut to `last_width`, and the others to `width`.
+    fn cells(&self, columns: &[Column], rows: &[Value], [width, last_width]: [usize; 2]) -> Vec<String> {
         let mut table = Table::new();
         table.load_style(presets::NOTHING).force_no_tty();
         table.set_header(columns.iter().map(|column| {
@@ -182,9 +204,8 @@ impl Layout {
             if *column == self.sort { format!("{heading} {mark}") } else { heading.to_owned() }
         }));
         for row in rows {
-            table.add_row(columns.iter().map(|column| match column.text(row) {
-                text if is_cut && Some(column) != columns.last() => cut(&text, CELL_CHARS),
-                text => text,
+            table.add_row(columns.iter().map(|column| {
+                cut_middle(&column.text(row), if Some(column) == columns.last() { last_width } else { width })
             }));
         }
         for (cells, column) in table.column_iter_mut().zip(columns) {
@@ -204,6 +225,16 @@ fn cut(text: &str, width: usize) -> String {
     } else {
         truncate_str(text, width, "…").into_owned()
     }
+}
+
+/// Like `cut`, but keeps both ends: names often differ only in the number at their end.
+fn cut_middle(text: &str, width: usize) -> String {
+    if measure_text_width(text) <= width {
+        return text.to_owned();
+    }
+    let mut ends = text.char_indices().map(|(at, _)| &text[at..]);
+    let end = ends.find(|end| measure_text_width(end) <= width / 2).unwrap_or_default();
+    cut(text, (width - measure_text_width(end)).max(1)) + end
 }
 
 /// Divides `room` rows among lists. What a short one does not need goes to the others.
@@ -263,7 +294,7 @@ fn size(bytes: f64) -> String {
 }
 
 /// Paths and identities come from clients. Characters that move the cursor or reorder the line are shown as escapes.
-fn printable(text: &str) -> String {
+pub(super) fn printable(text: &str) -> String {
     let is_hidden =
         |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.chars().map(|c| if is_hidden(c) { c.escape_unicode().to_string() } else { c.to_string() }).collect()
@@ -299,10 +330,10 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_is_cut_ends_with_a_mark() {
+    fn a_long_path_is_cut_in_the_middle() {
         let layout = Layout { sort: Column::Requests, is_reversed: false, only: Some(List::Paths) };
         for (path, shown) in
-            [("/app/config", "/app/config"), ("/app/configs", "/app/confi…"), ("/配置/数据库", "/配置/数据…")]
+            [("/app/config", "/app/config"), ("/app/configs", "/app/…nfigs"), ("/配置/数据库", "/配置/…据库")]
         {
             let mut view = view();
             view["paths"] = json!([{ "path": path }]);

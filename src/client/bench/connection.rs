@@ -3,7 +3,7 @@
 use super::replies::{Head, Replies};
 use super::requests::handshake;
 use super::socket::{Encryption, Socket};
-use crate::sasl::{Login, Sasl};
+use crate::sasl::{Authentication, Login};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use std::collections::VecDeque;
@@ -59,7 +59,9 @@ pub(super) struct Connection {
     state: State,
     pub(super) server: SocketAddr,
     encryption: Encryption,
-    sasl: Option<Sasl>,
+    authentication: Authentication,
+    /// The exchanges of the authentication that this connection has begun.
+    logins: usize,
     /// Follows the handshake, while the state is still `Opening`.
     login: Option<Login>,
     pub(super) out: Vec<u8>,
@@ -80,12 +82,17 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(server: SocketAddr, encryption: Encryption, sasl: Option<Sasl>) -> Connection {
+    pub(super) fn new(
+        server: SocketAddr,
+        encryption: Encryption,
+        authentication: Authentication,
+    ) -> Connection {
         Connection {
             state: State::Down { until: 0 },
             server,
             encryption,
-            sasl,
+            authentication,
+            logins: 0,
             login: None,
             out: Vec::new(),
             sent: 0,
@@ -264,12 +271,19 @@ impl Connection {
                 Ok(response) if response.timeout_ms <= 0 => {
                     return Some(Received::End("the server opened no session".into()));
                 }
-                Ok(_) => self.sasl.as_ref().map_or(Ok(None), |sasl| {
-                    let (login, request) = Login::begin_at(sasl, self.server)?;
-                    self.login = Some(login);
-                    Ok(Some(request))
-                }),
+                Ok(_) => {
+                    self.logins = 0;
+                    Ok(None)
+                }
             },
+        };
+        let request = match request {
+            Ok(None) => self.authentication.begin(self.logins, self.server).map(|next| {
+                let (login, request) = next?;
+                (self.login, self.logins) = (Some(login), self.logins + 1);
+                Some(request)
+            }),
+            unfinished => unfinished,
         };
         match request {
             Ok(None) => self.login = None,
@@ -300,7 +314,7 @@ mod tests {
     #[test]
     fn a_connection_ends_in_the_same_event_as_its_last_answer() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut connection = Connection::new(listener.local_addr().unwrap(), None, None);
+        let mut connection = Connection::new(listener.local_addr().unwrap(), None, Authentication::default());
         let mut poll = Poll::new().unwrap();
         connection.connect(poll.registry(), Token(0), 0).unwrap();
         let mut server = listener.accept().unwrap().0;
@@ -330,7 +344,8 @@ mod tests {
 
     #[test]
     fn requests_that_wait_for_a_server_are_not_done() {
-        let mut connection = Connection::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, None);
+        let mut connection =
+            Connection::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, Authentication::default());
         assert!(connection.is_idle() && !connection.is_open());
         connection.due.push_back(5);
         assert!(!connection.is_idle());

@@ -88,12 +88,13 @@ impl<'a> Load<'a> {
         options: &'a BenchOptions,
         servers: &[SocketAddr],
         root: &str,
-        sasl: Option<&crate::Sasl>,
+        authentication: &crate::Authentication,
     ) -> Result<Load<'a>, BenchError> {
         let poll = Poll::new()?;
         let timer = Timer::new(&poll, TIMER)?;
-        let connections = (0..options.connections)
-            .map(|n| Connection::new(servers[n % servers.len()], options.tls.clone(), sasl.cloned()));
+        let connections = (0..options.connections).map(|n| {
+            Connection::new(servers[n % servers.len()], options.tls.clone(), authentication.clone())
+        });
         Ok(Load {
             options,
             templates: Templates::new(options, root),

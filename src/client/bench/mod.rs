@@ -17,7 +17,7 @@ mod usage;
 pub use report::{BenchReport, Latency, Opening, ServerUsage};
 pub use usage::thread_seconds;
 
-use crate::Sasl;
+use crate::{Authentication, Sasl};
 use app::App;
 use load::Load;
 use null_server::NullServer;
@@ -250,34 +250,51 @@ pub fn run(options: &BenchOptions) -> Result<BenchReport, BenchError> {
 /// Like `run`. With `sasl`, each session authenticates before its first request.
 #[doc(hidden)]
 pub fn run_as(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    run_load(options, sasl, false)
+    run_load(options, &Authentication { sasl: sasl.cloned(), identities: Vec::new() }, false)
 }
 
 /// Like `run_as`, with the requests of an application instead of `options.mix`: multis of small creates and deletes, child
 /// lists, watches, and sessions that come and go.
 #[doc(hidden)]
 pub fn run_app(options: &BenchOptions, sasl: Option<&Sasl>) -> Result<BenchReport, BenchError> {
-    let report = run_load(&BenchOptions { mix: Mix::Mixed, ..options.clone() }, sasl, true)?;
+    run_authenticated(options, &Authentication { sasl: sasl.cloned(), identities: Vec::new() }, true)
+}
+
+/// Like `run_as` or `run_app`, with identities for `addauth` too.
+pub fn run_authenticated(
+    options: &BenchOptions,
+    authentication: &Authentication,
+    is_app: bool,
+) -> Result<BenchReport, BenchError> {
+    if !is_app {
+        return run_load(options, authentication, false);
+    }
+    let report = run_load(&BenchOptions { mix: Mix::Mixed, ..options.clone() }, authentication, true)?;
     Ok(BenchReport { mix: app::NAME, ..report })
 }
 
-fn run_load(options: &BenchOptions, sasl: Option<&Sasl>, is_app: bool) -> Result<BenchReport, BenchError> {
+fn run_load(
+    options: &BenchOptions,
+    authentication: &Authentication,
+    is_app: bool,
+) -> Result<BenchReport, BenchError> {
     check(options)?;
     let app = |root: &str| is_app.then(|| App::new(root, options.connections));
     if options.null {
         let root = "/zkctl-bench-null";
         let server = NullServer::start(options.value_bytes, options.mix == Mix::Watch)?;
         let servers = [server.address];
-        let report = Load::new(options, &servers, root, None).and_then(|load| load.with_app(app(root)).run());
+        let report = Load::new(options, &servers, root, &Authentication::default())
+            .and_then(|load| load.with_app(app(root)).run());
         server.stop();
         return report;
     }
     let servers = resolve(&options.servers)?;
-    let subtree = Subtree::make(options, &servers, sasl)?;
+    let subtree = Subtree::make(options, &servers, authentication)?;
     let app = app(&subtree.root);
     let parents = app.iter().try_for_each(|app| subtree.add(app.parents()));
-    let report =
-        parents.and_then(|()| Load::new(options, &servers, &subtree.root, sasl)?.with_app(app).run());
+    let report = parents
+        .and_then(|()| Load::new(options, &servers, &subtree.root, authentication)?.with_app(app).run());
     let removed = if options.keep { Ok(()) } else { subtree.remove() };
     let report = report?;
     removed.map(|()| report)

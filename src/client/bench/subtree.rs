@@ -4,7 +4,7 @@ use super::requests::{creates_dir, framed, handshake, key_path, keys_dir, value}
 use super::socket::{Encryption, Socket};
 use super::{BenchError, BenchOptions, Mix};
 use crate::operations::body;
-use crate::sasl::{Login, Sasl, SaslError};
+use crate::sasl::{Authentication, SaslError};
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -33,7 +33,7 @@ const RETRY: Duration = Duration::from_secs(30);
 const SESSION_MS: i32 = 30_000;
 
 /// How a session is encrypted and authenticated.
-type Access = (Encryption, Option<Sasl>);
+type Access = (Encryption, Authentication);
 
 /// A session for creating and deleting znodes.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ struct SetupSession {
 }
 
 impl SetupSession {
-    fn open(server: SocketAddr, (encryption, sasl): &Access) -> io::Result<SetupSession> {
+    fn open(server: SocketAddr, (encryption, authentication): &Access) -> io::Result<SetupSession> {
         let stream = TcpStream::connect_timeout(&server, Duration::from_secs(2))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
@@ -55,26 +55,29 @@ impl SetupSession {
         if response.timeout_ms <= 0 {
             return Err(io::Error::other("the server opened no session"));
         }
-        sasl.iter().try_for_each(|sasl| session.authenticate(sasl, server))?;
+        session.authenticate(authentication, server)?;
         Ok(session)
     }
 
     /// Fails with `PermissionDenied` if the server refuses, or there is no ticket for it.
-    fn authenticate(&mut self, sasl: &Sasl, server: SocketAddr) -> io::Result<()> {
+    fn authenticate(&mut self, authentication: &Authentication, server: SocketAddr) -> io::Result<()> {
         let failed = |error: SaslError| match error {
             SaslError::Lost => io::Error::other(error.to_string()),
             _ => io::Error::new(io::ErrorKind::PermissionDenied, error.to_string()),
         };
-        let (mut login, mut request) = Login::begin_at(sasl, server).map_err(failed)?;
-        loop {
-            self.stream.write_all(&request)?;
-            let is_closed = |e: &io::Error| e.kind() == io::ErrorKind::UnexpectedEof;
-            let reply = self.frame().map_err(|e| if is_closed(&e) { failed(login.on_close()) } else { e })?;
-            match login.on_reply(&reply).map_err(failed)? {
-                Some(next) => request = next,
-                None => return Ok(()),
+        let mut done = 0;
+        while let Some((mut login, first)) = authentication.begin(done, server).map_err(failed)? {
+            let mut next = Some(first);
+            while let Some(request) = next {
+                self.stream.write_all(&request)?;
+                let is_closed = |e: &io::Error| e.kind() == io::ErrorKind::UnexpectedEof;
+                let reply =
+                    self.frame().map_err(|e| if is_closed(&e) { failed(login.on_close()) } else { e })?;
+                next = login.on_reply(&reply).map_err(failed)?;
             }
+            done += 1;
         }
+        Ok(())
     }
 
     fn frame(&mut self) -> io::Result<Vec<u8>> {
@@ -181,11 +184,14 @@ impl Subtree {
     pub(super) fn make(
         options: &BenchOptions,
         servers: &[SocketAddr],
-        sasl: Option<&Sasl>,
+        authentication: &Authentication,
     ) -> Result<Subtree, BenchError> {
         let root = format!("/zkctl-bench-{}", std::process::id());
-        let subtree =
-            Subtree { root, servers: servers.to_vec(), access: (options.tls.clone(), sasl.cloned()) };
+        let subtree = Subtree {
+            root,
+            servers: servers.to_vec(),
+            access: (options.tls.clone(), authentication.clone()),
+        };
         let session = open_any(servers, &subtree.access, FIRST, Some(&options.stop))?;
         let made = subtree.fill(options, session);
         if made.is_err() {

@@ -3,8 +3,10 @@
 use super::command::Request;
 use super::quota;
 use super::reply::Reply;
-use crate::subtree::{DEFAULT_RATE, measure};
+use crate::subtree::{Batch, DEFAULT_RATE, measure};
 use crate::{AclItem, Client, ClientError, ErrorCode, NewZnode};
+use zkctl_proto::wire::opcode::OpCode;
+use zkctl_proto::wire::request::PathIntRequest;
 
 /// The znode with the member list; an absolute path, also for a client with a chroot.
 const CONFIG: &str = "/zookeeper/config";
@@ -192,10 +194,26 @@ async fn delete_all(client: &Client, path: &str, batch: usize, walk: &mut Walk) 
             bytes += path.len();
             paths.push(path);
         }
-        client.delete_together(&paths).await?;
-        walk.changed += paths.len();
+        match client.delete_together(&paths).await {
+            Ok(()) => walk.changed += paths.len(),
+            Err(ClientError::Server(ErrorCode::NONODE)) => delete_remaining(client, &paths, walk).await?,
+            Err(error) => return Err(error),
+        }
     }
     Ok(())
+}
+
+/// Deletes znodes one by one, and skips those that another client has deleted.
+async fn delete_remaining(client: &Client, paths: &[String], walk: &mut Walk) -> Result<(), ClientError> {
+    let mut batch = Batch::default();
+    for path in paths {
+        let path = &client.with_chroot(path)?;
+        batch.push(OpCode::Delete, |out| PathIntRequest { path, value: -1 }.encode(out));
+    }
+    let answers = client.send_batch(batch).await?;
+    walk.changed += answers.iter().flatten().count();
+    let refusal = answers.iter().filter_map(Result::err).find(|code| *code != ErrorCode::NONODE);
+    refusal.map_or(Ok(()), |code| Err(ClientError::Server(code)))
 }
 
 async fn set_acl_all(

@@ -4,6 +4,7 @@ use super::command::{COMMANDS, Request, Spec, Wrong, find, options_of};
 use super::failure::{Failure, exit};
 use crate::{ClientError, ErrorCode, Event, WatchKind};
 use zkctl_proto::container::advice;
+use zkctl_proto::wire::quota::Limit;
 use zkctl_proto::wire::reply::EventKind;
 
 const UNKNOWN_OUTCOME: &str = "the command may have been carried out or not";
@@ -70,6 +71,23 @@ pub(super) fn partly_done(request: &Request, changed: usize, error: &ClientError
     };
     let plural = if changed == 1 { "" } else { "s" };
     format!("before the error, the command {verb} {changed} znode{plural}{unanswered}")
+}
+
+/// What a user should know about a request that has succeeded.
+pub(super) fn note_after(request: &Request) -> Option<&'static str> {
+    matches!(request, Request::SetQuota { limit: Limit::ZnodesHard | Limit::BytesHard, .. })
+        .then_some("note: a hard quota refuses no write unless the servers have enforceQuota=true\n")
+}
+
+/// These servers close even a connection that asks for `srvr`.
+pub(super) fn crowded(servers: &[String]) -> Failure {
+    let what = format!(
+        "connections to {} are closed at once, as when this machine's address has used up maxClientCnxns",
+        servers.join(", ")
+    );
+    Failure::new(exit::PARTIAL, what)
+        .state("nothing was asked of any server")
+        .next("`ss -tnp` shows which programs here hold connections; stop one, or raise maxClientCnxns")
 }
 
 /// These servers run, and too few others do.
@@ -196,7 +214,8 @@ pub(super) fn wrong(wrong: &Wrong) -> Failure {
     match wrong {
         Wrong::Unknown(name, nearest) => {
             let failure = Failure::new(exit::USAGE, format!("Command not found: {name}"));
-            match nearest {
+            // A likeness of spelling is no reason to delete something.
+            match nearest.filter(|near| !near.starts_with("del")) {
                 _ if name == "rmr" => failure.next("`deleteall` deletes a znode with all below it"),
                 Some(nearest) => failure.next(format!("did you mean {nearest}? `help` lists the commands")),
                 None => failure.next("`help` lists the commands"),

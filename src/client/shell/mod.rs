@@ -21,6 +21,6 @@ mod runner;
 mod words;
 
 pub use failure::Failure;
-pub use reply::data_json;
-pub use runner::{Next, Output, OutputStyle, Shell};
+pub use reply::{data_json, stat_json};
+pub use runner::{Next, Output, OutputStyle, Shell, open, why_no_session};
 pub use words::split;

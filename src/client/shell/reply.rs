@@ -177,7 +177,7 @@ fn date(ms: i64, zone: &TimeZone) -> String {
     }
 }
 
-fn stat_json(stat: &Stat) -> Value {
+pub fn stat_json(stat: &Stat) -> Value {
     json!({
         "czxid": stat.czxid,
         "mzxid": stat.mzxid,

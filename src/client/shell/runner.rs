@@ -1,5 +1,6 @@
 //! One shell: its session, its history, and what a line does.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
@@ -12,7 +13,10 @@ use super::execute::{Walk, execute};
 use super::failure::{Failure, exit};
 use super::reply::{Reply, as_json};
 use super::{messages, words};
-use crate::{Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, four_letter_word};
+use crate::{
+    Authentication, Client, ClientError, Event, Events, Link, Options, Sasl, ServerList, WordError,
+    four_letter_word,
+};
 use zkctl_proto::wire::words::{Mode, ReportError, ServerReport};
 
 /// How many lines `history` shows before the newest, as Apache ZooKeeper does.
@@ -61,7 +65,7 @@ pub enum Output<'a> {
 pub struct Shell {
     list: ServerList,
     options: Options,
-    sasl: Option<Sasl>,
+    authentication: Authentication,
     /// The client that completion asks too; `None` after `close`.
     client: watch::Sender<Option<Client>>,
     events: Events,
@@ -77,6 +81,32 @@ pub struct Shell {
     /// Prints. Returns false when stdout is closed.
     print: fn(Output<'_>) -> bool,
     code: u8,
+}
+
+/// Like `Shell::open_as`, with identities for `addauth` too.
+pub fn open(
+    list: ServerList,
+    (options, authentication): (Options, Authentication),
+    style: OutputStyle,
+    version: &'static str,
+    print: fn(Output<'_>) -> bool,
+) -> Shell {
+    let (client, events) = Client::open_authenticated(list.clone(), options.clone(), &authentication);
+    Shell {
+        server: list.to_string(),
+        list,
+        options,
+        authentication,
+        client: watch::Sender::new(Some(client)),
+        events,
+        lines: Vec::new(),
+        print_watches: true,
+        style,
+        zone: TimeZone::system(),
+        version,
+        print,
+        code: 0,
+    }
 }
 
 impl Shell {
@@ -99,22 +129,7 @@ impl Shell {
         version: &'static str,
         print: fn(Output<'_>) -> bool,
     ) -> Shell {
-        let (client, events) = Client::open_as(list.clone(), options.clone(), sasl.clone());
-        Shell {
-            server: list.to_string(),
-            list,
-            options,
-            sasl,
-            client: watch::Sender::new(Some(client)),
-            events,
-            lines: Vec::new(),
-            print_watches: true,
-            style,
-            zone: TimeZone::system(),
-            version,
-            print,
-            code: 0,
-        }
+        open(list, (options, Authentication { sasl, identities: Vec::new() }), style, version, print)
     }
 
     /// The current client, for completion.
@@ -164,7 +179,7 @@ impl Shell {
 
     fn describe(&self, event: &Event) -> Option<String> {
         let session = match (self.style, event) {
-            (OutputStyle::Apache, Event::Connected { .. }) if self.sasl.is_some() => {
+            (OutputStyle::Apache, Event::Connected { .. }) if self.authentication.sasl.is_some() => {
                 messages::apache_session_event(event).map(|text| text + &messages::sasl_authenticated())
             }
             (OutputStyle::Apache, _) => messages::apache_session_event(event),
@@ -310,7 +325,8 @@ impl Shell {
         if let Some(list) = list {
             self.list = list;
         }
-        let (client, events) = Client::open_as(self.list.clone(), self.options.clone(), self.sasl.clone());
+        let (client, events) =
+            Client::open_authenticated(self.list.clone(), self.options.clone(), &self.authentication);
         self.server = self.list.to_string();
         self.events = events;
         let _ = client.connected(self.options.connect).await;
@@ -344,6 +360,11 @@ impl Shell {
         self.print_events();
         match result {
             Ok(()) => {
+                if let Some(note) =
+                    messages::note_after(request).filter(|_| self.style != OutputStyle::Apache)
+                {
+                    self.err(note);
+                }
                 if self.style == OutputStyle::Json {
                     (self.print)(Output::Json(&as_json(&replies)));
                 }
@@ -352,8 +373,7 @@ impl Shell {
             Err(error) => {
                 let mut failure = messages::failure(&error, walk.failed.as_ref().unwrap_or(request));
                 if matches!(error, ClientError::TimedOut { .. }) {
-                    let idle = self.without_quorum().await;
-                    failure = if idle.is_empty() { failure } else { messages::no_quorum(&idle) };
+                    failure = why_no_session(&self.list, &self.options).await.unwrap_or(failure);
                 }
                 if walk.changed > 0 {
                     failure = failure.state(&messages::partly_done(request, walk.changed, &error));
@@ -361,20 +381,6 @@ impl Shell {
                 self.request_failed(&error, &failure)
             }
         }
-    }
-
-    /// The servers that run and take no requests, since they have no leader.
-    async fn without_quorum(&self) -> Vec<String> {
-        let mut idle = Vec::new();
-        for (host, port) in &self.list.servers {
-            let answer = four_letter_word(host, *port, None, "srvr", self.options.connect).await;
-            let has_no_leader = answer.is_ok_and(|text| match ServerReport::parse(&text) {
-                Ok(report) => report.mode == Mode::ReadOnly,
-                Err(error) => matches!(error, ReportError::NotServing),
-            });
-            idle.extend(has_no_leader.then(|| format!("{host}:{port}")));
-        }
-        idle
     }
 
     fn out(&self, text: &str) {
@@ -420,4 +426,29 @@ impl Shell {
         (self.print)(Output::Failure(failure));
         failure.exit
     }
+}
+
+/// Asks servers that open no session for the cause. `None` if their answers show none.
+pub async fn why_no_session(list: &ServerList, options: &Options) -> Option<Failure> {
+    let (mut leaderless, mut crowded) = (Vec::new(), Vec::new());
+    for (host, port) in &list.servers {
+        let server = format!("{host}:{port}");
+        let answer = four_letter_word(host, *port, options.tls.as_ref(), "srvr", options.connect).await;
+        // With TLS, a refused certificate closes the connection too.
+        let is_plain = options.tls.is_none();
+        match answer.map(|text| ServerReport::parse(&text)) {
+            Ok(Ok(ServerReport { mode: Mode::ReadOnly, .. }) | Err(ReportError::NotServing)) => {
+                leaderless.push(server)
+            }
+            Ok(Err(ReportError::Empty)) if is_plain => crowded.push(server),
+            Err(WordError::Other(error)) if is_plain && error.kind() == ErrorKind::ConnectionReset => {
+                crowded.push(server)
+            }
+            _ => {}
+        }
+    }
+    if !crowded.is_empty() {
+        return Some(messages::crowded(&crowded));
+    }
+    (!leaderless.is_empty()).then(|| messages::no_quorum(&leaderless))
 }

@@ -84,6 +84,7 @@ pub use front::{Front, FrontClient, FrontOutput, last_long_read, limit_answers};
 pub use memory::{AccountId, Cause, CutOff, MemoryLimit, OutputLedger, Usage, client_share};
 pub use metrics::{LoadSample, LoadSamples, Stats};
 pub use queries::log_syncs;
+pub use top::take_highest_latency;
 
 use crate::storage::{AloneMark, DiskSpaceMarks, Storage};
 use crate::zab::{Failover, Input, Service, Zab};
@@ -152,6 +153,11 @@ pub fn with_failover(mut server: Server, failover: Failover) -> Server {
 /// Lets a server keep the files for its next start few, and replace those that something else deletes.
 pub fn watch_needed_files(server: &mut Server) {
     server.db.watch_needed_files();
+}
+
+/// Lets a server exchange client ports with the other members, for `zkctl status --server`.
+pub fn share_client_ports(server: &mut Server) {
+    server.replica.ports.add_own(&server.settings);
 }
 
 impl Server {

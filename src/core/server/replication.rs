@@ -191,7 +191,7 @@ impl Server {
             Service::Following { .. } | Service::Observing { .. } => {}
         }
         ctx.db.on_synchronized();
-        ctx.replica.assume_role();
+        ctx.replica.assume_role(now);
         let members = ctx.replica.zab().members();
         if service != Service::Standalone && !members.is_outdated() {
             ctx.db.set_config(now, members.list());

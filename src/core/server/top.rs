@@ -1,4 +1,4 @@
-//! What the runtime asks a server for `zkctl top`: samples of its load, and what its connections hold.
+//! What the runtime asks a server for `zkctl top` and the charts: samples of its load, and what its connections hold.
 
 use super::{LoadSamples, Server};
 use zkctl_proto::ids::ConnId;
@@ -7,6 +7,11 @@ use zkctl_proto::top::ClientName;
 
 /// Watches or connections that one call visits, about.
 const SLICE: usize = 10_000;
+
+/// The latency of the slowest request since the last call, in microseconds.
+pub fn take_highest_latency(server: &mut Server) -> u64 {
+    std::mem::take(&mut server.metrics.tally().highest_latency)
+}
 
 impl Server {
     /// The samples of all threads since the last call. Sampling begins with the first call, and ends unless it `goes_on`.

@@ -177,8 +177,8 @@ impl DiskSpaceGauge {
         if self.has_failed {
             return Some(len);
         }
-        let promised = self.unmeasured.0.saturating_sub(self.preallocated.0);
-        let max = self.above_reserve?.saturating_sub(promised) / 2;
+        // Any record since the measurement may have gone into a growing file.
+        let max = self.above_reserve?.saturating_sub(self.unmeasured.0) / 2;
         let block = limits::DISK_SPACE_SEGMENT_BLOCK;
         let len = if wanted <= max { wanted } else { max / block * block };
         (len > 0).then_some(len)

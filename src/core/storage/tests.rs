@@ -227,7 +227,10 @@ fn accepted_records_always_fit_on_the_disk() {
             for _ in 0..burst {
                 if storage.disk_space() != DiskSpace::Full && !storage.may_have_reached_reserve() {
                     zxid += 1;
-                    storage.submit(Ticket(zxid), LogItem::Append(Proposal { zxid: Zxid(zxid), bytes: record.clone() }));
+                    storage.submit(
+                        Ticket(zxid),
+                        LogItem::Append(Proposal { zxid: Zxid(zxid), bytes: record.clone() }),
+                    );
                 }
             }
             storage.log.roll |= prng.chance(1, 20);
@@ -239,7 +242,9 @@ fn accepted_records_always_fit_on_the_disk() {
             for op in ops {
                 let (name, end) = match op {
                     DiskOp::Append { file, offset, bytes } => (file.name, offset + bytes.len() as u64),
-                    DiskOp::Zero { file, offset, len } | DiskOp::Reserve { file, offset, len } => (file.name, offset + len),
+                    DiskOp::Zero { file, offset, len } | DiskOp::Reserve { file, offset, len } => {
+                        (file.name, offset + len)
+                    }
                     DiskOp::Rename { from, to, .. } => (to, lengths.remove(&from).unwrap()),
                     _ => continue,
                 };

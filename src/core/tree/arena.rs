@@ -6,6 +6,7 @@
 
 use super::acl_table::AclSlot;
 use super::index::{PathHasher, PathIndex};
+use super::large::{LargeZnodes, listed_len};
 use super::payloads::{Payload, Payloads};
 use super::pool::Pool;
 use zkctl_proto::format::snapshot::StoredStat;
@@ -176,6 +177,7 @@ pub(super) struct Arena {
     payloads: Payloads,
     /// The slot whose payload is relocated next.
     sweep: u32,
+    pub(super) large: LargeZnodes,
     pub(super) index: PathIndex,
     pub(super) hasher: PathHasher,
     /// What `find_parent` found last: siblings are often created one after the other.
@@ -189,6 +191,7 @@ impl Arena {
             details: Pool::new(),
             payloads: Payloads::new(),
             sweep: ROOT,
+            large: LargeZnodes::default(),
             index: PathIndex::new(),
             hasher: PathHasher::new(seed),
             last_parent: (Vec::new(), ROOT),
@@ -258,6 +261,7 @@ impl Arena {
     pub(super) fn set_data(&mut self, index: u32, data: Option<&[u8]>, content_crc: u32) {
         let slot = &mut self.slots[index];
         let old = slot.payload;
+        self.large.on_value(index, self.payloads.get(old).1.len(), data.unwrap_or_default().len());
         slot.payload = self.payloads.set_data(slot.payload, data.unwrap_or_default());
         slot.packed = slot.packed & !NULL_DATA | if data.is_none() { NULL_DATA } else { 0 };
         slot.content_crc = if slot.packed & HIDDEN == 0 { content_crc } else { 0 };
@@ -340,12 +344,18 @@ impl Arena {
         assert!(index > parent && index < NIL, "slot {index} below slot {parent}");
         let above = self.details_mut(parent);
         above.children += 1;
+        let children = above.children;
         let next = std::mem::replace(&mut above.first_child, index);
         if next != NIL {
             self.slots[index].next = next;
             self.slots[next].prev = index;
         }
         self.index.insert(new.hash, index);
+        self.large.on_value(index, 0, new.data.unwrap_or_default().len());
+        if self.large.on_child_added(parent, children, new.name) {
+            let bytes = self.children(parent).map(|child| listed_len(self.node(child).name())).sum();
+            self.large.add_list(parent, bytes);
+        }
         index
     }
 
@@ -363,6 +373,7 @@ impl Arena {
         }
         let above = self.details_mut(parent);
         above.children -= 1;
+        let children = above.children;
         if prev == NIL {
             above.first_child = next;
         } else {
@@ -374,6 +385,9 @@ impl Arena {
         if packed & HAS_DETAILS != 0 {
             self.details.release(packed as u32);
         }
+        let (name, data) = self.payloads.get(payload);
+        self.large.on_value(index, data.len(), 0);
+        self.large.on_child_removed(parent, children, name);
         self.payloads.remove(payload);
         self.slots.release(index);
         self.compact(payload);

@@ -13,6 +13,7 @@ mod expiry;
 mod hint;
 mod image;
 mod index;
+mod large;
 mod loader;
 mod owner;
 pub mod path;
@@ -49,6 +50,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use zkctl_proto::format::snapshot::StoredStat;
 use zkctl_proto::ids::SessionId;
+use zkctl_proto::vitals::LargeKind;
 use zkctl_proto::wire::acl::AclList;
 use zkctl_proto::wire::reply::Stat;
 use zkctl_proto::zxid::Zxid;
@@ -164,6 +166,17 @@ impl Tree {
     /// What it would add to `memory_bytes` if a znode got this ACL.
     pub(crate) fn memory_of_acl(&self, list: AclList<'_>) -> i64 {
         if list.is_null() || self.acls.find(list).is_some() { 0 } else { acl_table::memory_of(list) as i64 }
+    }
+
+    /// The bytes, kind and slot of each large value and long child list.
+    pub(crate) fn large_znodes(&self) -> impl Iterator<Item = (u64, LargeKind, u32)> {
+        self.arena.large.iter()
+    }
+
+    pub(crate) fn path_of_slot(&self, index: u32) -> String {
+        let mut path = Vec::new();
+        self.arena.push_path(index, &mut path);
+        if path.is_empty() { "/".into() } else { String::from_utf8_lossy(&path).into_owned() }
     }
 
     pub fn ephemeral_count(&self) -> usize {

@@ -107,6 +107,8 @@ pub struct Zab {
     /// The leader that this server has just given up. The election does not wait for its vote.
     silent_leader: Option<Sid>,
     looking_since: Millis,
+    /// Why this server last ceased to lead or follow in broadcast.
+    pub(crate) last_loss: Option<String>,
     /// Until when the oracle lets this server decide without the other voter.
     approved_until: Option<Millis>,
 }
@@ -184,6 +186,7 @@ impl Zab {
             take_over_until: None,
             silent_leader: None,
             looking_since: Millis(0),
+            last_loss: None,
             approved_until: None,
         }
     }
@@ -379,6 +382,7 @@ impl Zab {
         // without it.
         mutant!(ctx.withdraw_reconfig(ctx.shared.history.last()), LostReconfigKept => ());
         if self.is_in_broadcast() {
+            self.last_loss = Some(reason.to_owned());
             self.change_lists_at = now + LISTS_TURN_MS;
             self.shared.members.go_by_own();
         }

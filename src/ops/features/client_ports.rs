@@ -36,6 +36,11 @@ pub struct ServerPrincipals {
     pub are_required: bool,
 }
 
+/// The name of the cluster.
+pub fn cluster_of(ports: &ClientPorts) -> &str {
+    &ports.seen.name
+}
+
 impl ClientPorts {
     /// Uses ssh if no client port accepts a direct connection.
     pub async fn reach(context: &Context, ensemble: &Ensemble) -> ClientPorts {

@@ -19,13 +19,14 @@ mod migrate;
 pub(crate) mod tests;
 pub mod top;
 
-pub use client_ports::{ClientPorts, ServerPrincipals};
+pub use client_ports::{ClientPorts, ServerPrincipals, cluster_of};
 pub use deploy::{ConvergeOptions, deploy, deploy_with};
 pub use inspect::audit::audit;
 pub use inspect::fan_out::{LogLine, bring_agents, connections, exec, logs, order, words};
 pub(crate) use inspect::fan_out::{WITH_UPLOAD, glance, lag_of};
 pub use inspect::{
-    Builds, Linted, Rendering, lint, render, render_monitoring, show, show_builds, show_through,
+    Builds, Examination, Linted, Rendering, examine, lint, render, render_monitoring, show, show_builds,
+    show_through,
 };
 pub use lifecycle::control::{ControlOptions, control};
 pub use lifecycle::destroy::destroy;

@@ -75,10 +75,10 @@ pub fn locate(
     environment: Option<&Path>,
 ) -> Result<(PathBuf, Why), NotLocated> {
     if let Some(path) = argument {
-        return Ok((path.to_owned(), Why::Argument));
+        return Ok((by_name(directory, path), Why::Argument));
     }
     if let Some(path) = environment.filter(|p| !p.as_os_str().is_empty()) {
-        return Ok((path.to_owned(), Why::Environment));
+        return Ok((by_name(directory, path), Why::Environment));
     }
     let project = project(directory);
     let from_here = |path: PathBuf| path.strip_prefix(directory).map(Path::to_owned).unwrap_or(path);
@@ -109,6 +109,18 @@ pub fn locate(
             let names: Vec<String> = found.iter().map(|p| p.display().to_string()).collect();
             Err(NotLocated(format!("several inventories: name one with -i: {}", names.join(", "))))
         }
+    }
+}
+
+/// `prod` stands for the project's `inventories/prod.yaml`, unless a file has that name.
+fn by_name(directory: &Path, given: &Path) -> PathBuf {
+    let here = directory.join(given);
+    if here.exists() && !here.is_dir() {
+        return given.to_owned();
+    }
+    match candidates(project(directory)).iter().find(|file| file.file_stem() == Some(given.as_os_str())) {
+        Some(file) => file.strip_prefix(directory).unwrap_or(file).to_owned(),
+        None => given.to_owned(),
     }
 }
 

@@ -3,12 +3,14 @@
 //! Planning again after a step yields the rest of the plan, unless something else has changed.
 
 mod admission;
+pub(crate) mod causes;
 pub mod connections;
 pub mod control;
 pub mod converge;
 pub(crate) mod databases;
 pub(crate) mod destroy;
 mod differences;
+pub(crate) mod divergence;
 pub mod fitness;
 pub mod goal;
 mod identity;

@@ -158,8 +158,8 @@ fn zkctl_key(z: &mut ZkctlSettings, s: &mut Setting<'_>) -> bool {
 /// Applies keys that Apache ZooKeeper's parser of zoo.cfg knows by name. Returns whether this is one of them.
 fn file_key(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
     match s.key {
-        "dataDir" => c.data_dir = s.path(),
-        "dataLogDir" => c.data_log_dir = s.path(),
+        "dataDir" => c.data_dir = s.database_parent(),
+        "dataLogDir" => c.data_log_dir = s.database_parent(),
         "dynamicConfigFile" => c.dynamic_config_file = Some(s.path()),
         "clientPort" => s.int(&mut c.client.get_or_insert_default().port, 0..=65535, PORT),
         "clientPortAddress" => c.client.get_or_insert_default().address = s.bind_address(),
@@ -383,6 +383,16 @@ impl Setting<'_> {
     fn warn_of_unknown(&mut self, reason: &str, word: &str, known: &[&str]) {
         let near = (self.warnings.len() < SUGGESTIONS_MAX).then(|| nearest(word, known.iter().copied()));
         self.warn(reason, near.flatten().map(|near| format!("did you mean {near}?")));
+    }
+
+    /// The path of a directory in which the server makes its `version-2`.
+    fn database_parent(&mut self) -> String {
+        let path = self.path();
+        if std::path::Path::new(&path).ends_with("version-2") {
+            let reason = "names a version-2 directory; the server ignores the files in it, and uses version-2/version-2";
+            self.warn(reason, Some("to use those files, name the directory above".into()));
+        }
+        path
     }
 
     /// Reports a value that cannot be used: an error, or a warning if Apache ZooKeeper ignores such values too.

@@ -52,6 +52,9 @@ pub struct Counts {
     pub bytes: u64,
     /// Watch events.
     pub events: u64,
+    /// Requests that were answered with an error. They are not counted by path.
+    #[serde(default)]
+    pub failed: u64,
 }
 
 impl Counts {
@@ -65,6 +68,7 @@ impl AddAssign for Counts {
         self.requests += more.requests;
         self.bytes += more.bytes;
         self.events += more.events;
+        self.failed += more.failed;
     }
 }
 
@@ -100,6 +104,9 @@ pub struct Report {
     pub ms: u64,
     /// At the busiest moment one in so many requests was sampled. The counts are scaled up accordingly.
     pub one_in: u32,
+    /// False in the report of an earlier release.
+    #[serde(default)]
+    pub counts_failures: bool,
     pub total: Counts,
     pub paths: Vec<(String, Counts)>,
     /// Watch events are the operation `notification`.

@@ -11,9 +11,9 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
-use zkctl_core::server::{Load, Server, log_syncs};
+use zkctl_core::server::{Load, Server, log_syncs, take_highest_latency};
 
-/// An hour takes 173 KB.
+/// An hour takes 202 KB.
 const SAMPLES_MAX: usize = 3600;
 const EVERY: Duration = Duration::from_secs(1);
 const STACK: usize = 128 << 10;
@@ -25,6 +25,7 @@ struct Sample {
     answered: u32,
     /// Mean latency in microseconds.
     latency: u32,
+    highest_latency: u32,
     clients: u32,
     outstanding: u32,
     znodes: u32,
@@ -40,6 +41,8 @@ struct Sample {
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     load: Load,
+    /// In microseconds, since the reading before.
+    highest_latency: u64,
     /// The number of syncs, and their time in microseconds.
     syncs: (u64, u64),
     znodes: usize,
@@ -48,10 +51,12 @@ struct Reading {
 }
 
 impl Reading {
-    fn of(server: &Server) -> Reading {
+    fn of(server: &mut Server) -> Reading {
+        let highest_latency = take_highest_latency(server);
         let tree = server.tree();
         Reading {
             load: server.load(),
+            highest_latency,
             syncs: log_syncs(server),
             znodes: tree.node_count(),
             data_bytes: tree.data_size(),
@@ -78,6 +83,7 @@ impl Sample {
             at: small(at),
             answered: small(answered),
             latency: small(latency.unwrap_or(0)),
+            highest_latency: small(now.highest_latency),
             clients: small(load.clients as u64),
             outstanding: small(load.outstanding),
             znodes: small(now.znodes as u64),
@@ -104,7 +110,7 @@ impl History {
             let mut last = None;
             loop {
                 thread::sleep(EVERY);
-                let Ok(reading) = inspector.look(|server, _| Reading::of(server)) else { continue };
+                let Ok(reading) = inspector.look_mut(|server, _| Reading::of(server)) else { continue };
                 let now = clock::since_1970().as_secs();
                 if let Some(last) = last.replace(reading) {
                     kept.add(Sample::new(now, last, reading, free_bytes(&dirs)));
@@ -125,7 +131,7 @@ impl History {
 
     /// What was measured after a second, as a JSON list of lists: second, requests answered, their mean latency in
     /// microseconds, clients, outstanding requests, znodes, bytes of data, mean sync time in microseconds, free bytes on
-    /// disk, epoch. What is not known is null.
+    /// disk, epoch, highest latency in microseconds. What is not known is null.
     pub(crate) fn after(&self, second: u64) -> String {
         let samples = lock(&self.0);
         let new = samples.iter().filter(|sample| u64::from(sample.at) > second);
@@ -141,7 +147,8 @@ impl History {
                 s.data_bytes,
                 s.sync,
                 free,
-                s.epoch
+                s.epoch,
+                s.highest_latency
             ])
             .to_string()
         });
@@ -159,6 +166,7 @@ mod tests {
         let load = |answered, latency_sum| Reading {
             load: Load { answered, latency_sum, clients: 3, outstanding: 1 },
             syncs: (answered / 2, latency_sum),
+            highest_latency: 170,
             znodes: 5,
             data_bytes: 44,
             epoch: 2,
@@ -166,7 +174,7 @@ mod tests {
         for second in 1..=SAMPLES_MAX as u64 + 5 {
             history.add(Sample::new(second, load(10, 500), load(14, 700), Some(9)));
         }
-        assert_eq!(history.after(3604), "[[3605,4,50,3,1,5,44,100,9,2]]");
+        assert_eq!(history.after(3604), "[[3605,4,50,3,1,5,44,100,9,2,170]]");
         assert!(history.after(0).starts_with("[[6,"));
         let after_reset = Sample::new(1, load(10, 500), load(2, 100), None);
         assert_eq!((after_reset.answered, after_reset.latency, after_reset.sync), (0, 0, None));

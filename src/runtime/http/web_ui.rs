@@ -31,6 +31,7 @@ use zkctl_proto::wire::words::Word;
 use zkctl_reports::changes::{CHANGES, last};
 use zkctl_reports::ensemble::Status;
 use zkctl_reports::http::HEADERS;
+use zkctl_reports::names::sort_naturally;
 use zkctl_reports::sessions::{Sessions, SessionsWanted};
 use zkctl_reports::znode::{ChildrenWanted, FindWanted, Search, ZnodeWanted, stat};
 use zkctl_web_assets::FILES;
@@ -285,7 +286,7 @@ impl WebUi {
             }
             (node.child_count(), names)
         })?;
-        names.sort_unstable();
+        sort_naturally(&mut names);
         names.dedup();
         let chosen = wanted.choose(&names);
         let paths: Vec<String> = chosen.names.iter().map(|name| format!("{parent}/{name}")).collect();

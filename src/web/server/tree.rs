@@ -23,6 +23,7 @@ use zkctl_client::{
 use zkctl_ops::features::data::{Access, Credentials};
 use zkctl_ops::features::direct::Login;
 use zkctl_proto::wire::acl::perms;
+use zkctl_reports::names::sort_naturally;
 use zkctl_reports::znode::{self, ChildrenWanted, FindWanted, Search, ZnodeWanted};
 
 /// A long list of names is read again after this multiple of the time that it took, so that it does not delay other clients.
@@ -220,7 +221,7 @@ impl Tree {
         }
         let begun = Instant::now();
         let (mut all, stat) = client.children_watched(path, false).await?;
-        all.sort_unstable();
+        sort_naturally(&mut all);
         let (all, rest) = (Arc::new(all), Instant::now() + begun.elapsed() * REST);
         *known = Some(Names { path: path.to_owned(), stat, rest, all: Arc::clone(&all) });
         Ok(all)

@@ -383,7 +383,7 @@ fn the_shell_asks_the_inventory_s_nodes_unless_others_are_named() {
     let project = Project::empty("shell");
     let output = project.run_args(&["shell", "ls", "/"]);
     assert_eq!(code(&output), 2);
-    assert!(stderr(&output).contains("zkctl shell --server HOST:PORT"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("name the servers with --server HOST:PORT"), "{}", stderr(&output));
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     drop(taken);

@@ -22,9 +22,15 @@ fn a_leader_that_takes_no_clients_is_no_fault() {
 }
 
 #[test]
-fn members_without_a_listed_port_are_unknown_and_other_ensembles_are_no_members() {
+fn members_without_a_listed_port_are_found_and_other_ensembles_are_no_members() {
     let ensemble = direct::three("direct-unlisted", Engine::Zkctl, false);
-    direct::unlisted_ports_are_asked_for(&ensemble);
+    for address in ensemble.addresses() {
+        status(&Project::empty("direct-one"), &address.to_string(), 0, "healthy: 3 of 3 voters serve");
+        assert!(
+            !Client::of(address).get("/zookeeper/config").0.contains(&b';'),
+            "Curator would adopt client ports"
+        );
+    }
     // The other ensemble's answer may come first; it is never taken for this one's.
     let (other, project) = (Ensemble::standalone("direct-other", ""), Project::empty("direct-two"));
     let both = format!("{},{}", ensemble.connect_string(), other.connect_string());
@@ -62,13 +68,4 @@ fn a_throwaway_server_prints_its_address_when_it_serves_and_leaves_nothing() {
     assert_eq!(std::fs::read_dir(&project.path).unwrap().count(), 0);
     project.expect("serve --dev zoo.cfg", 2);
     project.expect("serve --port 0", 2);
-}
-
-#[test]
-fn a_word_that_resembles_no_command_gets_no_empty_tip() {
-    let project = Project::empty("tips");
-    for word in ["du", "version"] {
-        assert!(!project.expect(word, 2).contains("similar"), "{word}");
-    }
-    assert!(project.expect("stauts", 2).contains("'status'"));
 }

@@ -2,6 +2,7 @@
 
 mod advice;
 mod bench;
+mod causes;
 mod commands;
 mod compat;
 mod direct;
@@ -14,3 +15,5 @@ mod restartable;
 mod saved_files;
 mod screens;
 mod top;
+mod znode_scenarios;
+mod znodes;

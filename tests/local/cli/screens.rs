@@ -28,9 +28,15 @@ const VARYING: &[(&str, &str)] = &[
     (r"(\S)  +", "$1  "),
 ];
 
-/// Warnings that depend on the machine that runs the test, or on the profile that built it.
-const OF_THIS_MACHINE: [&str; 4] =
-    ["an unoptimized build", "is in memory only", "MB are free in", "its server may open only"];
+/// Warnings that depend on the machine that runs the test, or on the profile that built it; and the note of an election,
+/// which depends on the server that led first.
+const OF_THIS_MACHINE: [&str; 5] = [
+    "was elected",
+    "an unoptimized build",
+    "is in memory only",
+    "MB are free in",
+    "its server may open only",
+];
 
 /// A terminal in a project with three servers on this machine.
 struct Terminal(Project);

@@ -143,7 +143,7 @@ fn with_eight_cores_fronts_take_clients_over_and_give_them_back() {
     let children: Vec<_> =
         (0..5000).map(|n| (OpCode::Create, create_body(&format!("/0/{n}"), b""))).collect();
     clients[0].pipeline(&children).unwrap();
-    assert_eq!(number(server, "zk_fronts"), 4);
+    until("four fronts are counted", || number(server, "zk_fronts") == 4);
 
     // Much work for the main loop, and little for its clients.
     let mut path = Vec::new();
@@ -183,7 +183,8 @@ fn requests_that_have_to_wait_come_in_their_order() {
         (0..6).for_each(|n| drop(scope.spawn(move || one(n))));
     });
     let metric = |key: &str| ensemble.servers[0].metric(key)?.parse::<f64>().ok();
-    assert_eq!(metric("zk_fronts"), Some(3.0));
+    // On a busy machine, `mntr` answers with the threads that it has counted before.
+    until("three fronts are counted", || metric("zk_fronts") == Some(3.0));
     assert!(ensemble.servers[0].log().contains("zkctl.fronts=3, as configured"));
     assert!(metric("zk_main_loop_cpu_seconds_total") > Some(0.0));
 }

@@ -97,7 +97,7 @@ pub(crate) struct Options {
     /// How snapshots are compressed.
     pub(crate) compression: Option<Compression>,
     pub(crate) log_bytes: Option<u64>,
-    /// With `watch_needed_files`, as in production. The mutants' seeds were found without it.
+    /// With `watch_needed_files` and `share_client_ports`, as in production. The mutants' seeds were found without them.
     pub(crate) watches_files: bool,
     /// Proposals and bytes that DIFF is served from.
     pub(crate) window: (usize, usize),

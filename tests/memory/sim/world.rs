@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::hash::BuildHasher;
 use zkctl_core::server::{
     Action, Cause, Event, ExpirySettings, Front, Level, Party, ProcessFacts, Server, ServerParts, Settings,
-    limit_memory, watch_needed_files, with_failover,
+    limit_memory, share_client_ports, watch_needed_files, with_failover,
 };
 use zkctl_core::storage::{
     self, Batch, BatchDone, Dir, Disk, DiskOp, DiskSpaceMarks, Found, Lane, RecoveryOptions, StorageOptions,
@@ -585,6 +585,7 @@ impl World {
         limit_memory(&mut server, memory);
         if self.options.watches_files {
             watch_needed_files(&mut server);
+            share_client_ports(&mut server);
         }
         node.fronts = (0..self.options.fronts).map(|_| server.add_front()).collect();
         let mut actions = Vec::new();

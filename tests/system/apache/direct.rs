@@ -1,6 +1,7 @@
 //! `--server` on Apache's servers with their default whitelist.
 
-use harness::direct;
+use harness::client::Client;
+use harness::direct::{self, shows};
 use harness::engine::Engine;
 use harness::ensemble::Ensemble;
 use harness::ports::free_port;
@@ -48,4 +49,73 @@ fn members_on_hosts_of_their_own_are_found_at_the_named_port() {
         "writes are acknowledged; server.3 could not",
     );
     assert!(found["nodes"][2]["remark"].as_str().unwrap().contains(&format!("127.0.0.3:{port}")), "{found}");
+}
+
+#[test]
+#[ignore = "starts three JVMs: make soak-views"]
+fn znodes_are_read_and_changed_from_scripts() {
+    super::znode_scenarios::run_all(Engine::Apache39);
+}
+
+#[test]
+#[ignore = "starts four JVMs: make soak-views"]
+fn a_server_of_another_ensemble_is_not_counted() {
+    direct::a_stranger_is_not_counted(Engine::Apache39);
+}
+
+/// Changes the path of a znode in a stopped server's txn log. The checksums stay valid, since Adler-32 cannot tell the two apart.
+fn rename_in_log(server: &Server) {
+    for file in server.files("log.") {
+        let mut bytes = std::fs::read(&file).unwrap();
+        for at in Vec::from_iter(memchr::memmem::find_iter(&bytes, b"/bcb")) {
+            bytes[at..][..4].copy_from_slice(b"/cac");
+        }
+        std::fs::write(file, bytes).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "starts seven JVMs: make soak-views"]
+fn large_writes_elections_and_divergence_are_named() {
+    let (project, mut ensemble) =
+        (Project::empty("direct-causes"), direct::three("direct-causes", Engine::Apache39, true));
+    let status = format!("status --server {}", ensemble.servers[0].address());
+    let mut client = Client::connect(&ensemble.addresses(), 0);
+    client.create("/bcb", &[0; 900 << 10]);
+    shows(
+        &project,
+        &status,
+        0,
+        &["a write under this leader had 900 KB, 87 % of the default jute.maxbuffer"],
+    );
+
+    let leader = ensemble.leader();
+    let name = ensemble.servers[leader].address();
+    let killed = std::time::Instant::now();
+    ensemble.servers[leader].kill();
+    rename_in_log(&ensemble.servers[leader]);
+    client.create("/other", b"");
+    ensemble.servers[leader].start();
+    let said = shows(&project, &status, 0, &["was elected"]);
+    let (ago, _) = said.split_once("was elected ").unwrap().1.split_once("s ago").unwrap();
+    let (minutes, seconds) = ago.split_once('m').unwrap_or(("0", ago));
+    let ago = minutes.parse::<u64>().unwrap() * 60 + seconds.parse::<u64>().unwrap_or(0);
+    assert!(ago <= killed.elapsed().as_secs() + 1, "the election is dated before its cause: {said}");
+    // That server lacks the parent, so it does not create the child.
+    client.create("/bcb/child", b"");
+    let said =
+        shows(&project, &status, 10, &[&format!("{name}: the servers have diverged: at zxid"), "znodes and"]);
+    assert_eq!(said.matches("have diverged").count(), 1, "{said}");
+
+    // With as many znodes as the others, only its digest differs.
+    project
+        .expect(&format!("delete /bcb/child --server {}", ensemble.servers[(leader + 1) % 3].address()), 0);
+    for server in &mut ensemble.servers {
+        server.kill();
+        server.configure(&(server.configuration() + "4lw.commands.whitelist=*\n"));
+    }
+    ensemble.servers.iter_mut().for_each(Server::start);
+    ensemble.wait_serving();
+    Client::of(name).set_many("/other", b"", 200);
+    shows(&project, &status, 10, &["have different digests"]);
 }

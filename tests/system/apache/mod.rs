@@ -13,3 +13,5 @@ mod zkcli_parity;
 
 #[path = "../../local/data/scenarios.rs"]
 mod scenarios;
+#[path = "../../local/cli/znode_scenarios.rs"]
+mod znode_scenarios;

@@ -18,6 +18,20 @@ const ALERTS: &[(&str, &[Series])] = &[
         "ZooKeeperTreeNearLimit",
         &[("tree_bytes", "700x20", "900x20"), ("tree_limit_bytes", "1000x20", "1000x20")],
     ),
+    ("ZooKeeperDiskFull", &[("disk_full", "0x20", "1x20")]),
+    (
+        "ZooKeeperValueNearLimit",
+        &[("largest_value_bytes", "700x20", "800x20"), ("jute_maxbuffer_bytes", "1000x20", "1000x20")],
+    ),
+    (
+        "ZooKeeperChildListNearLimit",
+        &[("largest_child_list_bytes", "700x20", "800x20"), ("jute_maxbuffer_bytes", "1000x20", "1000x20")],
+    ),
+    ("ZooKeeperMaxBufferDiffers", &[("jute_maxbuffer_bytes", "2000x20", "1000x20")]),
+    (
+        "ZooKeeperAddressAtLimit",
+        &[("address_connections_highest", "90x20", "60x20"), ("address_connections_limit", "0x20", "60x20")],
+    ),
     ("ZooKeeperElections", &[("looking_count", "1x20", "1+1x20")]),
     (
         "ZooKeeperSlowDisk",

@@ -140,6 +140,24 @@ impl Browser {
         self.call("POST SESSION/actions", &json!({ "actions": [keyboard] })).unwrap();
     }
 
+    /// Moves the mouse to the middle of an element. Unless `drag` is 0, it then drags that many pixels to the right.
+    pub(crate) fn point_at(&self, selector: &str, drag: i32) {
+        self.insist(|| {
+            let element =
+                self.call("POST SESSION/element", &json!({ "using": "css selector", "value": selector }))?;
+            let mut steps = vec![json!({ "type": "pointerMove", "origin": element, "x": 0, "y": 0 })];
+            if drag != 0 {
+                steps.push(json!({ "type": "pointerDown", "button": 0 }));
+                steps.push(json!({ "type": "pointerMove", "origin": "pointer", "x": drag, "y": 0 }));
+                steps.push(json!({ "type": "pointerUp", "button": 0 }));
+            }
+            self.call(
+                "POST SESSION/actions",
+                &json!({ "actions": [{ "type": "pointer", "id": "mouse", "actions": steps }] }),
+            )
+        });
+    }
+
     /// Waits until the page shows this text.
     #[track_caller]
     pub(crate) fn sees(&self, text: &str) {

@@ -36,6 +36,35 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The tree takes over 80 % of the memory that {{ $labels.instance }} has for it; at the limit, writes that grow it fail. `zkctl data du` shows the largest subtrees."
+      - alert: ZooKeeperDiskFull
+        expr: disk_full{job="zookeeper-@CLUSTER@"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, so the ensemble cannot count on that server. Free some space on its host, where `zkctl purge` deletes old snapshots and logs."
+      - alert: ZooKeeperValueNearLimit
+        expr: largest_value_bytes{job="zookeeper-@CLUSTER@"} > 0.75 * jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A znode's value has over 75 % of the jute.maxbuffer of {{ $labels.instance }}; beyond that limit, writes fail. `zkctl status` names the znode."
+      - alert: ZooKeeperChildListNearLimit
+        expr: largest_child_list_bytes{job="zookeeper-@CLUSTER@"} > 0.75 * jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A list of children has over 75 % of the jute.maxbuffer of {{ $labels.instance }}; beyond that limit, Java clients cannot read it. `zkctl status` names the znode."
+      - alert: ZooKeeperMaxBufferDiffers
+        expr: jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"} < scalar(max(jute_maxbuffer_bytes{job="zookeeper-@CLUSTER@"}))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a lower jute.maxbuffer than another server, so large writes fail through it. Give all servers the highest value."
+      - alert: ZooKeeperAddressAtLimit
+        expr: address_connections_highest{job="zookeeper-@CLUSTER@"} >= (address_connections_limit{job="zookeeper-@CLUSTER@"} > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One client address has used up maxClientCnxns at {{ $labels.instance }}, and its further connections are refused. `zkctl status` names the address."
       - alert: ZooKeeperElections
         expr: increase(looking_count{job="zookeeper-@CLUSTER@"}[15m]) > 3
         labels: { severity: warning }

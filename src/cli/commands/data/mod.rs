@@ -1,8 +1,12 @@
 //! `zkctl data`: its subcommands and their flags.
 
 mod inspect;
+mod recover;
 mod sources;
 mod transfer;
+
+pub(super) use recover::Recover;
+pub(super) use transfer::{ApplyFlags, delete_subtree};
 
 use jiff::Timestamp;
 
@@ -25,7 +29,7 @@ Examples
   zkctl data copy /app/config /app/config --to-time 15m
   zkctl data diff prod-20261222T040000Z.tar.gz /app
 
-A source or target is /path in the inventory's ensemble, or
+A source or target is /path in the ensemble of the inventory or of --server, or
 zk://HOST:PORT,HOST:PORT/path. A source may also be a backup, a snapshot, a data
 directory or an export; --path chooses a subtree of it. If this machine has a
 file at /path, write zk:///path for the znode.")]

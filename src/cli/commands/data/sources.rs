@@ -27,7 +27,7 @@ pub(crate) struct Common {
 }
 
 /// The flags that choose a part or a moment of a source.
-#[derive(Args)]
+#[derive(Args, Default)]
 struct Select {
     /// The subtree of a backup, snapshot, data directory or export
     #[arg(long, value_name = "PATH", value_parser = znode_path)]
@@ -48,20 +48,43 @@ struct Select {
 
 /// The flags for running servers.
 #[derive(Args)]
-struct Connect {
-    /// Authenticate as digest:USER:PASSWORD; @FILE reads that from a file. May be repeated
-    #[arg(long, value_name = "IDENTITY", env = "ZKCTL_AUTH", hide_env_values = true)]
-    auth: Vec<String>,
+pub(super) struct Connect {
     #[command(flatten)]
-    tls: TlsFiles,
-    #[command(flatten)]
-    sasl: SaslUser,
+    pub(super) client: ClientFlags,
     /// Leave out subtrees that this client cannot read completely, instead of failing
     #[arg(long)]
     skip_unreadable: bool,
     /// The most znodes a second to read or write; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = DEFAULT_RATE)]
     rate: u32,
+}
+
+impl Common {
+    pub(super) fn before_delete(connect: Connect) -> Common {
+        Common { select: Select { before_delete: true, ..Select::default() }, connect }
+    }
+
+    pub(super) fn of_client(client: ClientFlags) -> Common {
+        Common {
+            select: Select::default(),
+            connect: Connect { client, skip_unreadable: false, rate: DEFAULT_RATE },
+        }
+    }
+}
+
+/// What a location means with `--server`.
+fn at_servers(location: &Location, list: Option<&ServerList>) -> Result<Location, Failure> {
+    let (Location::Ensemble { servers: None, path }, Some(list)) = (location, list) else {
+        return Ok(location.clone());
+    };
+    let path = match (path, list.chroot.as_str()) {
+        (_, "") => path.clone(),
+        (Some(path), chroot) => Some(format!("{chroot}{}", path.trim_end_matches('/'))),
+        (None, _) => {
+            return Err(usage("with a chroot in --server, the target needs a path").next("name it with --to"));
+        }
+    };
+    Ok(Location::Ensemble { servers: Some(list.servers.clone()), path })
 }
 
 /// A source or target.
@@ -106,8 +129,10 @@ impl Select {
             )));
         }
         if self.is_past() && locations[0].names_servers() {
-            return Err(usage("the past is read from the hosts' files, which zk:// does not reach")
-                .next("name the source as /path with an inventory, or name a backup or data directory"));
+            return Err(usage(
+                "the past is read from the hosts' files, which --server and zk:// do not reach",
+            )
+            .next("name the source as /path with an inventory, or name a backup or data directory"));
         }
         let is_dir = |location: &Location| matches!(location, Location::File(file) if file.is_dir());
         if self.log_dir.is_some() && !locations.iter().any(is_dir) {
@@ -126,10 +151,14 @@ impl Sides {
         locations: &[Location],
         second_auth: &[String],
     ) -> Result<Sides, Failure> {
+        let client = &connect.client;
+        let list = client.list(&cli.globals)?;
+        let locations = locations.iter().map(|location| at_servers(location, list.as_ref()));
+        let locations = &locations.collect::<Result<Vec<_>, _>>()?;
         select.check(locations)?;
-        let (tls, sasl) = (connect.tls.load().map_err(usage)?, connect.sasl.load().map_err(usage)?);
+        let (tls, sasl) = (client.tls.load().map_err(usage)?, client.sasl.load().map_err(usage)?);
         let own = own_server(cli, tls.is_some()).and_then(|address| address.parse::<ServerList>().ok());
-        let first = Access { servers: Vec::new(), tls, sasl, credentials: credentials(&connect.auth)? };
+        let first = Access { servers: Vec::new(), tls, sasl, credentials: credentials(&client.auth)? };
         let mut inventory = None;
         let mut sides = Vec::new();
         for (at, location) in locations.iter().enumerate() {
@@ -150,11 +179,11 @@ impl Sides {
                     if inventory.is_none() {
                         let tls =
                             given.tls.clone().filter(|_| !locations.iter().any(Location::names_servers));
-                        inventory = Some(cli.servers("zk://HOST:PORT/path", tls, |_| None)?);
+                        inventory = Some(cli.servers(tls, |_| None)?);
                     }
                     let access = inventory.as_ref().map(|(ports, tls)| {
                         let user =
-                            if has_own_auth { None } else { connect.sasl.at(ports, given.sasl.clone())? };
+                            if has_own_auth { None } else { client.sasl.at(ports, given.sasl.clone())? };
                         let sasl = user.map(|(_, sasl)| sasl);
                         Ok::<_, Failure>(Access { servers: ports.servers(), tls: tls.clone(), sasl, ..given })
                     });
@@ -195,7 +224,7 @@ impl Sides {
             let reading = Reading { context: &context, detail, rate, skips_unreadable, rebuild };
             let mut opener = Opener {
                 sides: &self.sides,
-                has_inventory: self.ports.is_some(),
+                cluster: self.ports.as_ref().map(features::cluster_of),
                 reading,
                 sessions: Vec::new(),
             };
@@ -222,12 +251,25 @@ impl Reporter for KnownInventory {
 /// Opens the sides of a command, by their positions.
 pub(super) struct Opener<'a> {
     sides: &'a [Side],
-    has_inventory: bool,
+    /// The inventory's name, if a side uses its servers.
+    cluster: Option<&'a str>,
     pub(super) reading: Reading<'a>,
     sessions: Vec<Servers>,
 }
 
 impl Opener<'_> {
+    pub(super) fn location(&self, at: usize) -> Location {
+        self.sides[at].location.clone()
+    }
+
+    /// What messages call the ensemble of a side.
+    pub(super) fn ensemble_name(&self, at: usize) -> String {
+        match self.named_servers(at) {
+            Some(servers) => ServerList { servers, chroot: String::new() }.to_string(),
+            None => format!("cluster {}", self.cluster.unwrap_or_default()),
+        }
+    }
+
     /// Whether a side is reached with more than its address.
     pub(super) fn has_credentials(&self, at: usize) -> bool {
         let given =
@@ -240,7 +282,7 @@ impl Opener<'_> {
         let Side { location, access, .. } = &self.sides[at];
         access
             .clone()
-            .filter(|_| location.names_servers() || !self.has_inventory)
+            .filter(|_| location.names_servers() || self.cluster.is_none())
             .map(|access| access.servers)
     }
 

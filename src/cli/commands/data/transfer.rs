@@ -1,4 +1,4 @@
-//! `zkctl data import` and `zkctl data copy`: shows the plan, asks, and writes.
+//! `zkctl data import`, `data copy`, `recover` and `delete --recursive`: shows the plan, asks, and writes.
 
 use serde_json::Value;
 
@@ -8,7 +8,9 @@ use crate::cli::commands::prelude::*;
 use crate::cli::output::prompt::Prompt;
 use zkctl_client::ServerList;
 use zkctl_ops::features::confirm;
-use zkctl_ops::features::data::{self, Action, ExtraOptions, Location, Plan, PlanOptions, Undo, counted};
+use zkctl_ops::features::data::{
+    self, Action, ExtraOptions, Location, Plan, PlanOptions, Reading, Servers, Undo, counted,
+};
 use zkctl_ops::inventory;
 use zkctl_ops::runner::event::Event;
 use zkctl_ops::runner::event::Question;
@@ -33,6 +35,12 @@ pub(crate) struct WriteFlags {
     /// Show in the plan how values change: text by line, others by size and hash
     #[arg(long)]
     values: bool,
+    #[command(flatten)]
+    apply: ApplyFlags,
+}
+
+#[derive(Args)]
+pub(crate) struct ApplyFlags {
     /// Do not save the target in ~/.local/state/zkctl/undo before znodes are changed or deleted
     #[arg(long)]
     no_undo: bool,
@@ -48,16 +56,12 @@ pub(super) fn copy(
     flags: &WriteFlags,
 ) -> Result<u8, Failure> {
     let sides = Sides::new(cli, common, &locations, target_auth)?;
-    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, &locations[1], flags).await))
+    Ok(sides.run(cli, EVERYTHING, async |opener| transfer(cli, opener, flags).await))
 }
 
-async fn transfer(
-    cli: &Invocation,
-    opener: &mut Opener<'_>,
-    target: &Location,
-    flags: &WriteFlags,
-) -> Result<u8, Failure> {
-    let WriteFlags { only_missing, keep_unreadable, dry: DryRun { dry_run: is_dry_run, .. }, .. } = *flags;
+async fn transfer(cli: &Invocation, opener: &mut Opener<'_>, flags: &WriteFlags) -> Result<u8, Failure> {
+    let WriteFlags { only_missing, keep_unreadable, .. } = *flags;
+    let (target, is_dry_run) = (&opener.location(1), flags.apply.dry.dry_run);
     let options = PlanOptions { prunes: flags.prune, advances_counters: flags.advance_counters, is_dry_run };
     let extra = ExtraOptions { only_missing, keeps_unreadable: keep_unreadable, shows_values: flags.values };
     let (reading, mut source) = (opener.reading, opener.source(0).await?);
@@ -71,14 +75,80 @@ async fn transfer(
         );
         return Err(Failure::new(exit::USAGE, what).next(next));
     }
-    let (named, has_credentials) = (opener.named_servers(1), opener.has_credentials(1));
-    if named.is_none() {
-        data::refuse_other_cluster(context).await?;
-    }
+    let target = WriteTarget::confirmed(opener, 1, &top).await?;
     let servers = opener.connect(1).await?;
     data::keep_apart(context, &mut source, (servers, &top), options).await?;
-    let mut plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;
+    let plan = data::plan_with(&reading, &mut source, (servers, &top), (options, extra)).await?;
     drop(source);
+    let question = format!("Make {} to {}?", counted(plan.actions(), "change"), target.argument);
+    carry_out(cli, reading, (servers, target), (plan, question), &flags.apply).await
+}
+
+/// Deletes a znode with all znodes below it.
+pub(crate) fn delete_subtree(
+    cli: &Invocation,
+    client: ClientFlags,
+    path: String,
+    flags: &ApplyFlags,
+) -> Result<u8, Failure> {
+    let sides = Sides::new(
+        cli,
+        &Common::of_client(client),
+        &[Location::Ensemble { servers: None, path: Some(path) }],
+        &[],
+    )?;
+    Ok(sides.run(cli, EVERYTHING, async |opener| {
+        let (reading, top) = (opener.reading, opener.location(0).path().unwrap_or("/").to_owned());
+        let mut target = WriteTarget::confirmed(opener, 0, &top).await?;
+        let servers = opener.connect(0).await?;
+        let plan = data::plan_deletion(&reading, (servers, &top), flags.dry.dry_run).await?;
+        // A single znode is deleted without a copy also when --recursive is not given.
+        target.must_be_saved = plan.deletes > 1 && !flags.no_undo;
+        let question = format!("Delete {top} ({}) in {}?", counted(plan.deletes, "znode"), target.ensemble);
+        carry_out(cli, reading, (servers, target), (plan, question), flags).await
+    }))
+}
+
+/// The subtree that a command writes to.
+struct WriteTarget {
+    top: String,
+    /// As a command line names it.
+    argument: String,
+    ensemble: String,
+    /// Its servers, unless they are the inventory's.
+    named: Option<Vec<(String, u16)>>,
+    has_credentials: bool,
+    /// Whether the command stops if it cannot write its undo file.
+    must_be_saved: bool,
+}
+
+impl WriteTarget {
+    /// Fails if the inventory's nodes are those of another cluster.
+    async fn confirmed(opener: &Opener<'_>, at: usize, top: &str) -> Result<WriteTarget, Failure> {
+        let named = opener.named_servers(at);
+        if named.is_none() {
+            data::refuse_other_cluster(opener.reading.context).await?;
+        }
+        Ok(WriteTarget {
+            top: top.into(),
+            argument: name(&opener.location(at), top),
+            ensemble: opener.ensemble_name(at),
+            named,
+            has_credentials: opener.has_credentials(at),
+            must_be_saved: false,
+        })
+    }
+}
+
+async fn carry_out(
+    cli: &Invocation,
+    reading: Reading<'_>,
+    (servers, target): (&mut Servers, WriteTarget),
+    (mut plan, question): (Plan, String),
+    flags: &ApplyFlags,
+) -> Result<u8, Failure> {
+    let WriteTarget { top, argument, ensemble, named, has_credentials, must_be_saved } = target;
+    let (context, is_dry_run) = (reading.context, flags.dry.dry_run);
     let refusal = data::refusal_of(&plan);
     let undo = match flags.no_undo || refusal.is_some() {
         true => None,
@@ -95,11 +165,16 @@ async fn transfer(
     plan.warnings.iter().for_each(|text| context.reporter.report(&Event::Warning(text.clone())));
     refusal.map_or(Ok(()), Err)?;
     let writes = !is_dry_run && actions > 0;
+    if writes && must_be_saved && undo.is_none() {
+        return Err(Failure::new(exit::FAILED, format!("{top} could not be saved"))
+            .state("nothing was changed")
+            .next("remove the cause that the warning names, or pass --no-undo"));
+    }
     if writes {
-        let question = format!("Make {} to {}?", counted(actions, "change"), name(target, &top));
+        cli.note(&format!("target: {top} in {ensemble}"));
         confirm(context, &Question::plain(question))?;
         if let Some(undo) = undo {
-            let command = undo_command(context, &undo, &name(target, &top), named.is_none());
+            let command = undo_command(context, &undo, &argument, named.is_none());
             outcome["undo"] = json!({ "file": undo.file.to_string_lossy(), "command": command });
             undo.keep()?;
             let flags =

@@ -8,19 +8,19 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use super::prelude::*;
+use super::target::Target;
 use zkctl_client::shell::{self, Next, Output, OutputStyle};
-use zkctl_client::{Options, Sasl, ServerList};
-use zkctl_ops::features::data::put_responsive_first;
+use zkctl_client::{Authentication, Options, ServerList};
 
 /// Read and change znodes, as with zkCli.sh
 #[derive(Parser)]
-#[command(name = "shell", args = ignores(&["yes"]))]
+#[command(name = "shell", args = ignores(&["yes"]), mut_arg("server", |arg| arg.short('s')))]
 #[command(after_help = "\
 Examples
   zkctl shell
   zkctl shell --server zk1:2181,zk2:2181/app ls -R /
   zkctl shell get /app/config -o json
-  zkctl shell < commands.txt
+  zkctl shell --stop-on-error < commands.txt
   zkctl shell --server zk1:2281 --ca ca.pem --cert me.pem ls /
   zkctl shell --server zk1.example.com --kerberos whoami
 
@@ -32,19 +32,17 @@ Exit code of a command: 0 done, 1 the servers refused it, 2 wrong usage, 4 no
 server could be reached or the connection was lost. Of standard input: the last
 command's.")]
 pub(super) struct Shell {
-    /// Servers to connect to, as HOST:PORT,HOST:PORT/ROOT; the inventory's nodes by default
-    #[arg(short, long, value_name = "LIST")]
-    server: Option<ServerList>,
     /// The session timeout to ask for: milliseconds, or a duration such as 30s
     #[arg(short, long, value_name = "MS", value_parser = crate::cli::invocation::time::milliseconds)]
     timeout: Option<u64>,
     /// Also use a server that has lost its quorum and only answers reads
     #[arg(short, long)]
     read_only: bool,
+    /// Stop at the first command from standard input that fails, and exit with its code
+    #[arg(long)]
+    stop_on_error: bool,
     #[command(flatten)]
-    tls: TlsFiles,
-    #[command(flatten)]
-    sasl: SaslUser,
+    client: ClientFlags,
     /// One command with its arguments
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -62,7 +60,7 @@ impl Run for Shell {
                 }
                 Err(why) => return refuse(exit::USAGE, &format!("-server: {why}")),
             },
-            _ => self.server.clone(),
+            _ => self.client.server.clone(),
         };
         // A whole command may come as one argument.
         if let [line] = command.as_slice()
@@ -73,44 +71,22 @@ impl Run for Shell {
         let json = trailing_format(&mut command).unwrap_or(cli.screen.json);
         // These two commands need no server, so they work without an inventory.
         let alone = matches!(command.first().map(String::as_str), Some("help" | "version"));
-        let (given, sasl) = match self.tls.load().and_then(|tls| Ok((tls, self.sasl.load()?))) {
-            Ok(loaded) => loaded,
-            Err(why) => return refuse(exit::USAGE, &why),
-        };
-        let mut ports = None;
-        let own = || super::container::own_server(&cli, given.is_some())?.parse().ok();
-        let list = match server.or_else(own) {
-            Some(list) => Ok((list, given)),
-            None if alone => Ok((ServerList { servers: Vec::new(), chroot: String::new() }, None)),
-            None => cli.servers("zkctl shell --server HOST:PORT", given, |_| None).map(|(reached, tls)| {
-                (ServerList { servers: ports.insert(reached).servers(), chroot: String::new() }, tls)
-            }),
-        };
-        let (mut list, tls) = match list {
-            Ok(found) => found,
+        let server =
+            server.or_else(|| alone.then(|| ServerList { servers: Vec::new(), chroot: String::new() }));
+        let target = match Target::find(&cli, &self.client, server) {
+            Ok(target) => target,
             Err(failure) => return cli.screen.fail(&failure),
         };
-        let sasl = match ports.as_ref().map(|ports| self.sasl.at(ports, sasl.clone())) {
-            Some(Ok(user)) => user.map(|(_, sasl)| sasl),
-            Some(Err(failure)) => return cli.screen.fail(&failure),
-            None => sasl,
-        };
         let style = if json { OutputStyle::Json } else { OutputStyle::Plain };
-        let note = |text: String| {
-            if !cli.globals.quiet {
-                err(&format!("{text}\n"))
-            }
-        };
-        let _ = block_on(put_responsive_first(&mut list.servers, tls.as_ref(), note));
-        let options = Options { tls, ..options(self.timeout, self.read_only) };
-        serve(list, (options, sasl), style, &command)
+        let options = Options { tls: target.tls, ..options(self.timeout, self.read_only) };
+        serve(target.list, (options, target.authentication), style, &command, self.stop_on_error)
     }
 }
 
 /// The session timeout of Apache ZooKeeper's shell.
 const SESSION_MS: u64 = 30_000;
 
-fn options(timeout_ms: Option<u64>, read_only: bool) -> Options {
+pub(super) fn options(timeout_ms: Option<u64>, read_only: bool) -> Options {
     let session = Duration::from_millis(timeout_ms.unwrap_or(SESSION_MS));
     let retry = Duration::from_millis(250);
     Options { session, retry, read_only, ..Options::default() }
@@ -137,20 +113,20 @@ fn typed() -> bool {
 /// Runs one command, or a shell.
 fn serve(
     list: ServerList,
-    (options, sasl): (Options, Option<Sasl>),
+    access: (Options, Authentication),
     style: OutputStyle,
     command: &[String],
+    stops_on_error: bool,
 ) -> u8 {
     let person = command.is_empty() && style != OutputStyle::Json && typed();
     let style = if person { OutputStyle::Interactive } else { style };
     let ran = block_on(async {
-        let mut shell =
-            shell::Shell::open_as(list, (options, sasl), style, zkctl_core::server::VERSION, print);
+        let mut shell = shell::open(list, access, style, zkctl_core::server::VERSION, print);
         if person {
             return editor::run(shell).await;
         }
         if command.is_empty() {
-            return lines(shell).await;
+            return lines(shell, stops_on_error).await;
         }
         let (Next::Line(code) | Next::Leave(code)) = shell.command(command).await;
         shell.end().await;
@@ -160,7 +136,7 @@ fn serve(
 }
 
 /// Commands from standard input; the exit code is the last one's, as in Apache ZooKeeper.
-async fn lines(mut shell: shell::Shell) -> u8 {
+async fn lines(mut shell: shell::Shell, stops_on_error: bool) -> u8 {
     let mut input = script::from_stdin();
     let mut code = 0;
     loop {
@@ -175,6 +151,10 @@ async fn lines(mut shell: shell::Shell) -> u8 {
                     Next::Line(last) => code = last,
                     Next::Leave(last) => return last,
                 }
+                if stops_on_error && code != 0 {
+                    err(&format!("stopped at line {} of standard input\n", line.number));
+                    break;
+                }
             }
             None => break,
             Some(Err(error)) => {
@@ -188,13 +168,14 @@ async fn lines(mut shell: shell::Shell) -> u8 {
     code
 }
 
+pub(super) fn described(failure: &shell::Failure) -> Failure {
+    let mut all = Failure::new(failure.exit, &failure.what);
+    (all.state, all.next) = (failure.state.clone(), failure.next.clone());
+    all
+}
+
 /// Prints what the shell has to say. Returns false when stdout is closed.
 fn print(output: Output<'_>) -> bool {
-    let described = |failure: &shell::Failure| {
-        let mut all = Failure::new(failure.exit, &failure.what);
-        (all.state, all.next) = (failure.state.clone(), failure.next.clone());
-        all
-    };
     match output {
         Output::Stdout(text) => out(text),
         Output::Stderr(text) => err(text),
@@ -212,7 +193,7 @@ fn print(output: Output<'_>) -> bool {
 }
 
 /// Escapes control characters, so that data cannot change the terminal.
-fn escape_control(text: &[u8]) -> String {
+pub(super) fn escape_control(text: &[u8]) -> String {
     let mut out = String::new();
     for c in String::from_utf8_lossy(text).chars() {
         match c {

@@ -11,6 +11,7 @@ use zkctl_proto::text::{Encoding, Kind, Suspect, suspects};
 const LINE_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct Line {
+    pub(super) number: usize,
     pub(super) text: String,
     /// Why the command may not do what it seems to.
     pub(super) warning: Option<String>,
@@ -79,7 +80,7 @@ fn decode(bytes: &[u8], number: usize) -> Line {
             (String::from_utf8_lossy(bytes).into_owned(), Some(problem.into()))
         }
     };
-    Line { text, warning: problem.map(|problem| format!("standard input, line {number}: {problem}")) }
+    Line { number, text, warning: problem.map(|problem| format!("standard input, line {number}: {problem}")) }
 }
 
 /// An invisible character, a look-alike of a blank in the command or its first argument, or a word that starts with one of a

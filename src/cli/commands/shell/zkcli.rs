@@ -6,7 +6,7 @@ use super::{options, serve, typed};
 use crate::cli::invocation::sasl;
 use crate::cli::output::{err, out};
 use zkctl_client::shell::OutputStyle;
-use zkctl_client::{Options, ServerList};
+use zkctl_client::{Authentication, Options, ServerList};
 use zkctl_ops::base::failure::exit;
 use zkctl_ops::hosts::agent::{self, JvmFlags};
 
@@ -57,7 +57,13 @@ pub(crate) fn run(config: &Path, arguments: &[String]) -> u8 {
     } else if !typed() {
         out(&format!("Connecting to {list}\nWelcome to ZooKeeper!\nJLine support is disabled\n"));
     }
-    serve(list, (options, sasl), OutputStyle::Apache, &wanted.command)
+    serve(
+        list,
+        (options, Authentication { sasl, identities: Vec::new() }),
+        OutputStyle::Apache,
+        &wanted.command,
+        false,
+    )
 }
 
 /// The address of the server with this zoo.cfg, or Apache's default if there is no such file.

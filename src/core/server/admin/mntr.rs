@@ -2,7 +2,9 @@
 
 use super::View;
 use crate::server::common::ProcessFacts;
+use crate::zab::DiskSpace;
 use zkctl_proto::time::Now;
+use zkctl_proto::vitals::LargeKind;
 use zkctl_proto::wire::measure::{Measure, Value};
 use zkctl_proto::wire::quota::{LIMITS, Limit, Quota, ROOT, USAGE};
 use zkctl_proto::wire::words::Mode;
@@ -42,6 +44,7 @@ impl View<'_> {
         // As in Apache ZooKeeper, the others are gone while no clients are served.
         if mode.is_some() {
             self.put_gauges(now, facts, &mut all);
+            self.put_limits(&mut all);
             self.put_quotas(&mut all);
         }
         if mode == Some(Mode::Leader) {
@@ -117,6 +120,21 @@ impl View<'_> {
         }
     }
 
+    fn put_limits(&self, all: &mut Vec<Measure>) {
+        let largest = |wanted| {
+            let of_kind = self.db.tree().large_znodes().filter(|(_, kind, _)| *kind == wanted);
+            of_kind.map(|(bytes, ..)| bytes).max().unwrap_or(0)
+        };
+        let most_connections = self.connections.per_address().map(|(_, count)| count).max().unwrap_or(0);
+        all.extend([
+            gauge("largest_value_bytes", largest(LargeKind::Value)),
+            gauge("largest_child_list_bytes", largest(LargeKind::ChildList)),
+            gauge("jute_maxbuffer_bytes", self.settings.frame_max as u64),
+            gauge("address_connections_highest", most_connections as u64),
+            gauge("address_connections_limit", self.settings.connections_per_ip as u64),
+        ]);
+    }
+
     fn put_leader(&self, now: Now, all: &mut Vec<Measure>) {
         let (followers, voting, observers) = self.replica.zab().learner_counts().unwrap_or_default();
         let sizes = self.metrics.stats().proposal;
@@ -148,6 +166,7 @@ impl View<'_> {
             gauge("data_dir_free_bytes", spaces.data.free),
             gauge("data_log_dir_free_bytes", spaces.log.free),
             text("disk_room", self.replica.zab().disk_space().text()),
+            gauge("disk_full", u64::from(self.replica.zab().disk_space() == DiskSpace::Full)),
             gauge("writes_refused", u64::from(self.db.refuses_writes(self.replica.zab()))),
             counter("refused_writes_count", self.metrics.stats().refused),
         ]);
@@ -187,6 +206,7 @@ impl View<'_> {
             counter("looking_count", stats.looking),
             counter("digest_mismatches_count", stats.digest_mismatches),
             counter("digests_compared_count", self.db.digests_compared()),
+            counter("failed_requests_count", stats.failed),
             counter("stale_sessions_expired", stats.expired),
             counter("sessionless_connections_expired", stats.sessionless_expired),
             counter("connection_request_count", stats.connections),

@@ -7,6 +7,7 @@ mod commands;
 mod listings;
 mod mntr;
 mod reports;
+mod vitals;
 
 pub use listings::Listing;
 pub(crate) use reports::View;
@@ -53,11 +54,15 @@ impl Admin {
         writes: &WritePath,
         connections: &mut Connections,
         conn: ConnId,
-        WordRequest { word, trace_mask }: WordRequest,
+        WordRequest { word, trace_mask, asks_for_vitals }: WordRequest,
     ) -> bool {
         let (serves, mut stops) = (ctx.replica.serves(), false);
         let text = match (word, Listing::of(word)) {
             _ if !ctx.settings.whitelist.allows(word.text()) => words::refusal(word),
+            _ if asks_for_vitals => {
+                let view = self.view(ctx, writes, connections);
+                connections.get(conn).map(|asker| view.vitals(ctx.now, asker).to_line()).unwrap_or_default()
+            }
             (_, Some(listing)) if serves => {
                 connections.pause_until_answered(conn);
                 self.listings.insert(conn, listing);

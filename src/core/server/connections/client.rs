@@ -5,7 +5,7 @@ use crate::auth::digest_md5::Login;
 use crate::pipeline::After;
 use crate::server::common::{LongRead, Permit, SessionScope};
 use crate::server::front::AtFront;
-use crate::server::metrics::{Operation, SampleSequence, Stats, Traffic};
+use crate::server::metrics::{Failures, Metrics, Operation, SampleSequence, Stats, Traffic};
 use crate::server::writes::Ctx;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -216,6 +216,25 @@ impl Client {
         if let Some(sampler) = ctx.metrics.meter().sampler() {
             sampler.on_unanswered(conn, &mut self.draws, op, body);
         }
+    }
+
+    /// Counts whether a request has failed.
+    #[inline]
+    pub(super) fn count_result(&mut self, metrics: &mut Metrics, conn: ConnId, op: OpCode, err: ErrorCode) {
+        if self.traffic.failures.on_answer(op, err) {
+            metrics.tally().failed += 1;
+            if let Some(sampler) = metrics.meter().sampler() {
+                sampler.on_failure(conn, &mut self.draws, op);
+            }
+        }
+    }
+
+    pub(crate) fn failures(&self) -> Failures {
+        self.traffic.failures
+    }
+
+    pub(crate) fn identities(&self) -> &[AuthInfo] {
+        &self.identities
     }
 
     pub(crate) fn is_secure(&self) -> bool {

@@ -139,6 +139,11 @@ impl Connections {
         Counts { connections, at_fronts: self.front_clients, sessions, addresses, requests: self.outstanding }
     }
 
+    /// Each address with the number of its connections.
+    pub(crate) fn per_address(&self) -> impl Iterator<Item = (IpAddr, usize)> {
+        self.per_ip.iter().map(|(ip, count)| (*ip, *count))
+    }
+
     /// Resets the counters of all connections, for `crst`.
     pub(crate) fn reset_traffic(&mut self) {
         self.clients.values_mut().for_each(|client| client.traffic = Traffic::default());

@@ -9,7 +9,7 @@ use super::handshake::error_for_client;
 use crate::pipeline::{After, AnsweredRequest, answer};
 use crate::server::common::{AfterFrame, SessionScope, session_pairs};
 use crate::server::memory::Cause;
-use crate::server::metrics::Counter;
+use crate::server::metrics::{Counter, error_of};
 use crate::server::writes::{Answer, Ctx, SessionMove, WritePath};
 use crate::tree::Outcome;
 use bytes::Bytes;
@@ -98,6 +98,7 @@ impl Connections {
         let after = answer(&mut client.out, &request, last, record, outcome);
         ctx.metrics.tally().reply.record_frame(client.out.len() - before);
         client.traffic.answered(op, xid, last, since);
+        client.count_result(ctx.metrics, conn, op, outcome.err);
         self.pop_request(conn);
         if after == After::Close {
             return self.close(ctx, conn);
@@ -250,6 +251,7 @@ impl Connections {
                 ctx.metrics.tally().reply.record_frame(bytes.len());
                 if let Some(client) = self.clients.get_mut(&conn) {
                     client.traffic.answered(request.op, request.xid, zxid, request.since);
+                    client.count_result(ctx.metrics, conn, request.op, error_of(&bytes));
                     client.out.extend_from_slice(&bytes);
                 }
                 after

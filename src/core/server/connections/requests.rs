@@ -4,7 +4,7 @@ use super::Connections;
 use super::client::{Client, ClientStage, PendingRequest, RequestState};
 use crate::pipeline::{After, ReadRequest, Reading, WriteRequest};
 use crate::server::common::{AfterFrame, Level, SessionScope, shown_path};
-use crate::server::metrics::Counter;
+use crate::server::metrics::{Counter, error_of};
 use crate::server::writes::{Ctx, WritePath};
 use crate::zab::Service;
 use bytes::Bytes;
@@ -12,9 +12,11 @@ use zkctl_proto::ids::ConnId;
 use zkctl_proto::jute::Error;
 use zkctl_proto::mutant;
 use zkctl_proto::mutants::{self, Mutant};
+use zkctl_proto::vitals;
 use zkctl_proto::wire::connect::ConnectRequest;
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
+use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::{OpCode, xid};
 use zkctl_proto::wire::request::{RequestHeader, path_of};
 use zkctl_proto::wire::words::{self, Word};
@@ -27,6 +29,7 @@ pub(crate) struct WordRequest {
     pub(crate) word: Word,
     /// The argument of `stmk`.
     pub(crate) trace_mask: Option<i64>,
+    pub(crate) asks_for_vitals: bool,
 }
 
 impl WordRequest {
@@ -38,7 +41,8 @@ impl WordRequest {
     fn recognise(bytes: &[u8]) -> Option<WordRequest> {
         let (word, used) = words::recognise(bytes)?;
         let mask = bytes[used..].first_chunk().filter(|_| word == Word::Stmk);
-        Some(WordRequest { word, trace_mask: mask.copied().map(i64::from_be_bytes) })
+        let asks_for_vitals = bytes.starts_with(vitals::REQUEST.as_bytes());
+        Some(WordRequest { word, trace_mask: mask.copied().map(i64::from_be_bytes), asks_for_vitals })
     }
 }
 
@@ -214,6 +218,8 @@ impl Connections {
             client.put_header(xid, zxid, ErrorCode::UNIMPLEMENTED);
             return client.refuse(ctx, "Received packet at server of unknown type");
         };
+        let repaired = malformed_text::repaired(op, body, settings.frame_max - (payload.len() - body.len()));
+        let body = repaired.as_deref().unwrap_or(body);
         let pending =
             |state, body| PendingRequest { xid, op, since, state, large, bytes: payload.len(), body };
         match op {
@@ -326,6 +332,7 @@ impl Connections {
             if let Some(meter) = ctx.metrics.meter().if_on() {
                 meter.on_read(&mut client.draws, &request, (&client.out, before), &gaps);
             }
+            client.count_result(ctx.metrics, conn, op, error_of(&client.out[before..]));
         }
         if !gaps.is_empty() {
             self.stream(ctx.db, conn, gaps);

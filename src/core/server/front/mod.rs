@@ -14,11 +14,13 @@ use crate::auth::AuthRules;
 use crate::pipeline::read::LIST_UNSIZED;
 use crate::pipeline::{ReadRequest, Reading, is_plain_read};
 use crate::server::common::Settings;
+use crate::server::metrics::error_of;
 use crate::tree::shared::{Reader, Shared};
 use crate::tree::{Tree, TreeOptions};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::frame;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::request::RequestHeader;
@@ -168,7 +170,9 @@ impl Front {
             let request = ReadRequest { xid, op, body, session, conn, identities };
             reads.buffer_max = before + self.share;
             reads.answer_plain(&request, &mut output.answers);
-            if reads.discarded > 0 || reads.too_long.is_some() {
+            let err = error_of(&output.answers[before..]);
+            // The core may be able to repair a request that cannot be read.
+            if reads.discarded > 0 || reads.too_long.is_some() || err == ErrorCode::MARSHALLINGERROR {
                 output.answers.truncate(before);
                 output.answers.shrink_to_fit();
                 return false;
@@ -177,6 +181,11 @@ impl Front {
             client.long_read.on_answer(&request, output.answers.len() - before);
             if let Some(meter) = &mut meter {
                 meter.on_read(&mut client.draws, &request, (&output.answers, before), &[]);
+            }
+            if activity.count_result(op, err)
+                && let Some(sampler) = meter.as_mut().and_then(|meter| meter.sampler())
+            {
+                sampler.on_failure(conn, &mut client.draws, op);
             }
             *rest = &rest[len..];
             if reads.are_acls_too_costly() {

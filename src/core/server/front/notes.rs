@@ -6,12 +6,14 @@
 use super::NextRead;
 use crate::pipeline::AddWatch;
 use crate::server::common::{Holder, Permit};
-use crate::server::metrics::{LastAnswer, Meter, Sizes, Stats, Traffic};
+use crate::server::metrics::{Failures, LastAnswer, Meter, Sizes, Stats, Traffic};
 use crate::tree::WatchMode;
 use std::sync::Arc;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::errcode::ErrorCode;
+use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::zxid::Zxid;
 
 #[derive(Default)]
@@ -38,6 +40,8 @@ pub(crate) struct Activity {
     /// `Permit::received` at the last read.
     pub(super) received: u64,
     reads: u64,
+    failed: u64,
+    failures: Failures,
     bytes_received: u64,
     bytes_sent: u64,
     replies: Sizes,
@@ -107,7 +111,17 @@ impl NewWatches {
 impl Activity {
     fn new(holder: Arc<Holder>) -> Activity {
         let replies = Sizes::default();
-        Activity { holder, received: 0, reads: 0, bytes_received: 0, bytes_sent: 0, replies, last: None }
+        Activity {
+            holder,
+            received: 0,
+            reads: 0,
+            failed: 0,
+            failures: Failures::default(),
+            bytes_received: 0,
+            bytes_sent: 0,
+            replies,
+            last: None,
+        }
     }
 
     pub(super) fn count(&mut self, now: Millis, read: &NextRead<'_>, zxid: Zxid, answer_len: usize) {
@@ -120,13 +134,24 @@ impl Activity {
             Some(LastAnswer { op: read.op, xid, zxid: zxid.wire(), at: now, micros: 0 }.after(self.last));
     }
 
+    /// Returns whether the read has failed.
+    pub(super) fn count_result(&mut self, op: OpCode, err: ErrorCode) -> bool {
+        let has_failed = self.failures.on_answer(op, err);
+        self.failed += u64::from(has_failed);
+        has_failed
+    }
+
     /// The connection and the last answer to it; `None` if no read was answered.
     pub(crate) fn last(&self) -> Option<(&Holder, LastAnswer)> {
         Some((&self.holder, self.last?))
     }
 
     /// Adds the reads to the server's counters, and to those of the connection if it is still open.
-    pub(crate) fn add_to(&self, stats: &mut Stats, traffic: Option<&mut Traffic>) {
+    pub(crate) fn add_to(&self, stats: &mut Stats, mut traffic: Option<&mut Traffic>) {
+        if let Some(traffic) = &mut traffic {
+            traffic.failures.extend(self.failures);
+        }
+        stats.failed += self.failed;
         stats.on_front_reads(self.reads, traffic);
         stats.bytes_received += self.bytes_received;
         stats.bytes_sent += self.bytes_sent;

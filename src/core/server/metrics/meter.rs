@@ -129,7 +129,7 @@ impl Sampler {
                 conn,
                 op,
                 body,
-                Counts { requests: weight, bytes: weight * bytes as u64, events: 0 },
+                Counts { requests: weight, bytes: weight * bytes as u64, ..Counts::default() },
             );
         }
     }
@@ -161,6 +161,13 @@ impl Sampler {
         }
     }
 
+    /// Counts that a request has failed. The request itself is counted apart from this.
+    pub(crate) fn on_failure(&mut self, conn: ConnId, draws: &mut SampleSequence, op: OpCode) {
+        if let Some(failed) = self.weight(conn, draws, 0) {
+            self.keep(Some(conn), Some(op), ("", false), Counts { failed, ..Counts::default() });
+        }
+    }
+
     /// Counts an event of `len` bytes that is not copied to its `watchers` one by one.
     pub(crate) fn on_shared_event(&mut self, path: &str, watchers: usize, len: usize) {
         let mut draws = SampleSequence((self.seen as u32).wrapping_mul(0x9e37_79b9));
@@ -182,7 +189,7 @@ impl Sampler {
 
     #[cold]
     fn keep_events(&mut self, client: Option<ConnId>, path: &str, events: u64, len: usize) {
-        let counts = Counts { requests: 0, bytes: events * len as u64, events };
+        let counts = Counts { bytes: events * len as u64, events, ..Counts::default() };
         self.keep(client, Some(OpCode::Notification), (path, false), counts);
     }
 
@@ -233,7 +240,7 @@ impl Sampler {
         }
         samples.push(LoadSample { client, op, counts, path_len: paths.len() - before });
         *one_in = self.stride.max(*one_in);
-        self.seen += if client.is_some() { counts.requests + counts.events } else { 0 };
+        self.seen += if client.is_some() { counts.requests + counts.events + counts.failed } else { 0 };
         self.sampled += 1;
         if self.sampled.is_multiple_of(BURST_SAMPLES) {
             self.set_stride(2 * u64::from(self.stride));
@@ -282,9 +289,8 @@ impl Meter {
         self.sampler.as_ref().map_or(&[], Sampler::closed)
     }
 
-    /// Counts a read. `answer` is its frame.
+    /// Counts a read. Its answer is in `buffer` from position `from` on, except for its `gaps`.
     #[inline]
-    /// The answer is in `buffer` from position `from` on, except for its `gaps`.
     pub(crate) fn on_read(
         &mut self,
         draws: &mut SampleSequence,

@@ -3,6 +3,7 @@
 //! The other parts report to it. Which of it an operator sees, and under what name, is up to `admin`.
 
 mod distribution;
+mod failures;
 mod meter;
 mod namespaces;
 mod series;
@@ -10,6 +11,7 @@ mod slow_operations;
 mod stats;
 mod timings;
 
+pub(crate) use failures::{Failures, error_of};
 pub use meter::{LoadSample, LoadSamples};
 pub(crate) use meter::{Meter, SampleSequence};
 pub(crate) use series::{Counter, Sample};

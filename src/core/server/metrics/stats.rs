@@ -4,6 +4,7 @@
 //! turn. Four-letter words show milliseconds, as Apache ZooKeeper does.
 
 use super::distribution::Distribution;
+use super::failures::Failures;
 use super::series::Series;
 use zkctl_proto::time::Millis;
 use zkctl_proto::wire::opcode::OpCode;
@@ -92,6 +93,7 @@ pub(crate) struct Traffic {
     pub(crate) sent: u64,
     pub(crate) latencies: Latencies,
     pub(crate) last: Option<LastAnswer>,
+    pub(crate) failures: Failures,
     reads: Unsent,
     updates: Unsent,
 }
@@ -134,6 +136,7 @@ impl Traffic {
             }
             all.add(now, count, sum, least, greatest);
             stats.sent += count;
+            stats.highest_latency = stats.highest_latency.max(greatest);
         }
     }
 }
@@ -181,6 +184,10 @@ pub struct Stats {
     /// Reads and pings that fronts have answered.
     pub front_reads: u64,
     pub latencies: Latencies,
+    /// In microseconds, since `take_highest_latency`.
+    pub(crate) highest_latency: u64,
+    /// Requests that were answered with an error.
+    pub(crate) failed: u64,
     pub reads: Distribution,
     /// Latencies of requests that become txns.
     pub updates: Distribution,

@@ -1,14 +1,18 @@
 //! This server's place in the ensemble: its Zab state machine, the role that it serves in, and whether it is stopping.
 
+mod member_ports;
 mod read_only;
 mod warnings;
 
-use crate::server::common::{Action, RareWarning, Settings};
+pub(crate) use member_ports::own_ports;
+
+use crate::server::common::{Action, RareWarning, Settings, encode_session_pairs};
 use crate::zab::{self, Input, Service, TxnBlocks, Zab};
 use bytes::Bytes;
+use member_ports::MemberPorts;
 use read_only::ReadOnly;
 use std::collections::BTreeSet;
-use zkctl_proto::ids::LinkId;
+use zkctl_proto::ids::{LinkId, Sid};
 use zkctl_proto::limits;
 use zkctl_proto::time::{Millis, Now};
 
@@ -25,6 +29,8 @@ pub(crate) struct Replica {
     service: Service,
     /// False from a change of `service` until the other parts are ready for it, and permanently if the server stops instead.
     has_role: bool,
+    role_since: Millis,
+    pub(crate) ports: MemberPorts,
     read_only: ReadOnly,
     /// Apache learners with refused writes. They cannot be sent the error, and block later writes of their clients
     /// until they join again.
@@ -46,6 +52,8 @@ impl Replica {
             txn_blocks: TxnBlocks::default(),
             service: Service::Down,
             has_role: false,
+            role_since: Millis(0),
+            ports: MemberPorts::default(),
             read_only: ReadOnly::Off,
             stuck_learners: BTreeSet::new(),
             saved_members: 0,
@@ -103,8 +111,20 @@ impl Replica {
     }
 
     /// Begins to act as the leader or learner that `service` names.
-    pub(crate) fn assume_role(&mut self) {
-        self.has_role = true;
+    pub(crate) fn assume_role(&mut self, now: Now) {
+        (self.has_role, self.role_since) = (true, now.mono);
+    }
+
+    /// Since when this server has its present leader.
+    pub(crate) fn role_since(&self) -> Option<Millis> {
+        self.has_leader().then_some(self.role_since)
+    }
+
+    /// Takes the client ports in a learner's PING, and sends it those that it lacks.
+    pub(crate) fn exchange_ports(&mut self, now: Now, link: LinkId, learner: Sid, ping: &[u8]) {
+        if self.ports.on_learner_ping(learner, ping, self.zab.members().list()) {
+            self.zab.ping_with(now.mono, link, encode_session_pairs(self.ports.pairs()), &mut self.actions);
+        }
     }
 
     /// Whether this server proposes writes itself: as the leader, or standalone.

@@ -4,7 +4,7 @@
 //! A write is answered by its txn, unless it is refused because disks are full. zkctl servers use the (session, number)
 //! pairs in PINGs, which normally list touched sessions, for more: a learner reports its disk space, the limit of its tree
 //! and the times of its lease under session ids that cannot exist, and a leader lists the writes that it has refused.
-//! Both send the limits of all voters (`memory::voters`).
+//! Both send the limits of all voters (`memory::voters`), and the client ports of all members (`replica::member_ports`).
 
 use super::{Answer, Ctx, Requester, WritePath};
 use crate::failover::{Features, Report};
@@ -18,6 +18,7 @@ use zkctl_proto::ids::{LinkId, SessionId, Sid};
 use zkctl_proto::jute::{self, Reader};
 use zkctl_proto::mutants::{self, Mutant};
 use zkctl_proto::time::Millis;
+use zkctl_proto::wire::malformed_text;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum;
 
@@ -54,6 +55,9 @@ impl WritePath {
         if follows && ctx.db.budget().is_limited() {
             notices.extend(ctx.db.voter_limits().pairs());
         }
+        if zab.leader_is_zkctl() {
+            notices.extend(ctx.replica.ports.pairs());
+        }
         if failover.agreed().has(Features::ANNOUNCES) {
             let service_ms = ctx.settings.zab.sync_ms() + ctx.sessions.expiry_delay().observers_service_ms();
             notices.push((SERVICE_KEY, capped(service_ms)));
@@ -70,7 +74,8 @@ impl WritePath {
         match message {
             Message::Ping { touched, .. } => {
                 let body = touched?;
-                let is_table = ctx.db.change_voter_limits(|limits| limits.on_leader_ping(&body));
+                let is_table = ctx.db.change_voter_limits(|limits| limits.on_leader_ping(&body))
+                    || ctx.replica.ports.on_leader_ping(ctx.settings, &body);
                 (!is_table).then_some(Answer::Refused(body))
             }
             Message::Revalidate { body, .. } => {
@@ -94,6 +99,9 @@ impl WritePath {
     pub(crate) fn on_learner_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, sid: Sid, message: Message) {
         if ctx.replica.zab().failover().is_enabled() {
             note_sessions(ctx, link, sid, &message);
+        }
+        if let Message::Ping { touched: Some(ping), .. } = &message {
+            ctx.replica.exchange_ports(ctx.now, link, sid, ping);
         }
         if let Some(leader) = ctx.replica.leader_link() {
             return self.relay(ctx, link, sid, message, leader);
@@ -126,6 +134,9 @@ impl WritePath {
                 if last != auth {
                     identities = quorum::decode_auth(&auth).unwrap_or_default();
                 }
+                // An Apache learner forwards strings as its client has sent them.
+                let body =
+                    malformed_text::repaired(op, &body, ctx.settings.frame_max).map_or(body, Into::into);
                 self.propose(
                     ctx,
                     &WriteRequest { session, cxid, op, body: &body, identities: &identities, owner },

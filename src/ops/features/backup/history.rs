@@ -495,7 +495,7 @@ pub(crate) async fn before_removal_in_ensemble(
     rebuild: Rebuild,
 ) -> Result<(String, (Removal, Rebuilt)), Failure> {
     let next = advice!(
-        "`{}` lists the changes, and --to-zxid chooses a moment; or name a backup as the source",
+        "`{}` lists the changes. `zkctl data copy` takes a moment with --to-zxid, or a backup as its source",
         zkctl!("txnlog", "dump", "--path"; "/PATH")
     );
     let read = async |history: History<'_>, newest| history.before_removal(top, newest, rebuild).await;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::base::advice::{advice, zkctl};
 use crate::base::durable;
 use crate::base::failure::{Failure, exit};
 use crate::runner::job::Context;
@@ -209,7 +208,7 @@ fn password(file: &Path, secret: Option<&str>) -> io::Result<String> {
 }
 
 /// Explains an error that concerns the session and no single znode.
-pub(super) fn failure(error: ClientError) -> Failure {
+pub fn failure(error: ClientError) -> Failure {
     match error {
         ClientError::TimedOut { ms, last } => Failure::new(
             exit::PARTIAL,
@@ -221,7 +220,7 @@ pub(super) fn failure(error: ClientError) -> Failure {
         }
         ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {
             Failure::new(exit::FAILED, "the server serves only authenticated clients")
-                .advise(advice!("pass an identity; `{}` lists the flags", zkctl!("data", "--help")))
+                .next("pass an identity with --auth, --user, --kerberos or --cert")
         }
         ClientError::ConnectionLoss | ClientError::Expired => Failure::new(exit::PARTIAL, error.to_string()),
         _ => Failure::new(exit::FAILED, error.to_string()),

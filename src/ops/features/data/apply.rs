@@ -95,7 +95,10 @@ impl Writer<'_> {
         let of = |stage| batch.iter().filter(|request| request.stage == stage).collect::<Vec<_>>();
         self.verify(&of(Stage::Verify)).await?;
         self.write(of(Stage::Protect).chunks(1).collect()).await?;
-        self.write(multis(&of(Stage::Write))).await?;
+        match self.phase {
+            Phase::Prune => self.delete(&of(Stage::Write)).await?,
+            _ => self.write(multis(&of(Stage::Write))).await?,
+        }
         for request in of(Stage::Advance) {
             self.advance(request).await?;
         }
@@ -109,6 +112,9 @@ impl Writer<'_> {
         }
         let answers = self.client.send_batch(batch).await.map_err(failure)?;
         for (request, answer) in requests.iter().zip(answers.iter()) {
+            if self.phase == Phase::Prune && matches!(answer, Err(ErrorCode::NONODE)) {
+                continue;
+            }
             let mut answer = answer.map_err(|code| refused(request, code))?;
             let stat = Stat::read(&mut answer).map_err(|error| failure(error.into()))?;
             let mut seen = Reader::new(&request.body);
@@ -119,10 +125,28 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Skips the znodes that another client has deleted meanwhile, as the consumer of a queue does.
+    async fn delete(&self, requests: &[&Request]) -> Result<(), Failure> {
+        for group in multis(requests) {
+            match first_error(&self.send_groups(&[group]).await?, |_| group.len() > 1) {
+                None => continue,
+                Some((.., ErrorCode::NONODE)) => {}
+                Some((_, part, code)) => return Err(refused(group.get(part).unwrap_or(&group[0]), code)),
+            }
+            let answers = self.send_groups(&Vec::from_iter(group.chunks(1))).await?;
+            for (request, answer) in group.iter().zip(answers.iter()) {
+                if let Some(code) = answer.err().filter(|code| *code != ErrorCode::NONODE) {
+                    return Err(refused(request, code));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Sends each group as one request.
-    async fn write(&self, groups: Vec<&[&Request]>) -> Result<(), Failure> {
+    async fn send_groups(&self, groups: &[&[&Request]]) -> Result<Answers, Failure> {
         let mut batch = Batch::default();
-        for group in &groups {
+        for group in groups {
             match group {
                 [only] => batch.push(only.op, |out| out.extend_from_slice(&only.body)),
                 _ => batch.push(OpCode::Multi, |out| {
@@ -134,7 +158,11 @@ impl Writer<'_> {
                 }),
             }
         }
-        let answers = self.client.send_batch(batch).await.map_err(|error| lost(error, &groups))?;
+        self.client.send_batch(batch).await.map_err(|error| lost(error, groups))
+    }
+
+    async fn write(&self, groups: Vec<&[&Request]>) -> Result<(), Failure> {
+        let answers = self.send_groups(&groups).await?;
         match first_error(&answers, |at| groups[at].len() > 1) {
             Some((at, part, code)) => Err(refused(groups[at].get(part).unwrap_or(&groups[at][0]), code)),
             None => Ok(()),
@@ -220,6 +248,10 @@ fn refused(request: &Request, code: ErrorCode) -> Failure {
         ErrorCode::NONODE if is_create => {
             (format!("another client has deleted the parent of {path} since the plan was made"), again)
         }
+        ErrorCode::BADVERSION | ErrorCode::NOTEMPTY if request.op == OpCode::Delete => (
+            format!("another client has changed {path} since the plan was made; it was not deleted"),
+            "stop that client and run the same command again; `zkctl shell deleteall` also deletes znodes that are in use",
+        ),
         ErrorCode::BADVERSION | ErrorCode::NODEEXISTS | ErrorCode::NONODE | ErrorCode::NOTEMPTY => (
             format!("another client has changed {path} since the plan was made; it was not overwritten"),
             again,

@@ -26,6 +26,11 @@ const NOWHERE: (&str, i32) = ("/zookeeper/zkctl-check/acl", i32::MAX);
 /// The ids that the target is asked about at once.
 const ASKED_MAX: usize = 500;
 
+/// Whether the part of a digest id after its user is a hash. Users often write the password there.
+pub fn is_digest_hash(text: &str) -> bool {
+    STANDARD.decode(text).is_ok_and(|hash| HASH_BYTES.contains(&hash.len()))
+}
+
 pub(super) struct Checks {
     lists_all: bool,
     findings: Vec<Finding>,
@@ -56,9 +61,7 @@ impl Checks {
             if let Some((user, hash)) = id.split_once(':').filter(|_| item.scheme == "digest") {
                 // Servers look only at the colons, and may log what they are asked.
                 id = if id.trim_end_matches(':').matches(':').count() == 1 { "user:hash" } else { "user" };
-                if item.perms != 0
-                    && !STANDARD.decode(hash).is_ok_and(|hash| HASH_BYTES.contains(&hash.len()))
-                {
+                if item.perms != 0 && !is_digest_hash(hash) {
                     let what = format!(
                         "the ACL of {path} has a digest id for {user} without a hash, so it matches nobody"
                     );

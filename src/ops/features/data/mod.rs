@@ -29,9 +29,13 @@ mod spool;
 mod undo;
 mod values;
 
-pub use access::{Access, Credentials, Servers, credentials_line, put_responsive_first, responsive_first};
+pub use access::{
+    Access, Credentials, Servers, credentials_line, failure as session_failure, put_responsive_first,
+    responsive_first,
+};
 pub use apply::apply;
 pub use audited::{apply_audited, refuse_other_cluster, refuse_renamed_copy};
+pub use checks::is_digest_hash;
 pub use export::{export, export_to};
 pub use export_reader::reformat_export;
 pub use inspect::{Filter, diff, diff_with_values, du, find};
@@ -39,7 +43,8 @@ pub use location::{Location, znode_path};
 pub use open::{Reading, Selection, before_delete};
 pub use overlap::keep_apart;
 pub use plan::{
-    Action, ExtraOptions, Plan, PlanOptions, findings_of, plan, plan_with, refusal_of, value_diff_of,
+    Action, ExtraOptions, Plan, PlanOptions, findings_of, plan, plan_deletion, plan_with, refusal_of,
+    value_diff_of,
 };
 pub use progress::counted;
 pub use source::Source;

@@ -212,6 +212,44 @@ pub async fn plan_with(
     Ok(plan)
 }
 
+/// Plans to delete `top` and all below it, ephemerals too.
+pub async fn plan_deletion(
+    reading: &Reading<'_>,
+    (servers, top): (&mut Servers, &str),
+    is_dry_run: bool,
+) -> Result<Plan, Failure> {
+    if top == "/" || relative("/zookeeper", top).is_some() {
+        let what = format!("{top} belongs to the servers, and cannot be deleted");
+        return Err(Finding::error(what, "name another znode").into_failure(exit::USAGE));
+    }
+    let options = PlanOptions { prunes: true, advances_counters: false, is_dry_run };
+    let mut planner = Planner::new(top, (options, ExtraOptions::default()), Vec::new())?;
+    let mut target = reading.live(servers, top)?;
+    if target.peek().await?.is_none() {
+        return Err(Failure::new(exit::NO_ZNODE, format!("{top} does not exist")));
+    }
+    while let Some(found) = target.next().await? {
+        planner.leave(Some(&found.path))?;
+        if is_ephemeral(&found) {
+            let what = format!(
+                "{} is an ephemeral of an open session, and no undo brings it back",
+                target.path(&found)
+            );
+            planner
+                .checks
+                .add("ephemerals", Finding::warning(what, "stop its client first, if that still needs it"));
+        }
+        planner.prune(&mut target, &found).map_err(|failure| {
+            failure.state("nothing was changed").next("pass an identity with --auth, --user or --cert")
+        })?;
+    }
+    planner.leave(None)?;
+    target.end();
+    let Planner { mut plan, checks, .. } = planner;
+    checks.finish(&servers.client).await?.into_iter().for_each(|finding| plan.add(finding));
+    Ok(plan)
+}
+
 /// The stored cversion, from the one that clients see.
 fn counter(stat: &Stat) -> i64 {
     (i64::from(stat.cversion as u32) + i64::from(stat.num_children)) / 2
@@ -409,6 +447,11 @@ impl Planner {
             self.tally.extra += 1;
             return Ok(false);
         }
+        self.prune(target, found).map(|()| true)
+    }
+
+    /// Plans to delete a znode after its descendants. Fails if it cannot be read.
+    fn prune(&mut self, target: &mut Source, found: &Znode) -> Result<(), Failure> {
         if found.hidden == Some(Hidden::Unreadable) {
             target.is_visible(found)?;
         }
@@ -424,7 +467,7 @@ impl Planner {
         }
         let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
         self.frames.push(Frame { path: found.path.clone(), pruned, ..Frame::default() });
-        Ok(true)
+        Ok(())
     }
 
     /// Spools a request that carries a value. No server tells its `jute.maxbuffer`.

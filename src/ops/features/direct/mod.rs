@@ -2,21 +2,37 @@
 //!
 //! The members are those of `/zookeeper/config`. Which of them a server is, the first byte of its session ids tells.
 
+mod causes;
+mod kinship;
 mod probe;
 mod verdict;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use crate::base::failure::Failure;
 use crate::base::support::locked;
+use crate::features::inspect::fan_out::known_word;
+use crate::hosts::agent::Mode;
+use crate::hosts::agent::protocol::Answer;
 use crate::planner::status::Status;
+use crate::runner::job::{NodeReply, in_order};
+use kinship::{are_alike, are_one_ensemble};
 use probe::{Probe, probe};
-use zkctl_client::{Sasl, Tls};
+use zkctl_client::{Sasl, Tls, four_letter_word};
 use zkctl_proto::config::{HostPort, Member, MemberList};
 use zkctl_proto::ids::Sid;
+use zkctl_proto::vitals::{ClientPorts, Vitals};
+use zkctl_proto::wire::words::{Word, refusal};
+
+/// How long a server may take to answer the word of `zkctl words`.
+const WORD: Duration = Duration::from_secs(5);
+/// How a port that takes only TLS begins its answer to plaintext.
+const TLS_ALERT: char = '\x15';
 
 /// How to connect and authenticate to client ports.
 #[derive(Clone, Default)]
@@ -52,6 +68,8 @@ struct Memory {
     /// The member list, and the server that has told it.
     list: Option<(MemberList, HostPort)>,
     addresses: BTreeMap<Sid, HostPort>,
+    /// What zkctl's servers have told of each other, by id.
+    ports: BTreeMap<i64, ClientPorts>,
 }
 
 /// The state of an ensemble, and where its servers are.
@@ -78,49 +96,72 @@ impl Direct {
         self.named.first().map(ToString::to_string).unwrap_or_default()
     }
 
-    /// Asks the named servers, and the other members as soon as one has told them. With `writes`, each is asked to acknowledge
-    /// a write that changes nothing.
-    pub async fn survey(&self, writes: bool) -> Survey {
-        let mut memory = locked(&self.memory).clone();
-        let (mut tasks, mut addresses, mut all) = (JoinSet::new(), Vec::new(), Vec::new());
-        let named = self.named.iter().cloned().map(|address| (address, Origin::Named));
-        let mut wanted: Vec<(HostPort, Origin)> = named.chain(self.members(&memory)).collect();
-        let mut is_list_fresh = false;
-        loop {
-            for (address, origin) in wanted.drain(..) {
-                if !addresses.contains(&address) {
-                    let (place, login) = (addresses.len(), Arc::clone(&self.login));
-                    addresses.push(address.clone());
-                    tasks.spawn(async move {
-                        (place, Asked { probe: probe(&address, &login, writes).await, address, origin })
-                    });
+    /// Sends a four-letter word to the named servers.
+    pub async fn words(&self, word: &str) -> Result<Vec<NodeReply<String>>, Failure> {
+        let word = known_word(word)?;
+        let answers = ask_word(&self.named, &self.login, word, WORD).await;
+        let reply = |(address, answer): (&HostPort, Result<String, String>)| {
+            let result = answer.and_then(|text| match text {
+                _ if text == refusal(word) => {
+                    Err(format!("its 4lw.commands.whitelist lacks {}", word.text()))
                 }
+                _ if text.is_empty() && word != Word::Hash || text.starts_with(TLS_ALERT) => Err(
+                    "it has closed the connection; its port may need TLS, or maxClientCnxns may be reached"
+                        .into(),
+                ),
+                _ => Ok(text),
+            });
+            NodeReply { node: address.to_string(), result }
+        };
+        Ok(self.named.iter().zip(answers).map(reply).collect())
+    }
+
+    /// Like `examine`, without the notes.
+    pub async fn survey(&self, writes: bool) -> Survey {
+        self.examine(writes).await.0
+    }
+
+    /// Asks the named servers, and then the members that they name. With `writes`, each is asked to acknowledge a write that
+    /// changes nothing. Also returns causes and warnings that do not change the health.
+    pub async fn examine(&self, writes: bool) -> (Survey, Vec<String>) {
+        let mut memory = locked(&self.memory).clone();
+        let named = self.named.iter().cloned().map(|address| (address, Origin::Named));
+        let mut all = Vec::new();
+        self.ask(&mut all, named.chain(self.members(&memory)).collect(), writes).await;
+        if let Some(source) = choose_ensemble(&mut all, &memory).await {
+            memory.list = all[source].probe.list.clone().map(|list| (list, all[source].address.clone()));
+            memory.learn(&all);
+            let known = all.len();
+            self.ask(&mut all, self.members(&memory), writes).await;
+            for at in known..all.len() {
+                all[at].probe.is_stranger = all[at].probe.list.is_some()
+                    && !are_one_ensemble(&all[source].probe, &all[at].probe).await;
             }
-            let Some(Ok((place, asked))) = tasks.join_next().await else { break };
-            // A port that is only tried may be another ensemble's.
-            let is_source = !is_list_fresh && !matches!(asked.origin, Origin::Tried(_));
-            if let Some(list) = asked.probe.list.as_ref().filter(|_| is_source) {
-                is_list_fresh = true;
-                memory.addresses.retain(|sid, _| list.get(*sid).is_some());
-                memory
-                    .addresses
-                    .extend(member_of(list, &asked.probe).map(|sid| (sid, asked.address.clone())));
-                memory.list = Some((list.clone(), asked.address.clone()));
-                wanted = self.members(&memory);
-            }
-            all.push((place, asked));
+            memory.learn(&all);
         }
-        all.sort_by_key(|(place, _)| *place);
-        let all: Vec<Asked> = all.into_iter().map(|(_, asked)| asked).collect();
+        let sessions = all.iter_mut().filter_map(|asked| asked.probe.session.take());
+        sessions.map(probe::close).collect::<JoinSet<()>>().join_all().await;
         let list = memory.list.as_ref().map(|(list, _)| list);
-        for asked in all.iter().rev() {
-            if let Some(sid) = list.and_then(|list| member_of(list, &asked.probe)) {
-                memory.addresses.insert(sid, asked.address.clone());
+        let mut survey = verdict::survey(self.name(), list, &self.members(&memory), &all);
+        let notes = causes::explain(&mut survey.status, &all, &self.login).await;
+        *locked(&self.memory) = memory;
+        (survey, notes)
+    }
+
+    /// Asks those of the `wanted` addresses at once that are not in `all` yet.
+    async fn ask(&self, all: &mut Vec<Asked>, wanted: Vec<(HostPort, Origin)>, writes: bool) {
+        let (mut tasks, mut addresses) =
+            (JoinSet::new(), Vec::from_iter(all.iter().map(|asked| asked.address.clone())));
+        for (place, (address, origin)) in wanted.into_iter().enumerate() {
+            if !addresses.contains(&address) {
+                addresses.push(address.clone());
+                let login = Arc::clone(&self.login);
+                tasks.spawn(async move {
+                    (place, Asked { probe: probe(&address, &login, writes).await, address, origin })
+                });
             }
         }
-        let survey = verdict::survey(self.name(), list, &self.members(&memory), &all);
-        *locked(&self.memory) = memory;
-        survey
+        all.extend(in_order(tasks).await);
     }
 
     /// Where to ask each member for which there is an address.
@@ -128,23 +169,96 @@ impl Direct {
         let Some((list, source)) = &memory.list else { return Vec::new() };
         let place = |member: &Member| match memory.addresses.get(&member.sid) {
             Some(known) => Some((known.clone(), Origin::Listed(member.sid))),
-            None => address_of(member, list, source, self.login.tls.is_some()),
+            None => address_of(&memory.with_told_ports(member), list, source, self.login.tls.is_some()),
         };
         list.members.iter().filter_map(place).collect()
     }
 }
 
-/// Whether two lists are of one ensemble. Hosts may differ: in containers, each server lists itself as 0.0.0.0.
-fn is_same_ensemble(a: &MemberList, b: &MemberList) -> bool {
-    let ports = |list: &MemberList| {
-        list.members.iter().map(|member| (member.sid, member.address().quorum_port)).collect::<Vec<_>>()
+impl Memory {
+    fn learn(&mut self, all: &[Asked]) {
+        let Some((list, _)) = &self.list else { return };
+        self.addresses.retain(|sid, _| list.get(*sid).is_some());
+        for asked in all.iter().rev() {
+            if let Some(sid) = member_of(list, &asked.probe) {
+                self.addresses.insert(sid, asked.address.clone());
+                // Behind a port mapping, as in Docker, the ports that the servers know are not the ones to connect to.
+                let Vitals { own_ports, client_ports, .. } = &asked.probe.vitals;
+                if [own_ports.plain, own_ports.secure].contains(&asked.address.port) {
+                    self.ports.extend(client_ports);
+                }
+            }
+        }
+    }
+
+    /// The member with the client ports that the list leaves out.
+    fn with_told_ports(&self, member: &Member) -> Member {
+        let (mut member, ports) =
+            (member.clone(), self.ports.get(&member.sid.0).copied().unwrap_or_default());
+        let at = |port: u16| (port > 0).then(|| HostPort { host: "0.0.0.0".into(), port });
+        member.client = member.client.or(at(ports.plain));
+        member.secure_client = member.secure_client.or(at(ports.secure));
+        member
+    }
+}
+
+/// Finds the ensemble to which most of the servers belong, or else the first one's, and marks the other servers as strangers.
+/// Returns the position of one of its servers.
+async fn choose_ensemble(all: &mut [Asked], memory: &Memory) -> Option<usize> {
+    let is_known = |asked: &Asked| {
+        let sid = memory.list.as_ref().and_then(|(list, _)| member_of(list, &asked.probe));
+        sid.is_some_and(|sid| memory.addresses.get(&sid) == Some(&asked.address))
     };
-    ports(a) == ports(b)
+    let mut ensembles: Vec<Vec<usize>> = Vec::new();
+    'servers: for (at, asked) in all.iter().enumerate().filter(|(_, asked)| asked.probe.list.is_some()) {
+        for ensemble in &mut ensembles {
+            let first = &all[ensemble[0]];
+            if is_known(first) && is_known(asked) || are_one_ensemble(&first.probe, &asked.probe).await {
+                ensemble.push(at);
+                continue 'servers;
+            }
+        }
+        ensembles.push(vec![at]);
+    }
+    // A port that is only tried may be another ensemble's.
+    ensembles.retain(|ensemble| ensemble.iter().any(|at| !matches!(all[*at].origin, Origin::Tried(_))));
+    let chosen = ensembles.into_iter().rev().max_by_key(Vec::len).unwrap_or_default();
+    for (at, asked) in all.iter_mut().enumerate() {
+        let is_standalone =
+            matches!(&asked.probe.answer, Answer::Serving(srvr) if srvr.mode == Mode::Standalone);
+        asked.probe.is_stranger =
+            !chosen.contains(&at) && (asked.probe.list.is_some() || is_standalone && !chosen.is_empty());
+    }
+    chosen.first().copied()
+}
+
+/// Sends a word to servers at once.
+async fn ask_word(
+    servers: &[HostPort],
+    login: &Login,
+    word: Word,
+    within: Duration,
+) -> Vec<Result<String, String>> {
+    let mut tasks = JoinSet::new();
+    for (place, HostPort { host, port }) in servers.iter().cloned().enumerate() {
+        let tls = login.tls.clone();
+        tasks.spawn(async move {
+            (
+                place,
+                four_letter_word(&host, port, tls.as_ref(), word.text(), within)
+                    .await
+                    .map_err(|why| why.to_string()),
+            )
+        });
+    }
+    in_order(tasks).await
 }
 
 /// The member that a server has shown itself to be.
 fn member_of(list: &MemberList, probe: &Probe) -> Option<Sid> {
-    let id = probe.id.filter(|_| probe.list.as_ref().is_some_and(|own| is_same_ensemble(own, list)))?;
+    let id = probe
+        .id
+        .filter(|_| !probe.is_stranger && probe.list.as_ref().is_some_and(|own| are_alike(own, list)))?;
     let mut fitting = list.members.iter().map(|member| member.sid).filter(|sid| sid.0 as u8 == id);
     fitting.next().filter(|_| fitting.next().is_none())
 }

@@ -5,20 +5,23 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::Login;
+use crate::base::clock::unix_seconds;
 use crate::base::finding::Finding;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NO_ANSWER};
-use crate::hosts::agent::{FullTree, Mode, answer_to_srvr};
+use crate::hosts::agent::{FullTree, Mode, answer_to_srvr, ask_vitals};
 use crate::hosts::facts::ANSWER;
 use zkctl_client::{
-    Client, ClientError, ConnectFailure, ErrorCode, Options, connect_with_cause, four_letter_word, mismatch,
+    Client, ClientError, ConnectFailure, ErrorCode, Options, Stat, connect_with_cause, four_letter_word,
+    mismatch,
 };
 use zkctl_proto::config::{HostPort, MemberList};
+use zkctl_proto::vitals::Vitals;
 use zkctl_proto::wire::words::{Word, refusal};
 
 const CONFIG: &str = "/zookeeper/config";
 /// Time for each step of a session on a server that has answered `srvr`. It includes TLS and a KDC.
-const STEP: Duration = Duration::from_secs(3);
+pub(super) const STEP: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Probe {
@@ -34,36 +37,47 @@ pub(super) struct Probe {
     pub(super) refuses_sessions: bool,
     pub(super) refuses_mntr: bool,
     pub(super) uptime_ms: Option<u64>,
+    /// For a follower, the time since it joined its leader.
+    pub(super) synced_ago_ms: Option<u64>,
     /// What its metrics say that an operator must know.
     pub(super) findings: Vec<Finding>,
+    pub(super) vitals: Vitals,
+    /// A session that works. The caller closes it.
+    pub(super) session: Option<Client>,
+    /// It belongs to another ensemble than the one that is shown.
+    pub(super) is_stranger: bool,
 }
 
 pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Probe {
     let server = (address.host.clone(), address.port);
-    let word =
-        |word: Word| four_letter_word(&address.host, address.port, login.tls.as_ref(), word.text(), ANSWER);
+    let send =
+        |text: &'static str| four_letter_word(&address.host, address.port, login.tls.as_ref(), text, ANSWER);
+    let word = |word: Word| send(word.text());
     let begun = Instant::now();
     let mut probe = Probe { answer: answer_to_srvr(word(Word::Srvr).await), ..Probe::default() };
     match &probe.answer {
         Answer::Serving(srvr) if srvr.mode != Mode::ReadOnly => {
-            let (mntr, session) = tokio::join!(word(Word::Mntr), session(&mut probe, server, login, writes));
-            let mntr = mntr.unwrap_or_default();
+            // One connection at a time, so that the probe itself does not use up maxClientCnxns.
+            let mntr = word(Word::Mntr).await.unwrap_or_default();
+            probe.vitals = ask_vitals(&probe.answer, &mntr, send).await;
             probe.refuses_mntr = mntr == refusal(Word::Mntr);
             let metric = |name: &str| {
                 mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok())
             };
             probe.findings.extend(FullTree::reported(metric).map(FullTree::finding));
             probe.uptime_ms = metric("zk_uptime");
-            probe.write = session.transpose();
+            probe.write = session(&mut probe, server, login, writes).await.transpose();
         }
         Answer::Silent(_) | Answer::Strange(_) if begun.elapsed() < ANSWER => {
             if let Some(why) = mismatch(&server, login.tls.is_some()).await {
                 probe.answer = Answer::Silent(why.into());
             } else if probe.answer.silence() == Some(Silence::Closed) {
-                probe.answer = Answer::Silent(format!("{NO_ANSWER}; maxClientCnxns may be reached"));
+                probe.answer = Answer::Silent(format!(
+                    "{NO_ANSWER}; maxClientCnxns may be reached for this machine, where `ss -tnp` shows the connections"
+                ));
             }
         }
-        _ => {}
+        answer => probe.vitals = ask_vitals(answer, "", send).await,
     }
     probe
 }
@@ -92,7 +106,8 @@ async fn session(
     let work = async {
         login.identify(&client).await?;
         match client.get(CONFIG).await {
-            Ok((text, _)) => {
+            Ok((text, stat)) => {
+                probe.synced_ago_ms = time_since_sync(&stat);
                 let list = MemberList::from_dynamic_text(CONFIG, &String::from_utf8_lossy(&text));
                 probe.list = list.ok().filter(|list| !list.members.is_empty());
             }
@@ -104,7 +119,10 @@ async fn session(
     };
     let done = timeout(STEP, work).await;
     let took = begun.elapsed().as_millis() as u64;
-    let _ = timeout(Duration::from_millis(500), client.close()).await;
+    match done {
+        Ok(Ok(())) => probe.session = Some(client),
+        _ => close(client).await,
+    }
     match done {
         Ok(Ok(())) => Ok(writes.then_some(took)),
         // The session may be a local one, which proves no quorum.
@@ -115,6 +133,16 @@ async fn session(
         Ok(Err(why)) => Err(format!("a request failed: {why}")),
         Err(_) => Err(format!("no write was acknowledged within {} ms", STEP.as_millis())),
     }
+}
+
+pub(super) async fn close(session: Client) {
+    let _ = timeout(Duration::from_millis(500), session.close()).await;
+}
+
+/// A follower rewrites its copy of the member list whenever it joins a leader. After a reconfig, the time may be the reconfig's.
+fn time_since_sync(config: &Stat) -> Option<u64> {
+    let ago_s: u64 = (unix_seconds() as i64 - config.mtime / 1000).try_into().ok()?;
+    (MemberList::reconfig_of(config.mzxid as u64) == 0).then_some(ago_s * 1000)
 }
 
 impl Login {

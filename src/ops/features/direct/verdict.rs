@@ -1,6 +1,7 @@
 //! Derives a status from what client ports have told. No I/O.
 
-use super::{Asked, Origin, Survey, is_same_ensemble, member_of};
+use super::kinship::are_alike;
+use super::{Asked, Origin, Survey, member_of};
 use crate::hosts::agent::Mode;
 use crate::hosts::agent::protocol::Answer;
 use crate::planner::status::{Health, NodeState, Row, Status, add_remark, fill_srvr};
@@ -34,10 +35,14 @@ pub(super) fn survey(
     for asked in others {
         let mut row = row(asked);
         if list.is_some() && asked.probe.id.is_some() && !asked.probe.denies_access {
-            add_remark(
-                &mut row,
-                "its member list is not that of the others; it may belong to another ensemble",
-            );
+            let is_alike =
+                list.zip(asked.probe.list.as_ref()).is_some_and(|(list, own)| are_alike(list, own));
+            let sign = if is_alike && asked.probe.is_stranger {
+                "it does not share the others' writes"
+            } else {
+                "its member list is not that of the others"
+            };
+            add_remark(&mut row, &format!("{sign}; it may belong to another ensemble, and is not counted"));
         }
         lines.push((row, Some(asked)));
     }
@@ -45,12 +50,24 @@ pub(super) fn survey(
         lines.iter().map(|(_, asked)| asked.map(|asked| (asked.address.host.clone(), asked.address.port)));
     let addresses = addresses.collect();
     let is_exclusive = list.is_some() && recognize_exclusive_leader(&mut lines);
+    let is_own: Vec<bool> =
+        lines.iter().map(|(_, asked)| !asked.is_some_and(|asked| asked.probe.is_stranger)).collect();
     let mut nodes: Vec<Row> = lines.into_iter().map(|(row, _)| row).collect();
-    let mut leaders: Vec<&mut Row> = nodes.iter_mut().filter(|row| leads(row)).collect();
+    let mut leaders: Vec<&mut Row> = nodes
+        .iter_mut()
+        .zip(&is_own)
+        .filter(|(row, is_own)| **is_own && leads(row))
+        .map(|(row, _)| row)
+        .collect();
     if leaders.len() > 1 {
         leaders.iter_mut().for_each(|row| add_remark(row, "another server also says that it leads"));
     }
-    let (health, mut summary) = judge(list, &nodes, unplaced);
+    // What a stranger acknowledges or leads says nothing about this ensemble.
+    let counted = |(row, is_own): (&Row, &bool)| {
+        if *is_own { row.clone() } else { Row { writes: None, mode: None, ..row.clone() } }
+    };
+    let (health, mut summary) =
+        judge(list, &Vec::from_iter(nodes.iter().zip(&is_own).map(counted)), unplaced);
     if is_exclusive {
         summary += "\nnote: the leader opens no sessions, as with leaderServes=no";
     }
@@ -92,8 +109,9 @@ fn member_line<'a>(
     let place = places.iter().find(|(_, origin)| [Origin::Listed(sid), Origin::Tried(sid)].contains(origin));
     let there = place.and_then(|(address, _)| all.iter().find(|asked| asked.address == *address));
     let is_other = |asked: &Asked| {
-        asked.probe.id.is_some_and(|id| id != sid.0 as u8)
-            || asked.probe.list.as_ref().is_some_and(|own| !is_same_ensemble(own, list))
+        asked.probe.is_stranger
+            || asked.probe.id.is_some_and(|id| id != sid.0 as u8)
+            || asked.probe.list.as_ref().is_some_and(|own| !are_alike(own, list))
     };
     // Silence at a port that was only tried says nothing about the member.
     let is_evidence = |asked: &Asked| {

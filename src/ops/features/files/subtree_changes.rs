@@ -66,7 +66,7 @@ impl Removal {
 
     /// Why the subtree of that moment may not be the wanted one.
     pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
-        let advice = "`zkctl txnlog dump --path` lists all changes, and --to-zxid chooses another moment";
+        let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another moment";
         let Deletion { first, earlier_delete, .. } = self.deletion;
         let writes = (self.writes > 0).then(|| {
             format!("other sessions wrote to the subtree during the deletion, in {} of the txns; that does not come back", self.writes)

@@ -72,13 +72,8 @@ async fn end(job: &Job<'_>, mut failures: Vec<String>) -> Result<(), Failure> {
     job.end(failure.map_or(Ok(()), Err)).await.or(Ok(()))
 }
 
-/// Asks servers for a four-letter word: those with these names, or all.
-pub async fn words(
-    context: &Context,
-    names: &[String],
-    word: &str,
-) -> Result<Vec<NodeReply<String>>, Failure> {
-    // A server takes an unknown word for the start of a client request, and waits for more.
+/// A server would take an unknown word for the start of a client request, and wait for more.
+pub(crate) fn known_word(word: &str) -> Result<Word, Failure> {
     let Some(known) = words::ALL.iter().copied().find(|known| known.text() == word) else {
         let near = nearest(word, words::ALL.iter().map(|known| known.text()));
         let near = near.map(|near| format!("did you mean {near}? ")).unwrap_or_default();
@@ -86,6 +81,16 @@ pub async fn words(
         return Err(Failure::new(exit::USAGE, format!("no server answers `{word}`"))
             .next(format!("{near}words that servers know: {}", all.join(", "))));
     };
+    Ok(known)
+}
+
+/// Asks servers for a four-letter word: those with these names, or all.
+pub async fn words(
+    context: &Context,
+    names: &[String],
+    word: &str,
+) -> Result<Vec<NodeReply<String>>, Failure> {
+    let known = known_word(word)?;
     let (job, nodes) = Job::open(context, names)?;
     let views = glance(&job.fleet, &job.ensemble).await;
     let out = read_texts(&job, &nodes, &views, &|node| Request::Word { node, word: word.to_owned() }).await;

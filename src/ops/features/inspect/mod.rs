@@ -1,6 +1,7 @@
 //! Commands that change nothing: `status`, `render`, and `lint` of inventories.
 
 pub(crate) mod audit;
+mod causes;
 pub(crate) mod fan_out;
 mod monitoring;
 pub(crate) mod returned;
@@ -15,12 +16,13 @@ use tokio::task::JoinSet;
 use crate::base::durable::{self, Access};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::Severity;
-use crate::hosts::agent::Srvr;
 use crate::hosts::agent::earlier_wording::Silence;
 use crate::hosts::agent::protocol::{Answer, NodeFacts};
+use crate::hosts::agent::{Srvr, has_systemd};
 use crate::hosts::facts::{self, NodeView};
 use crate::hosts::transport::{FactsTimeout, Fleet};
-use crate::inventory::{self, Connection, Ensemble, InventoryError};
+use crate::inventory::{self, Connection, Ensemble, InventoryError, Manager};
+use crate::planner::causes::degrade;
 use crate::planner::render::Renderer;
 use crate::planner::status::{Health, Status, status, status_without_deploy};
 use crate::runner::event::Event;
@@ -41,6 +43,18 @@ pub type Builds = BTreeMap<String, String>;
 
 /// As `show`, with the build of each server: the version alone does not tell them apart.
 pub async fn show_builds(context: &Context, names: &[String]) -> Result<(Status, Builds), Failure> {
+    examine(context, names).await.map(|found| (found.status, found.builds))
+}
+
+/// All that `status` shows.
+pub struct Examination {
+    pub status: Status,
+    pub builds: Builds,
+    /// Causes and warnings that do not change the health.
+    pub notes: Vec<String>,
+}
+
+pub async fn examine(context: &Context, names: &[String]) -> Result<Examination, Failure> {
     let fleet = Arc::new(Fleet::new(Arc::clone(&context.transport)));
     let status = survey(context, &fleet, names).await;
     fleet.close().await;
@@ -53,14 +67,10 @@ pub async fn show_through(
     fleet: &Arc<Fleet>,
     names: &[String],
 ) -> Result<Status, Failure> {
-    Ok(survey(context, fleet, names).await?.0)
+    Ok(survey(context, fleet, names).await?.status)
 }
 
-async fn survey(
-    context: &Context,
-    fleet: &Arc<Fleet>,
-    names: &[String],
-) -> Result<(Status, Builds), Failure> {
+async fn survey(context: &Context, fleet: &Arc<Fleet>, names: &[String]) -> Result<Examination, Failure> {
     let (_, inventory) = context.inventory()?;
     let named = chosen(&inventory.ensemble, names)?;
     let ensemble = &inventory.ensemble;
@@ -93,18 +103,16 @@ async fn survey(
     };
     match returned::second_ensemble(context, fleet, ensemble, &views).await {
         Some(finding) if finding.severity == Severity::Error => {
-            if status.health == Health::Healthy {
-                status.health = Health::Degraded;
-                status.summary = status.summary.replacen("healthy", "degraded", 1);
-            }
+            degrade(&mut status);
             status.summary += &format!("\nDANGER: {finding}");
         }
         Some(finding) => status.summary += &format!("\n{finding}"),
         None => {}
     }
+    let notes = causes::explain(&mut status, fleet, ensemble, &views).await;
     status.nodes.retain(|row| names.is_empty() || named.iter().any(|node| node.name == row.node));
     let build = |view: &NodeView| Some((view.node.name.clone(), view.process()?.release.clone()?));
-    Ok((status, views.iter().filter_map(build).collect()))
+    Ok(Examination { status, builds: views.iter().filter_map(build).collect(), notes })
 }
 
 /// Whether a server has closed the connection of an earlier release's agent, which cannot get past `maxClientCnxns`, or takes
@@ -188,8 +196,12 @@ pub fn render(
     for node in &ensemble.nodes {
         let files = renderer.render(&ensemble, node, &ensemble.members()).map_err(invalid)?;
         let unit = node.unit(&ensemble.name);
-        // zkctl does not write the unit of a foreign server.
-        let unit = (!node.is_foreign()).then_some((unit.as_str(), files.unit));
+        // zkctl does not write the unit of a foreign server, and a plain process has none.
+        let has_unit = match node.service.manager {
+            Manager::Auto => ensemble.connection != Connection::Local || has_systemd(),
+            manager => manager == Manager::Systemd,
+        };
+        let unit = (has_unit && !node.is_foreign()).then_some((unit.as_str(), files.unit));
         let files =
             [("zoo.cfg", files.zoo_cfg), ("myid", files.my_id)].into_iter().chain(unit).chain(files.apache);
         for (name, content) in files {

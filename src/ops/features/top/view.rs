@@ -46,16 +46,26 @@ struct Rates {
     requests_per_s: f64,
     bytes_per_s: Option<f64>,
     events_per_s: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_per_s: Option<f64>,
 }
 
 impl Rates {
-    /// Adds what was counted in `ms` milliseconds.
-    fn add(&mut self, counts: Counts, ms: u64, source: Source) {
+    /// Adds what was counted in `ms` milliseconds. `has_failures` says whether failed requests were counted too.
+    fn add(&mut self, counts: Counts, ms: u64, source: Source, has_failures: bool) {
         let rate = |count: u64| (count as f64 * 1e5 / ms.max(1) as f64).round() / 100.0;
         self.requests += counts.requests;
         self.requests_per_s += rate(counts.requests);
         self.events += counts.events;
         self.events_per_s += rate(counts.events);
+        if has_failures {
+            // Requests and failures are sampled apart.
+            let failed = counts.failed.min(counts.requests);
+            *self.failed.get_or_insert(0) += failed;
+            *self.failed_per_s.get_or_insert(0.0) += rate(failed);
+        }
         if source == Source::Counters {
             *self.bytes.get_or_insert(0) += counts.bytes;
             *self.bytes_per_s.get_or_insert(0.0) += rate(counts.bytes);
@@ -152,9 +162,12 @@ impl View {
         let (mut paths, mut operations) =
             (BTreeMap::<String, Rates>::new(), BTreeMap::<String, Rates>::new());
         for (report, source) in counted.chain(written.iter().map(|report| (report, Source::Words))) {
-            for (all, rows) in [(&mut paths, &report.paths), (&mut operations, &report.operations)] {
+            for (all, rows, has_failures) in [
+                (&mut paths, &report.paths, false),
+                (&mut operations, &report.operations, report.counts_failures),
+            ] {
                 rows.iter().for_each(|(name, counts)| {
-                    all.entry(name.clone()).or_default().add(*counts, report.ms, source)
+                    all.entry(name.clone()).or_default().add(*counts, report.ms, source, has_failures)
                 });
             }
         }
@@ -180,11 +193,11 @@ impl View {
         if let Some(source) = source {
             let rates_of = |counts| {
                 let mut rates = Rates::default();
-                rates.add(counts, report.ms, source);
+                rates.add(counts, report.ms, source, report.counts_failures);
                 rates
             };
             let total = report.total;
-            self.total.add(total, report.ms, source);
+            self.total.add(total, report.ms, source, report.counts_failures);
             rates = Some(rates_of(total));
             self.clients.extend(report.clients.into_iter().map(|client| ClientRow {
                 who: ClientLabel::new(&node, client.name),
@@ -224,7 +237,7 @@ mod tests {
     #[test]
     fn rates_of_servers_add_up_although_their_intervals_differ() {
         let report = |ms| {
-            let counts = Counts { requests: 100, bytes: 1000, events: 10 };
+            let counts = Counts { requests: 100, bytes: 1000, events: 10, failed: 0 };
             let (paths, operations) = (vec![("/a".into(), counts)], vec![("getData".into(), counts)]);
             Report { ms, total: counts, paths, operations, ..Report::default() }
         };

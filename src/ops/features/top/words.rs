@@ -89,8 +89,15 @@ fn progress(connection: &Connection, before: Option<Counts>) -> (Counts, Counts)
     // `crst` resets the counters.
     let before = before.filter(|before| before.requests <= connection.received).unwrap_or_default();
     let events = (connection.sent + connection.queued).saturating_sub(connection.received).max(before.events);
-    let totals = Counts { requests: connection.received, bytes: 0, events };
-    (totals, Counts { requests: totals.requests - before.requests, bytes: 0, events: events - before.events })
+    let totals = Counts { requests: connection.received, events, ..Counts::default() };
+    (
+        totals,
+        Counts {
+            requests: totals.requests - before.requests,
+            events: events - before.events,
+            ..Counts::default()
+        },
+    )
 }
 
 /// The packets that a server has received and sent, as if they were one connection's.

@@ -15,6 +15,7 @@ use crate::base::support::names_in;
 use crate::inventory::Engine;
 use zkctl_proto::format::files::TRUNCATED;
 use zkctl_proto::memory;
+use zkctl_proto::vitals::Vitals;
 
 /// The memory of a znode beside its path and data, for servers that do not report the size of their tree.
 const ZNODE_BYTES: u64 = 64;
@@ -24,6 +25,7 @@ pub(crate) struct ExtraFacts {
     /// The directories with writes that a leader lacked.
     pub(crate) truncated: Vec<String>,
     pub(crate) full_tree: Option<FullTree>,
+    pub(crate) vitals: Vitals,
     /// The operator's side adds this fact.
     pub(crate) old_unit: Option<OldUnit>,
     /// The operator's side adds this fact too. `None` if it is unknown.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::extra_facts::{ExtraFacts, FullTree, OldUnit};
 use super::storage_facts::Storage;
 use crate::hosts::agent::protocol::NodeFacts;
+use zkctl_proto::vitals::Vitals;
 
 const ENTRY: &str = "zkctl-facts.json";
 
@@ -20,6 +21,8 @@ struct Record {
     old_unit: Option<OldUnit>,
     #[serde(skip_serializing_if = "Option::is_none")]
     storage: Option<Storage>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vitals: Option<Vitals>,
 }
 
 impl ExtraFacts {
@@ -33,6 +36,7 @@ impl ExtraFacts {
             is_unlimited: self.full_tree.is_some_and(|tree| !tree.is_enforced),
             old_unit: self.old_unit,
             storage: self.storage,
+            vitals: Some(self.vitals).filter(|vitals| *vitals != Vitals::default()),
         };
         // Serializing strings, numbers and lists cannot fail.
         facts.apache_files.insert(ENTRY.to_owned(), serde_json::to_string(&record).unwrap_or_default());
@@ -41,10 +45,10 @@ impl ExtraFacts {
     /// Decodes and removes the entry. Fails with the reason why the facts are unknown.
     pub(crate) fn take_from(facts: &mut NodeFacts) -> Result<ExtraFacts, String> {
         let Some(json) = facts.apache_files.remove(ENTRY) else { return Ok(ExtraFacts::default()) };
-        let Record { truncated, full_tree, is_unlimited, old_unit, storage } =
+        let Record { truncated, full_tree, is_unlimited, old_unit, storage, vitals } =
             serde_json::from_str(&json).map_err(|error| format!("the facts are corrupt: {error}"))?;
         let full_tree = full_tree.map(|[bytes, limit]| FullTree { bytes, limit, is_enforced: !is_unlimited });
-        Ok(ExtraFacts { truncated, full_tree, old_unit, storage })
+        Ok(ExtraFacts { truncated, full_tree, old_unit, storage, vitals: vitals.unwrap_or_default() })
     }
 }
 
@@ -63,7 +67,7 @@ mod tests {
             truncated: vec!["/d/t".into()],
             full_tree: Some(FullTree { bytes: 90, limit: 100, is_enforced: false }),
             old_unit: Some(OldUnit::Required),
-            storage: None,
+            ..ExtraFacts::default()
         };
         let mut facts = sent.clone();
         assert_eq!(ExtraFacts::take_from(&mut facts).unwrap(), expected);

@@ -32,6 +32,7 @@ mod srvr;
 mod state;
 mod storage_facts;
 mod units;
+mod vitals;
 
 pub use crate::engine::ARCHIVE;
 pub(crate) use admin_commands::{give_in, time_for};
@@ -53,6 +54,7 @@ pub use java::{FIND_JAVA, Java};
 pub use logs::time_of;
 pub use marks::foreign_database;
 pub(crate) use owner::is_server_file;
+pub(crate) use probe::has_systemd;
 pub use probe::{free_at, probe, process_facts, srvr_answer};
 pub(crate) use process::socket_address;
 pub use protocol::{Request, Response};
@@ -61,6 +63,7 @@ pub use state::{State, Unit, note_members, write_state};
 pub(crate) use state::{settings_sha256, sha256};
 pub(crate) use storage_facts::{Directory, DirectoryUser, Owner, Storage};
 pub(crate) use units::FUNCTIONS as UNIT_FUNCTIONS;
+pub(crate) use vitals::{ask_vitals, is_apache};
 
 /// Answers one request of the operator's side.
 pub async fn answer(request: Request) -> Response {

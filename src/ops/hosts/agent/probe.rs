@@ -14,7 +14,7 @@ use super::protocol::{
     Answer, HostFacts, NO_ANSWER, NodeFacts, NodeSpec, ProbeRequest, ProcessFacts, SCHEMA,
 };
 use super::state::{self, State, sha256};
-use super::{Mode, apache, java, process, read_config, units};
+use super::{Mode, apache, java, process, read_config, units, vitals};
 use crate::base::clock::unix_seconds;
 use crate::base::pem::{certificates_in, seconds_left};
 use crate::base::support::names_in;
@@ -55,7 +55,7 @@ pub async fn probe(request: &ProbeRequest) -> HostFacts {
 }
 
 /// Whether systemd is PID 1 here.
-pub(super) fn has_systemd() -> bool {
+pub(crate) fn has_systemd() -> bool {
     Path::new("/run/systemd/system").is_dir()
 }
 
@@ -71,17 +71,18 @@ async fn node_facts(
         if certificates {
             facts.peer_identity = facts.zoo_cfg.as_deref().and_then(peer_identity);
         }
-        (facts, server, truncated_copies(&node))
+        (facts, server, truncated_copies(&node), node)
     });
-    let (mut facts, server, truncated) = looked.await?;
+    let (mut facts, server, truncated, node) = looked.await?;
     let mut extra = ExtraFacts { truncated, ..ExtraFacts::default() };
     facts.answer = server.ask(within).await;
+    let mut mntr = String::new();
     if session
         && matches!(facts.answer, Answer::Serving(_))
         && takes_clients(&facts.answer, facts.zoo_cfg.as_deref())
     {
         facts.session = Some(server.open_session(within).await);
-        let mntr = server.word("mntr", within).await.unwrap_or_default();
+        mntr = server.word("mntr", within).await.unwrap_or_default();
         let count = |name: &str| {
             let value = mntr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
             value.and_then(|count| count.trim().parse::<u64>().ok())
@@ -92,6 +93,10 @@ async fn node_facts(
         // The connection on which `mntr` was asked may be one of them.
         let own = u64::from(!server.only_tls());
         facts.plain_clients = count("zk_connections_without_tls").map(|count| count.saturating_sub(own));
+    }
+    if session {
+        extra.vitals = vitals::ask_vitals(&facts.answer, &mntr, |word| server.word(word, within)).await;
+        vitals::complete_on_host(&mut extra.vitals, &node, &facts, server.port);
     }
     extra.encode_into(&mut facts);
     Ok(facts)

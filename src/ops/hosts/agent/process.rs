@@ -148,6 +148,21 @@ fn listeners() -> Vec<((u16, Option<IpAddr>), u64)> {
     out
 }
 
+/// The client's address of each connection to a port of the node.
+pub(super) fn clients_of(node: &NodeSpec, port: u16) -> Vec<IpAddr> {
+    const ESTABLISHED: &str = "01";
+    let client = |line: &str| {
+        let [_, local, remote, ESTABLISHED, ..] = line.split_ascii_whitespace().collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        socket_address(local).filter(|(own, address)| *own == port && node.is_blocked_by(port, *address))?;
+        socket_address(remote)?.1
+    };
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|file| fs::read_to_string(file).unwrap_or_default());
+    tables.iter().flat_map(|table| table.lines()).filter_map(client).collect()
+}
+
 /// Parses an address of /proc/net/tcp, such as `0100007F:0885`, into port and address (`None` for the wildcard).
 pub(crate) fn socket_address(field: &str) -> Option<(u16, Option<IpAddr>)> {
     let (address, port) = field.split_once(':')?;

@@ -105,10 +105,11 @@ pub(super) fn of(
     let arguments = ["ansible_ssh_args", "ansible_ssh_common_args", "ansible_ssh_extra_args"]
         .map(|name| optional(&[name]));
     warnings.append(&mut lost);
-    let mut jump = Vec::new();
+    let mut jump = None;
     for arguments in arguments.iter().flatten() {
-        jump.extend(jumps(arguments, warnings));
+        jump = jump.or(jumps(arguments, warnings));
     }
+    let jump = jump.unwrap_or_default();
     if becomes && !by_sudo {
         warnings.push("`ansible_become_method` is not sudo, the only one that zkctl has; log in as root, or pass --sudo".into());
     }
@@ -125,9 +126,10 @@ pub(super) fn of(
     Ok((host, Login { id, user, port, key, jump, sudo: becomes && by_sudo }))
 }
 
-/// The jump hosts in arguments of ssh. Warns of other options that decide whether a host is reached.
-fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Vec<String> {
-    let (mut found, mut is_whole) = (Vec::new(), true);
+/// The jump hosts of the first ProxyJump or ProxyCommand in arguments of ssh, which ignores later ones.
+/// Warns of other options that decide whether a host is reached.
+fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Option<Vec<String>> {
+    let (mut found, mut is_whole) = (None, true);
     let mut words = shell_words::split(arguments).unwrap_or_else(|_| vec![arguments.to_owned()]).into_iter();
     while let Some(word) = words.next() {
         let option = match word.split_at_checked(2) {
@@ -140,7 +142,10 @@ fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Vec<String> {
         };
         let (key, value) = option.split_once(['=', ' ']).unwrap_or((&option, ""));
         let hosts: Vec<&str> = match key.to_ascii_lowercase().as_str() {
-            "proxyjump" if value == "none" => continue,
+            "proxyjump" | "proxycommand" if found.is_some() || value == "none" => {
+                found.get_or_insert_default();
+                continue;
+            }
             "proxyjump" => value.split(',').collect(),
             "proxycommand" => {
                 let is_usual = |word: &&str| ["ssh", "-q", "-W", "%h:%p", "[%h]:%p"].contains(word);
@@ -155,8 +160,12 @@ fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Vec<String> {
                 continue;
             }
             key if key.starts_with("control") || key.starts_with("serveralive") => continue,
-            _ => Vec::new(),
+            _ => {
+                is_whole = false;
+                continue;
+            }
         };
+        let found: &mut Vec<String> = found.insert(Vec::new());
         if !hosts.is_empty() && hosts.iter().all(|host| Destination::parse(host).is_some()) {
             found.extend(hosts.into_iter().map(|host| Destination::of(host).to_string()));
         } else {

@@ -66,6 +66,9 @@ fn any_editor_s_file_is_read() {
 fn jump_hosts_and_templates_are_taken_and_the_rest_is_told() {
     for (vars, jump, warning) in [
         ("ansible_ssh_common_args='-o ProxyJump=me@gate:2222,inner'", "me@gate:2222 inner", ""),
+        ("ansible_ssh_common_args='-o ProxyJump=first -o ProxyJump=second'", "first", ""),
+        ("ansible_ssh_common_args='-J first'\nansible_ssh_extra_args='-o ProxyJump=second'", "first", ""),
+        ("ansible_ssh_common_args='-o ProxyJump=none -o ProxyJump=second'", "", ""),
         ("ansible_ssh_extra_args=-C -Jgate -o ControlMaster=auto", "gate", ""),
         (
             "ansible_ssh_common_args='-o ProxyCommand=\"ssh -W %h:%p -q {{ gate }}\"'\ngate=me@{{ inventory_hostname }}-gate",

@@ -78,7 +78,9 @@ pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
         };
         let failure = Failure::new(code, e.to_string());
         // `zkctl deploy zk1`, say.
-        let is_yaml = path.extension().is_some_and(|end| end == "yaml" || end == "yml");
+        let is_yaml = path
+            .extension()
+            .is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"));
         if code == exit::USAGE && !is_yaml {
             failure.next("name an inventory, such as inventories/prod.yaml; it says what each node is to be")
         } else {

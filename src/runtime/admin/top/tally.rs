@@ -94,6 +94,7 @@ impl Tally {
         self.operations.values().for_each(|counts| total += *counts);
         Ok(Report {
             total,
+            counts_failures: true,
             one_in: self.one_in,
             paths: self.paths.into_rows(depth),
             operations: self.operations.into_iter().map(|(op, counts)| (op.name().into(), counts)).collect(),

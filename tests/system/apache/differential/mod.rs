@@ -84,6 +84,34 @@ fn apache_and_zkctl_answer_alike() {
     compare("all", setting("DIFFERENTIAL_OPS", 20_000), |prng, _| request(prng));
 }
 
+/// Overwrites a part of one string or value with bytes that are not UTF-8. They are found as a length before printable text.
+fn with_malformed_text(prng: &mut Prng, mut request: Request) -> Request {
+    let body = &mut request.body;
+    let text_at = |at: usize| {
+        let text = Reader::new(&body[at..]).buffer().ok()??;
+        (!text.is_empty() && text.iter().all(u8::is_ascii_graphic)).then_some(at + 4..at + 4 + text.len())
+    };
+    let texts: Vec<_> = (0..body.len()).filter_map(text_at).collect();
+    if !texts.is_empty() && prng.chance(1, 2) {
+        let text = &mut body[texts[prng.below(texts.len() as u64) as usize].clone()];
+        let kinds: [&[u8]; 5] = [b"\xff", b"\xe9", b"\xc0\xaf", b"\xed\xa0\x80", b"\xf0\x9f\x98"];
+        let from = prng.below(text.len() as u64) as usize;
+        text[from..]
+            .iter_mut()
+            .zip(generate::of(prng, &kinds))
+            .for_each(|(byte, malformed)| *byte = *malformed);
+    }
+    request
+}
+
+#[test]
+fn apache_and_zkctl_read_malformed_text_alike() {
+    compare("malformed", setting("DIFFERENTIAL_OPS", 20_000) / 4, |prng, _| {
+        let request = request(prng);
+        with_malformed_text(prng, request)
+    });
+}
+
 /// A request of a client that has been away and sets its watches again, among others that change znodes. Every client may read
 /// every znode: of hidden changes only Apache tells.
 fn request_of_a_returning_client(prng: &mut Prng, zxid: i64) -> Request {
@@ -108,7 +136,10 @@ fn request_of_a_returning_client(prng: &mut Prng, zxid: i64) -> Request {
 
 #[test]
 fn apache_and_zkctl_tell_returning_clients_alike() {
-    compare("returning", setting("DIFFERENTIAL_OPS", 20_000) / 5, request_of_a_returning_client);
+    compare("returning", setting("DIFFERENTIAL_OPS", 20_000) / 5, |prng, zxid| {
+        let request = request_of_a_returning_client(prng, zxid);
+        if prng.chance(1, 4) { with_malformed_text(prng, request) } else { request }
+    });
 }
 
 /// `enforce.auth.enabled`: a client is refused and disconnected, and served after `addauth`.

@@ -48,7 +48,7 @@ impl Request {
     }
 }
 
-/// Children and ephemerals come in the order of a hash table.
+/// Children, ephemerals and identities come in the order of a hash table.
 fn sort_names(op: OpCode, frame: &mut Vec<u8>) {
     let Some(body) = frame.get(REPLY_HEADER_LEN..).filter(|body| !body.is_empty()) else { return };
     let mut reader = Reader::new(body);
@@ -61,6 +61,14 @@ fn sort_names(op: OpCode, frame: &mut Vec<u8>) {
     };
     match op {
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::GetEphemerals => sorted(&mut reader, &mut out),
+        OpCode::WhoAmI => {
+            let mut identities: Vec<_> = (0..reader.i32().unwrap())
+                .map(|_| [reader.string().unwrap(), reader.string().unwrap()])
+                .collect();
+            identities.sort_unstable();
+            jute::put_i32(&mut out, identities.len() as i32);
+            identities.concat().into_iter().for_each(|text| jute::put_string(&mut out, text));
+        }
         OpCode::MultiRead => loop {
             let (kind, is_end, err) = (reader.i32().unwrap(), reader.bool().unwrap(), reader.i32().unwrap());
             jute::put_i32(&mut out, kind);

@@ -1,8 +1,8 @@
-//! The flags with which `status`, `top` and `ui` ask an ensemble at its client ports, without an inventory.
+//! The flags of every command that needs only the client port: which servers, and how to authenticate there.
 
 use clap::Args;
 
-use super::flags::TlsFiles;
+use super::flags::{Globals, TlsFiles};
 use super::sasl::SaslUser;
 use crate::cli::output::err;
 use zkctl_client::ServerList;
@@ -12,15 +12,15 @@ use zkctl_ops::features::data::{Credentials, credentials_line};
 use zkctl_ops::features::direct::{Direct, Login};
 
 #[derive(Args)]
-pub(crate) struct DirectFlags {
-    /// Ask these servers and the members that they name, as HOST:PORT,HOST:PORT, instead of the inventory's
+pub(crate) struct ClientFlags {
+    /// Use these servers instead of an inventory: HOST:PORT,HOST:PORT, optionally with a /CHROOT
     #[arg(long, value_name = "LIST")]
-    server: Option<ServerList>,
+    pub(crate) server: Option<ServerList>,
     /// Authenticate as digest:USER:PASSWORD; @FILE reads that from a file. May be repeated
     #[arg(long, value_name = "IDENTITY", env = "ZKCTL_AUTH", hide_env_values = true)]
-    auth: Vec<String>,
+    pub(crate) auth: Vec<String>,
     #[command(flatten)]
-    tls: TlsFiles,
+    pub(crate) tls: TlsFiles,
     #[command(flatten)]
     pub(crate) sasl: SaslUser,
 }
@@ -29,13 +29,17 @@ fn usage(what: impl Into<String>) -> Failure {
     Failure::new(exit::USAGE, what)
 }
 
+fn named_twice() -> Failure {
+    usage("--server cannot be used with an inventory or its nodes").next("leave out one of them")
+}
+
 /// The `SCHEME:CREDENTIALS` of an `--auth`.
 fn identity(text: &str) -> Result<String, String> {
     let line = credentials_line(text)?;
     Credentials::parse(&line).map(|_| line)
 }
 
-impl DirectFlags {
+impl ClientFlags {
     pub(crate) fn login(&self) -> Result<Login, Failure> {
         let identities = self.auth.iter().filter(|text| !text.is_empty()).map(|text| identity(text));
         Ok(Login {
@@ -47,6 +51,14 @@ impl DirectFlags {
         })
     }
 
+    /// The value of `--server`, unless an inventory is named too.
+    pub(crate) fn list(&self, globals: &Globals) -> Result<Option<ServerList>, Failure> {
+        if self.server.is_some() && globals.inventory.is_some() {
+            return Err(named_twice());
+        }
+        Ok(self.server.clone())
+    }
+
     /// The servers of `--server`. `nodes` are the names on the command line.
     pub(crate) fn named(
         &self,
@@ -55,9 +67,7 @@ impl DirectFlags {
     ) -> Result<Option<&[(String, u16)]>, Failure> {
         let Some(ServerList { servers, chroot }) = &self.server else { return Ok(None) };
         if context.argument.is_some() || !nodes.is_empty() {
-            return Err(
-                usage("--server cannot be used with an inventory or its nodes").next("leave out one of them")
-            );
+            return Err(named_twice());
         }
         if !chroot.is_empty() {
             err(&format!("note: the chroot {chroot} is not used; paths are shown from /\n"));

@@ -1,0 +1,91 @@
+//! The server's answer to `zkctl status`. It needs no session, so it names only paths and clients that the asker could list.
+
+use super::View;
+use crate::server::connections::Client;
+use crate::server::replica::own_ports;
+use crate::zab::{DatabaseState, DiskSpace};
+use std::cmp::Reverse;
+use zkctl_proto::time::Now;
+use zkctl_proto::vitals::{
+    CrowdedAddress, Election, FailingClient, LISTED_MAX, LargeItem, Vitals, is_near_buffer,
+};
+use zkctl_proto::wire::acl::perms;
+use zkctl_proto::wire::words::Word;
+
+/// A client is reported after this many failed requests in a row.
+const FAILING_FROM: u32 = 20;
+/// Longer paths are not named. Checking their ancestors would hold up the server.
+const PATH_BYTES_MAX: usize = 1024;
+
+impl View<'_> {
+    pub(super) fn vitals(&self, now: Now, asker: &Client) -> Vitals {
+        let zab = self.replica.zab();
+        let election = |since| Election { ago_ms: now.mono - since, reason: zab.last_loss.clone() };
+        Vitals {
+            sid: (!self.settings.zab.standalone).then_some(self.settings.me.0),
+            own_ports: own_ports(self.settings),
+            started_ms: self.settings.began_wall_ms,
+            client_ports: self.replica.ports.table().clone(),
+            is_disk_full: zab.disk_space() == DiskSpace::Full,
+            is_empty: zab.trust() == DatabaseState::New,
+            is_incomplete: zab.trust() == DatabaseState::Lost,
+            has_diverged: self.metrics.stats().digest_mismatches > 0,
+            max_buffer: Some(self.settings.frame_max as u64),
+            large: self.large_items(asker),
+            crowded: self.crowded_addresses(asker),
+            election: self.replica.role_since().map(election),
+            failing: self.failing_clients(),
+            ..Vitals::default()
+        }
+    }
+
+    fn large_items(&self, asker: &Client) -> Vec<LargeItem> {
+        let (tree, max_buffer) = (self.db.tree(), self.settings.frame_max as u64);
+        let mut large: Vec<_> =
+            tree.large_znodes().filter(|(bytes, ..)| is_near_buffer(*bytes, max_buffer)).collect();
+        large.sort_unstable();
+        let item = |(bytes, kind, slot)| {
+            let path = Some(tree.path_of_slot(slot)).filter(|path| self.may_list(asker, path));
+            LargeItem { kind, bytes, path }
+        };
+        large.into_iter().rev().take(LISTED_MAX).map(item).collect()
+    }
+
+    /// Whether a client could find this path with getChildren.
+    fn may_list(&self, asker: &Client, path: &str) -> bool {
+        let (rules, identities) = (&self.settings.rules, asker.identities());
+        let mut ancestors =
+            path.match_indices('/').filter_map(|(end, _)| self.db.tree().find(&path[..end.max(1)]));
+        path.len() <= PATH_BYTES_MAX
+            && rules.admits(identities)
+            && ancestors.all(|znode| rules.allows(znode.acl(), perms::READ, identities))
+    }
+
+    fn shown_address(&self, address: impl ToString) -> Option<String> {
+        let lists_clients =
+            [Word::Stat, Word::Cons].iter().any(|word| self.settings.whitelist.allows(word.text()));
+        lists_clients.then(|| address.to_string())
+    }
+
+    fn crowded_addresses(&self, asker: &Client) -> Vec<CrowdedAddress> {
+        let limit = self.settings.connections_per_ip;
+        let crowded = self
+            .connections
+            .per_address()
+            .filter(|(ip, count)| limit > 0 && count - usize::from(*ip == asker.address().ip()) >= limit);
+        let entry = |(ip, _)| CrowdedAddress { address: self.shown_address(ip), limit: limit as u64 };
+        crowded.take(LISTED_MAX).map(entry).collect()
+    }
+
+    fn failing_clients(&self) -> Vec<FailingClient> {
+        let clients = self.connections.range(..).map(|(_, client)| (client.failures(), client.address()));
+        let mut failing: Vec<_> = clients.filter(|(failures, _)| failures.in_a_row >= FAILING_FROM).collect();
+        failing.sort_by_key(|(failures, _)| Reverse(failures.in_a_row));
+        let entries = failing.into_iter().take(LISTED_MAX).map(|(failures, address)| FailingClient {
+            address: self.shown_address(address),
+            requests: failures.in_a_row.into(),
+            last_error: failures.last_error.to_string(),
+        });
+        entries.collect()
+    }
+}

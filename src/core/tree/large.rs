@@ -1,0 +1,66 @@
+//! The sizes of large values and long child lists, kept with each change, so that finding the largest needs no walk of the tree.
+
+use std::collections::BTreeMap;
+use zkctl_proto::vitals::LargeKind;
+
+/// Shorter values are not recorded.
+const VALUE_FROM: usize = 16 << 10;
+/// A list is measured when it reaches this many children, and forgotten below half as many.
+const LIST_FROM: u32 = 128;
+
+/// The bytes that a name takes in an answer.
+pub(super) fn listed_len(name: &[u8]) -> u64 {
+    4 + name.len() as u64
+}
+
+/// Bytes by slot.
+#[derive(Default)]
+pub(super) struct LargeZnodes {
+    values: BTreeMap<u32, u64>,
+    lists: BTreeMap<u32, u64>,
+}
+
+impl LargeZnodes {
+    /// A znode that does not exist has the length 0.
+    #[inline]
+    pub(super) fn on_value(&mut self, index: u32, old_len: usize, len: usize) {
+        if len >= VALUE_FROM {
+            self.values.insert(index, len as u64);
+        } else if old_len >= VALUE_FROM {
+            self.values.remove(&index);
+        }
+    }
+
+    /// `children` includes the new child. Returns whether the caller must measure the list for `add_list`.
+    #[inline]
+    pub(super) fn on_child_added(&mut self, parent: u32, children: u32, name: &[u8]) -> bool {
+        if children > LIST_FROM / 2
+            && let Some(bytes) = self.lists.get_mut(&parent)
+        {
+            *bytes += listed_len(name);
+            return false;
+        }
+        children == LIST_FROM
+    }
+
+    pub(super) fn add_list(&mut self, parent: u32, bytes: u64) {
+        self.lists.insert(parent, bytes);
+    }
+
+    /// `children` are those that remain.
+    #[inline]
+    pub(super) fn on_child_removed(&mut self, parent: u32, children: u32, name: &[u8]) {
+        if children == LIST_FROM / 2 {
+            self.lists.remove(&parent);
+        } else if children > LIST_FROM / 2
+            && let Some(bytes) = self.lists.get_mut(&parent)
+        {
+            *bytes -= listed_len(name);
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, LargeKind, u32)> {
+        let values = self.values.iter().map(|(index, bytes)| (*bytes, LargeKind::Value, *index));
+        values.chain(self.lists.iter().map(|(index, bytes)| (*bytes, LargeKind::ChildList, *index)))
+    }
+}

@@ -1,0 +1,49 @@
+//! Whether two servers belong to one ensemble. Equal member lists do not show it: staging often has production's ids and ports.
+
+use tokio::time::timeout;
+
+use super::probe::{Probe, STEP};
+use zkctl_client::{Client, ClientError, advance_zxid};
+use zkctl_proto::config::{Member, MemberList};
+
+/// Writes nothing through both sessions in turn. In one ensemble each zxid is above the one before. Two ensembles would have to
+/// be at the same zxid, and take other writes in step with these.
+async fn share_zxids(one: &Client, other: &Client) -> Result<bool, ClientError> {
+    let mut last = 0;
+    for client in [one, other, one, other, one] {
+        let zxid = advance_zxid(client).await?;
+        if zxid <= std::mem::replace(&mut last, zxid) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether two lists have the same ids and ports.
+pub(super) fn are_alike(a: &MemberList, b: &MemberList) -> bool {
+    let ports = |list: &MemberList| {
+        list.members.iter().map(|member| (member.sid, member.address().quorum_port)).collect::<Vec<_>>()
+    };
+    ports(a) == ports(b)
+}
+
+/// In containers, each server lists itself as 0.0.0.0.
+fn have_same_hosts(a: &MemberList, b: &MemberList) -> bool {
+    let is_any = |member: &Member| ["0.0.0.0", "::"].contains(&member.address().host.as_str());
+    a.members
+        .iter()
+        .zip(&b.members)
+        .all(|(a, b)| is_any(a) || is_any(b) || a.address().host == b.address().host)
+}
+
+/// Both servers must have told a member list. If one takes no write, those lists decide.
+pub(super) async fn are_one_ensemble(one: &Probe, other: &Probe) -> bool {
+    let Some((a, b)) = one.list.as_ref().zip(other.list.as_ref()).filter(|(a, b)| are_alike(a, b)) else {
+        return false;
+    };
+    let shown = match (&one.session, &other.session) {
+        (Some(one), Some(other)) => timeout(STEP, share_zxids(one, other)).await.ok().and_then(Result::ok),
+        _ => None,
+    };
+    shown.unwrap_or_else(|| have_same_hosts(a, b))
+}

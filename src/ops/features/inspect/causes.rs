@@ -1,0 +1,99 @@
+//! The causes that `status` finds with an inventory: those of `planner::causes`, and those that only the hosts show.
+
+use std::sync::Arc;
+
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::agent::configuration;
+use crate::hosts::facts::{self, Lack, NodeView};
+use crate::hosts::transport::{FactsTimeout, Fleet};
+use crate::inventory::Ensemble;
+use crate::planner::causes::{self, ExaminedServer};
+use crate::planner::divergence::{Census, Round};
+use crate::planner::status::{Health, Status};
+use zkctl_proto::limits::{DISK_SPACE_HARD_BYTES, JUTE_MAX_BUFFER};
+
+/// Adds the faults to the status, and returns the notes.
+pub(super) async fn explain(
+    status: &mut Status,
+    fleet: &Arc<Fleet>,
+    ensemble: &Ensemble,
+    views: &[NodeView],
+) -> Vec<String> {
+    // A host that has not answered would delay each round.
+    let serving = views.iter().filter(|view| view.srvr().is_some());
+    let serving: Vec<_> = serving.map(|view| view.node.clone()).collect();
+    let (mut census, mut answers) = (Census::default(), round(views));
+    while census.add(&answers) {
+        let found = fleet.survey(ensemble, &serving, false, FactsTimeout::InAll(facts::GLANCE)).await;
+        answers = round(&facts::views(ensemble, &serving, &found, true));
+    }
+    for view in views {
+        if let Some(finding) = shared_id(view, views) {
+            causes::add_fault(status, &view.node.name, &finding);
+        }
+    }
+    // Without a quorum, the summary says how to go on.
+    let has_quorum = status.health == Health::Degraded;
+    let mut notes: Vec<String> = views.iter().filter_map(|view| database_note(view, has_quorum)).collect();
+    notes.extend(causes::explain(status, &Vec::from_iter(views.iter().map(examined)), census.proven));
+    notes
+}
+
+fn round(views: &[NodeView]) -> Round {
+    views.iter().filter_map(|view| Some((view.node.name.clone(), view.srvr()?.clone()))).collect()
+}
+
+fn examined(view: &NodeView) -> ExaminedServer {
+    let mut vitals = view.extra.vitals.clone();
+    let facts = view.facts.as_ref().ok();
+    if vitals.max_buffer.is_none() {
+        // The server has not reported on itself.
+        vitals.max_buffer = max_buffer(view);
+        let free = facts.and_then(|facts| facts.free_bytes);
+        vitals.is_disk_full |= view.is_deployed() && free.is_some_and(|free| free < DISK_SPACE_HARD_BYTES);
+    }
+    // Its row says these already.
+    vitals.has_diverged &= facts.is_none_or(|facts| facts.digest_mismatches == 0);
+    if Lack::of(view).is_some_and(|lack| lack != Lack::NeverHadOne) {
+        (vitals.is_empty, vitals.is_incomplete) = (false, false);
+    }
+    ExaminedServer { name: view.node.name.clone(), srvr: view.srvr().cloned(), vitals }
+}
+
+/// Apache ZooKeeper reads the setting only from its JVM's properties.
+fn max_buffer(view: &NodeView) -> Option<u64> {
+    let process = view.process()?;
+    if !view.runs_apache() {
+        return Some(configuration(view.zoo_cfg())?.jute_max_buffer as u64);
+    }
+    match process.jvm_settings.iter().find(|(key, _)| key == "jute.maxbuffer") {
+        Some((_, value)) => {
+            value.strip_prefix("0x").map_or(value.parse(), |hex| u64::from_str_radix(hex, 16)).ok()
+        }
+        None => Some(JUTE_MAX_BUFFER as u64),
+    }
+}
+
+/// The finding if a node has the `myid` of another.
+fn shared_id(view: &NodeView, views: &[NodeView]) -> Option<Finding> {
+    let id_of = |view: &NodeView| view.facts.as_ref().ok()?.my_id.as_ref()?.trim().parse::<i64>().ok();
+    let (id, node) = (id_of(view).filter(|id| *id != view.node.sid.0)?, &view.node);
+    let twin = views.iter().find(|other| other.node.sid != node.sid && id_of(other) == Some(id))?;
+    let (sid, data) = (node.sid, &node.paths.data);
+    let fix = advice!("write {sid} into {data}/myid, and run `{}`", zkctl!("restart", node.name));
+    Some(Finding::warning(format!("it has the myid {id}, as {} has", twin.node.name), fix))
+}
+
+fn database_note(view: &NodeView, has_quorum: bool) -> Option<String> {
+    let note = match Lack::of(view).filter(|_| view.is_deployed() && view.srvr().is_none())? {
+        lack @ Lack::HalfRestored if !has_quorum => lack.describe(view),
+        lack if lack.is_loss() && has_quorum && !view.is_running() => advice!(
+            "the others have the data; `{}` shows how this node gets it again",
+            zkctl!("deploy", "--dry-run")
+        )
+        .to_string(),
+        _ => return None,
+    };
+    Some(format!("{}: {note}", view.node.name))
+}

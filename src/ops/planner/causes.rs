@@ -1,0 +1,217 @@
+//! The causes that `status` names, from the `Vitals` of all servers. No I/O.
+//!
+//! A fault goes into the server's row, and degrades the ensemble. A note explains or warns, and leaves the exit code alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::divergence::{Divergence, differing_digest};
+use super::status::{Health, Status, add_remark, duration};
+use crate::base::advice::{advice, zkctl};
+use crate::base::finding::Finding;
+use crate::hosts::agent::{Mode, Srvr};
+use zkctl_proto::limits::JUTE_MAX_BUFFER;
+use zkctl_proto::vitals::{CrowdedAddress, FailingClient, LargeItem, LargeKind, Vitals, is_near_buffer};
+
+/// An older election is not mentioned.
+const RECENT_MS: u64 = 10 * 60 * 1000;
+const SEE_LOGS: &str = "the servers' logs of that time give the reason";
+const DIVERGED: &str = "see \"A server's data has diverged\" in docs/operating/disaster-recovery.md";
+
+/// What is known of one server.
+pub(crate) struct ExaminedServer {
+    /// The name of its row.
+    pub(crate) name: String,
+    pub(crate) srvr: Option<Srvr>,
+    pub(crate) vitals: Vitals,
+}
+
+/// Adds the faults to the status, and returns the notes. `counted` are the divergences that numbers of znodes have proven.
+pub(crate) fn explain(
+    status: &mut Status,
+    servers: &[ExaminedServer],
+    counted: Vec<Divergence>,
+) -> Vec<String> {
+    let divergences = if counted.is_empty() { by_digests(servers) } else { counted };
+    let mut notes = Vec::new();
+    for server in servers {
+        if let Some(finding) = divergence_of(server, &divergences) {
+            add_fault(status, &server.name, &finding);
+        }
+        notes.extend(
+            notes_of(server, !divergences.is_empty()).iter().map(|note| format!("{}: {note}", server.name)),
+        );
+    }
+    let of_all = large_items(servers).into_iter().chain(unequal_buffers(servers)).chain(election(servers));
+    notes.extend(of_all.map(|note| note.to_string()));
+    notes
+}
+
+pub(crate) fn add_fault(status: &mut Status, node: &str, finding: &Finding) {
+    let Some(row) = status.nodes.iter_mut().find(|row| row.node == node) else { return };
+    add_remark(row, &finding.to_string());
+    degrade(status);
+}
+
+pub(crate) fn degrade(status: &mut Status) {
+    if status.health == Health::Healthy {
+        status.health = Health::Degraded;
+        status.summary = status.summary.replacen("healthy", "degraded", 1);
+    }
+}
+
+fn by_digests(servers: &[ExaminedServer]) -> Vec<Divergence> {
+    let pairs = servers
+        .iter()
+        .enumerate()
+        .flat_map(|(at, one)| servers[at + 1..].iter().map(move |other| (one, other)));
+    let divergence = |(one, other): (&ExaminedServer, &ExaminedServer)| {
+        let zxid = differing_digest(&one.vitals.digests, &other.vitals.digests)?;
+        let proof = format!("at zxid {zxid:#x}, {} and {} have different digests", one.name, other.name);
+        Some(Divergence { servers: [one.name.clone(), other.name.clone()], proof })
+    };
+    pairs.filter_map(divergence).collect()
+}
+
+/// Of two servers that differ, the one that differs from more others gets the finding, or both do.
+fn divergence_of(server: &ExaminedServer, all: &[Divergence]) -> Option<Finding> {
+    if server.vitals.has_diverged {
+        return Some(Finding::warning("its znodes are not the leader's", DIVERGED));
+    }
+    let count = |name: &String| all.iter().filter(|pair| pair.servers.contains(name)).count();
+    let is_own = |pair: &&Divergence| {
+        pair.servers.contains(&server.name)
+            && pair.servers.iter().all(|name| count(name) <= count(&server.name))
+    };
+    Some(Finding::warning(format!("the servers have diverged: {}", all.iter().find(is_own)?.proof), DIVERGED))
+}
+
+fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding> {
+    let (vitals, mut notes) = (&server.vitals, Vec::new());
+    if vitals.is_disk_full {
+        let fix = advice!(
+            "free some space on its host, where `{}` deletes old snapshots and logs",
+            zkctl!("purge"; "--config", "ZOO_CFG", "--count", "3")
+        );
+        notes.push(Finding::warning("its disk is full", fix));
+    }
+    if server.srvr.is_none() && (vitals.is_empty || vitals.is_incomplete) {
+        let state = if vitals.is_empty { "it has no database" } else { "its database is incomplete" };
+        let fix = "start the voters that are down; if their data is lost too, see docs/operating/disaster-recovery.md";
+        notes.push(Finding::warning(
+            format!("{state}, so it does not vote until it has that of a leader"),
+            fix,
+        ));
+    }
+    if vitals.doubtful_mismatches > 0 && !is_divergence_proven {
+        let what = format!(
+            "it has counted {} digest mismatches, which Apache ZooKeeper also does when no znode differs",
+            vitals.doubtful_mismatches
+        );
+        let fix = advice!(
+            "`{}` compares two servers",
+            zkctl!("data", "diff", "zk://ONE:2181/", "zk://OTHER:2181/")
+        );
+        notes.push(Finding::warning(what, fix));
+    }
+    for CrowdedAddress { address, limit } in &vitals.crowded {
+        let address = address.as_deref().unwrap_or("one address");
+        let what =
+            format!("{address} has used up maxClientCnxns={limit}, so its further connections are refused");
+        notes.push(Finding::warning(
+            what,
+            "`ss -tnp` there shows which program holds them; repair it, or raise the limit",
+        ));
+    }
+    for FailingClient { address, requests, last_error } in &vitals.failing {
+        let client = address.as_deref().unwrap_or("one client");
+        let what =
+            format!("the last {requests} requests of {client} have all failed, the latest with {last_error}");
+        notes.push(Finding::warning(
+            what,
+            advice!("`{}` shows its requests", zkctl!("top", "--sort", "failed")),
+        ));
+    }
+    notes
+}
+
+/// All servers have the same tree, so each item is named once, with the lowest limit.
+fn large_items(servers: &[ExaminedServer]) -> Vec<Finding> {
+    let lowest = servers.iter().filter_map(|server| server.vitals.max_buffer).min();
+    let (limit, setting) = lowest
+        .map_or((JUTE_MAX_BUFFER as u64, "the default jute.maxbuffer"), |bytes| (bytes, "jute.maxbuffer"));
+    let mut largest = BTreeMap::<_, u64>::new();
+    for LargeItem { kind, bytes, path } in servers.iter().flat_map(|server| &server.vitals.large) {
+        let known = largest.entry((*kind, path.as_deref())).or_default();
+        *known = (*known).max(*bytes);
+    }
+    let note = |((kind, path), bytes): ((LargeKind, Option<&str>), u64)| {
+        let znode = path.unwrap_or("a protected znode");
+        let (subject, effect) = match kind {
+            LargeKind::Value => (format!("the value of {znode} has"), "writes fail"),
+            LargeKind::ChildList => (format!("the child list of {znode} has"), "Java clients cannot read it"),
+            LargeKind::Write => ("a write under this leader had".to_owned(), "writes fail"),
+            LargeKind::Answer => {
+                ("a value or child list that a client has read had".to_owned(), "Java clients cannot read it")
+            }
+        };
+        let what = format!(
+            "{subject} {} KB, {} % of {setting}; beyond that limit, {effect}",
+            bytes >> 10,
+            bytes * 100 / limit.max(1)
+        );
+        Finding::warning(what, advice!("`{}` names all such znodes that exist now", zkctl!("data", "du")))
+    };
+    largest.into_iter().filter(|(_, bytes)| is_near_buffer(*bytes, limit)).map(note).collect()
+}
+
+fn unequal_buffers(servers: &[ExaminedServer]) -> Option<Finding> {
+    let known = || servers.iter().filter_map(|server| Some((&server.name, server.vitals.max_buffer?)));
+    let values: Vec<String> = known().map(|(name, bytes)| format!("{name} has {bytes}")).collect();
+    let what = format!(
+        "jute.maxbuffer differs ({}), so a large write works through only some servers",
+        values.join(", ")
+    );
+    let differs = known().map(|(_, bytes)| bytes).collect::<BTreeSet<_>>().len() > 1;
+    differs.then(|| Finding::warning(what, "give all servers the highest value"))
+}
+
+fn leader_and_epoch(servers: &[ExaminedServer]) -> Option<(&ExaminedServer, u64)> {
+    let leader =
+        servers.iter().find(|server| server.srvr.as_ref().is_some_and(|srvr| srvr.mode == Mode::Leader))?;
+    let zxid = u64::from_str_radix(leader.srvr.as_ref()?.zxid.trim_start_matches("0x"), 16).ok()?;
+    Some((leader, zxid >> 32))
+}
+
+/// The note for a leader that does not tell when it was elected, and whose first follower joined it `ago_ms` ago.
+pub(crate) fn likely_election(servers: &[ExaminedServer], ago_ms: u64) -> Option<String> {
+    let (leader, epoch) = leader_and_epoch(servers)?;
+    let what = format!(
+        "{} was elected {} ago, unless all its followers have merely reconnected",
+        leader.name,
+        duration(ago_ms)
+    );
+    let is_news = leader.vitals.election.is_none() && epoch > 1 && ago_ms < RECENT_MS;
+    is_news.then(|| Finding::warning(what, SEE_LOGS).to_string())
+}
+
+fn election(servers: &[ExaminedServer]) -> Option<Finding> {
+    let (leader, epoch) = leader_and_epoch(servers)?;
+    let ago_ms = leader.vitals.election.as_ref().filter(|election| election.ago_ms < RECENT_MS)?.ago_ms;
+    // A server that has joined much later lost its leader for a reason of its own.
+    let witness = |server: &ExaminedServer| {
+        let election =
+            server.vitals.election.as_ref().filter(|election| election.ago_ms.abs_diff(ago_ms) < 2000)?;
+        Some(format!("{} says: {}", server.name, election.reason.as_ref()?))
+    };
+    let reason = std::iter::once(leader).chain(servers).find_map(witness);
+    let what = format!("{} was elected {} ago", leader.name, duration(ago_ms));
+    match reason {
+        Some(reason) => Some(Finding::warning(format!("{what} ({reason})"), "")),
+        // The first election founds the ensemble.
+        None if epoch <= 1 => None,
+        None if servers.iter().all(|server| server.vitals.started_ms > 0) => {
+            Some(Finding::warning(format!("{what}, after the servers had started"), ""))
+        }
+        None => Some(Finding::warning(what, SEE_LOGS)),
+    }
+}
