@@ -34,4 +34,7 @@ pub const FILES: &[File] = &[
     file!("/plot.js", "plot.js", SCRIPT),
     file!("/limits.js", "limits.js", SCRIPT),
     file!("/subtree.js", "subtree.js", SCRIPT),
+    file!("/editor.js", "editor.js", SCRIPT),
+    file!("/edits.js", "edits.js", SCRIPT),
+    file!("/tree_layout.js", "tree_layout.js", SCRIPT),
 ];

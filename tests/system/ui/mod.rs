@@ -3,6 +3,7 @@
 pub(crate) mod direct;
 mod large_tree;
 mod load;
+mod realistic_tree;
 mod sasl_user;
 mod subtrees;
 
@@ -244,6 +245,7 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
     browser.click("motd");
     browser.click("Edit");
     browser.fill("data", "Maintenance on Monday");
+    browser.click("Review the changes");
     browser.click("Replace the data");
     browser.sees("/app/motd has version 1 now");
     runtime.block_on(client.sync("/")).unwrap();
@@ -252,9 +254,11 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
     browser.click("Edit");
     runtime.block_on(client.set("/app/motd", b"No maintenance", -1)).unwrap();
     browser.fill("data", "Maintenance on Friday");
+    browser.click("Review the changes");
     browser.click("Replace the data");
     browser.sees("Another client has changed /app/motd meanwhile. Nothing was done.");
     browser.click("Cancel");
+    browser.click("Discard them");
     browser.sees("No maintenance");
 
     browser.click("New child");

@@ -42,7 +42,7 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
         project.expect(&format!("lead {node} --yes"), 0);
     }
     browser.sees("election at");
-    browser.sees("fsync time, highest");
+    browser.sees("fsync time, mean");
     assert_eq!(browser.run("return document.querySelectorAll('.chart .server').length"), 8 * 3);
     look(&browser, "ensemble");
 
@@ -67,7 +67,7 @@ fn a_person_sees_limits_and_changes_acls_and_subtrees_in_chromium() {
 
     browser.click("Edit");
     browser.fill("data", "{\"name\":");
-    browser.click("Replace the data");
+    browser.click("Review the changes");
     browser.sees("The data was valid JSON, and this is not");
     assert_eq!(runtime.block_on(client.get("/app/config")).unwrap().1.version, 0);
     browser.click("Save it anyway");

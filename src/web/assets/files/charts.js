@@ -9,7 +9,7 @@ const POINTS = 180;
 /// Seconds that make a current number.
 const NOW = 10;
 /// The columns of a server's history. Older servers tell only the first five.
-const [AT, ANSWERED, LATENCY, CLIENTS, OUTSTANDING, ZNODES, DATA, SYNC, FREE, EPOCH] = Array(10).keys();
+const [AT, ANSWERED, LATENCY, CLIENTS, OUTSTANDING, ZNODES, DATA, SYNC, FREE, EPOCH, HIGHEST] = Array(11).keys();
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
 const most = (values) => Math.max(...values);
@@ -25,16 +25,17 @@ function latency(seconds) {
   return answered ? sum(seconds.map((second) => second[ANSWERED] * second[LATENCY])) / answered / 1000 : undefined;
 }
 
-/// Title, scale, the value of some seconds of one server, and how the servers' values make that of the ensemble.
+/// Title, scale, the value of some seconds of one server, and how the servers' values make that of the ensemble. Without that, it is
+/// the value of the seconds of all servers.
 const CHARTS = [
   ["Requests per second", SCALES.count, column(ANSWERED, mean), sum],
-  ["Latency, highest", SCALES.ms, latency, most],
-  ["Outstanding requests", SCALES.count, column(OUTSTANDING, most), sum],
-  // The page itself comes and goes.
-  ["Clients", SCALES.count, column(CLIENTS, least), sum],
+  ["Latency, mean", SCALES.ms, latency],
+  ["Latency, highest", SCALES.ms, column(HIGHEST, most, 1000), most],
+  ["Outstanding requests, mean", SCALES.count, column(OUTSTANDING, mean), sum],
+  ["Clients", SCALES.count, column(CLIENTS, (values) => values.at(-1)), sum],
   ["Znodes", SCALES.count, column(ZNODES, (values) => values.at(-1)), most],
   ["Data size", SCALES.bytes, column(DATA, (values) => values.at(-1)), most],
-  ["fsync time, highest", SCALES.ms, column(SYNC, mean, 1000), most],
+  ["fsync time, mean", SCALES.ms, column(SYNC, mean, 1000)],
   ["Free disk, lowest", SCALES.bytes, column(FREE, least), least],
 ];
 
@@ -58,7 +59,7 @@ export class Hour {
     const lasts = [...this.servers.values()].filter((seconds) => seconds.length).map((seconds) => seconds.at(-1)[AT]);
     const last = lasts.length ? Math.min(...lasts.filter((at) => at > Math.max(...lasts) - NOW)) : 0;
     const answer = await ask("history", { after: last });
-    Object.keys(answer).forEach((name) => this.keepers.add(name));
+    Object.keys(answer).forEach((name) => { this.keepers.add(name); this.counters.delete(name); });
     const others = nodes.filter((node) => !this.keepers.has(node.node) && node.received !== null);
     // An admin port does not ask the other servers for these.
     const gauges = others.length ? await ask("gauges", { nodes: others.map((node) => node.node), mntr: this.mntr }).catch(() => ({})) : {};
@@ -74,7 +75,7 @@ export class Hour {
   }
 
   /// What can be said of a server that keeps no history, such as Apache's: how it is now, and how many packets have arrived since
-  /// it was asked before. Its latency is the mean since its start.
+  /// it was asked before. Its latencies are those since its start.
   guess({ node, received, latency_ms, clients, outstanding, zxid }, { znodes, data, free, syncs, sync_ms }) {
     const now = Date.now() / 1000;
     const before = this.counters.get(node);
@@ -82,7 +83,7 @@ export class Hour {
     if (!before || received < before.received) return [];
     const rate = (received - before.received) / (now - before.at);
     const sync = syncs > (before.syncs ?? Infinity) ? (sync_ms - before.sync_ms) * 1000 / (syncs - before.syncs) : null;
-    return [[Math.floor(now), rate, latency_ms[1] * 1000, clients, outstanding, znodes, data, sync, free, Number(BigInt(zxid) >> 32n)]];
+    return [[Math.floor(now), rate, latency_ms[1] * 1000, clients, outstanding, znodes, data, sync, free, Number(BigInt(zxid) >> 32n), latency_ms[2] * 1000]];
   }
 
   /// The seconds that are shown, up to the last of which all servers that run have told, and those of elections.
@@ -113,11 +114,13 @@ export class Hour {
     const [figures, untold] = [[], []];
     for (const [title, scale, value, join] of CHARTS) {
       const lines = parts.map((own) => own.map(value));
-      const now = joined(recent.map(value), join);
+      const parts_of_now = /, (highest|lowest)$/.test(title) ? [...this.servers.values()] : recent;
+      const now = join ? joined(parts_of_now.map(value), join) : value(recent.flat());
       if (!known(lines.flat()).length && figures.length >= 4) untold.push(title.split(",")[0]);
-      else figures.push(el("div", {}, el("dt", {}, title), el("dd", {}, now === undefined ? "–" : scale.text(now)), el("dd", {}, plot(lines, scale, span))));
+      else figures.push(el("div", {}, el("dt", {}, title), el("dd", {}, now === undefined ? "–" : scale.text(now)), el("dd", {}, plot(lines, scale, span, [...this.servers.keys()]))));
     }
     return el("section.hour", {}, legend([...this.servers.keys()], span), el("dl.figures", {}, figures),
+      this.counters.size > 0 && el("p.muted", {}, `The latencies of ${[...this.counters.keys()].join(", ")} are those since the server's start.`),
       untold.length > 0 && el("p.muted", {}, `No values from the servers so far: ${untold.join(", ")}.`));
   }
 }

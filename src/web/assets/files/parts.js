@@ -112,6 +112,10 @@ export function decide({ question, text, fields = [], button, danger = false, ac
   why,
   el("div.buttons", {}, el("button", { type: "button", onclick: () => dialog.close() }, "Cancel"), submit));
   dialog.replaceChildren(form);
+  // Escape must not discard what was typed.
+  dialog.onkeydown = (event) => {
+    if (event.key === "Escape" && [...form.querySelectorAll("textarea")].some((text) => text.value !== text.defaultValue)) event.preventDefault();
+  };
   const opener = document.activeElement?.textContent;
   dialog.onclose = () => {
     // What has opened the dialog may have been drawn anew.

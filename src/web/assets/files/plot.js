@@ -72,23 +72,55 @@ function path(points, top, { from, to }) {
 }
 
 /**
+ * The time and each server's value at the point that is nearest to the pointer.
+ * @param {number} share How far to the right the pointer is, from 0 to 1.
+ * @param {Points[]} lines
+ * @param {Scale} scale
+ * @param {Span} span
+ * @param {string[]} names
+ * @returns {HTMLElement[]}
+ */
+function readings(share, lines, scale, { from, to }, names) {
+  const last = (lines[0]?.length ?? 1) - 1;
+  const [at, reach] = [Math.round(share * last), Math.floor(GAP_SECONDS / 2 * last / (to - from))];
+  const offsets = Array.from({ length: reach + 1 }, (_, far) => [-far, far]).flat();
+  const rows = lines.map((points, server) => {
+    const value = offsets.map((offset) => points[at + offset]).find((point) => point !== undefined);
+    return el(`li.s${server % COLOURS}`, {}, `${names[server]}: ${value === undefined ? "–" : scale.text(value)}`);
+  });
+  return [el("time", {}, clock(from + share * (to - from), true)), el("ul.legend", {}, rows)];
+}
+
+/**
  * @param {Points[]} lines One for each server, in the order of the legend.
  * @param {Scale} scale
  * @param {Span} span
+ * @param {string[]} names Those of the servers.
  * @returns {HTMLElement}
  */
-export function plot(lines, scale, span) {
+export function plot(lines, scale, span, names) {
   const { from, to, elections } = span;
   const most = Math.max(0, ...lines.flat().map((point) => point ?? 0));
   const top = scale.top(most);
   const marks = elections.filter((at) => at >= from).map((at) => Math.min(WIDTH, (at - from) * WIDTH / (to - from)));
   const label = `From ${clock(from, true)} to ${clock(to, true)}, at most ${scale.text(most)}`;
+  const [cursor, tip] = [svg("path", { class: "cursor" }), el("div.tip", { role: "tooltip" })];
+  const picture = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": label },
+    svg("path", { d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join(""), class: "grid" }),
+    ...marks.map((x) => svg("path", { d: `M${x.toFixed(1)} 0V${HEIGHT}`, class: "election" })),
+    ...lines.map((points, at) => svg("path", { d: path(points, top, span), class: `server s${at % COLOURS}` })),
+    cursor);
+  // A chart is drawn anew under a resting pointer, which then enters it without moving.
+  picture.onpointermove = picture.onpointerenter = (event) => {
+    const { left, width } = picture.getBoundingClientRect();
+    const share = Math.min(1, Math.max(0, (event.clientX - left) / width));
+    cursor.setAttribute("d", `M${share * WIDTH} 0V${HEIGHT}`);
+    tip.replaceChildren(...readings(share, lines, scale, span, names));
+  };
   return el("figure.chart", {},
     el("div.values", {}, [top, top / 2].map((value) => el("span", {}, scale.text(value))), el("span", {}, "0")),
-    svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": label },
-      svg("path", { d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join(""), class: "grid" }),
-      ...marks.map((x) => svg("path", { d: `M${x.toFixed(1)} 0V${HEIGHT}`, class: "election" })),
-      ...lines.map((points, at) => svg("path", { d: path(points, top, span), class: `server s${at % COLOURS}` }))),
+    picture,
+    tip,
     el("div.times", {}, [from, (from + to) / 2, to].map((at) => el("span", {}, clock(at, to - from < 600)))));
 }
 

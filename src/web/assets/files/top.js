@@ -13,7 +13,8 @@ const FIRST = 10;
 
 /** @type {Record<string, string>} */
 const NUMBERS = {
-  requests_per_s: "Requests/s", bytes_per_s: "Bytes/s", events_per_s: "Events/s", watches: "Watches", ephemerals: "Ephemerals",
+  requests_per_s: "Requests/s", bytes_per_s: "Bytes/s", events_per_s: "Events/s", failed_per_s: "Failed/s",
+  watches: "Watches", ephemerals: "Ephemerals",
 };
 /** @type {Record<string, string>} */
 const HEADS = {
@@ -24,8 +25,8 @@ const WHO = ["address", "session", "identity", "node"];
 /** @type {[ListName, string, string[]][]} */
 const LISTS = [
   ["paths", "Paths", ["path", ...RATES]],
-  ["operations", "Operations", ["operation", ...RATES]],
-  ["clients", "Clients", [...WHO, "path", ...RATES]],
+  ["operations", "Operations", ["operation", ...RATES, "failed_per_s"]],
+  ["clients", "Clients", [...WHO, "path", ...RATES, "failed_per_s"]],
   ["sessions", "Watches and ephemerals", [...WHO, "watches", "ephemerals"]],
 ];
 
@@ -54,9 +55,9 @@ function shown(row, key) {
 function sorted(rows, order) {
   if (!order) return rows;
   return [...rows].sort((one, other) => {
-    const [a, b] = [one[order.key], other[order.key]];
+    const [a, b] = [one[order.key] ?? null, other[order.key] ?? null];
     if (a === null || b === null) return Number(a === null) - Number(b === null);
-    return (typeof a === "number" ? Number(b) - a : a.localeCompare(`${b}`)) * (order.reversed ? -1 : 1);
+    return (typeof a === "number" ? Number(b) - a : a.localeCompare(`${b}`, "en", { numeric: order.key !== "session" })) * (order.reversed ? -1 : 1);
   });
 }
 

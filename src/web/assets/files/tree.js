@@ -2,6 +2,7 @@
 
 import { ask, el, link, notice, number, plural, repeat } from "./parts.js";
 import { subtree_sizes } from "./sizes.js";
+import { divider, name_label } from "./tree_layout.js";
 import { znode } from "./znode.js";
 
 /// As many names as one search finds.
@@ -27,7 +28,7 @@ export function tree(view, about, signal) {
   const in_values = el("input", { type: "checkbox", name: "values", onchange: () => search() });
   const heads = el("div.heads", { "aria-hidden": "true" }, el("span.name", {}, "Name"), el("span.count", {}, "Children"), about.sizes && el("span.size", {}, "Size"));
   const bar = el("div.bar", {}, find, about.subtrees && el("label.check", {}, in_values, "in values"));
-  view.append(el("section.browse", {}, bar, heads, list, sizes.status), pane);
+  view.append(el("section.browse", {}, bar, heads, list, sizes.status, divider(view)), pane);
   const show_znode = znode(pane, about, signal, refresh);
 
   /// Reads children of a znode: again from the first, or those after the last that are known.
@@ -103,7 +104,7 @@ export function tree(view, about, signal) {
       },
     },
     el("span.twist", { "aria-hidden": "true" }, opens ? (node.open ? "▾" : "▸") : ""),
-    el("span.name", {}, node.name),
+    name_label(node.name),
     node.ephemeral && el("small", {}, "ephemeral"),
     node.unreadable && el("small.closed", { title: "Its ACL does not permit reading its data or its children" }, "no access"),
     el("small.count", {}, node.unreadable ? "?" : opens && (node !== root || node.open) ? number(node.count) : ""),
@@ -188,7 +189,7 @@ export function tree(view, about, signal) {
       const is_of_values = in_values.checked;
       const [title, paths] = await look_for(text, long).catch((error) => [error.message, []]);
       if (find.value.trim() !== text || in_values.checked !== is_of_values) return;
-      found = [el("p.muted", {}, title), ...paths.map((path) => el("a.row", { href: link(path), "data-path": path }, el("span.name", {}, path)))];
+      found = [el("p.muted", {}, title), ...paths.map((path) => el("a.row", { href: link(path), "data-path": path }, name_label(path)))];
       draw();
     }, long ? 0 : 150);
   }

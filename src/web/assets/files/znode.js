@@ -1,6 +1,7 @@
 // One znode: its data as what they are, its ACL, and its history in numbers. Changes are made here.
 
 import { ask, bytes, decide, el, field, focus_again, link, notice, number, order, plural, prose, repeat, time } from "./parts.js";
+import { open_editor, shows_editor } from "./editor.js";
 import { limits } from "./limits.js";
 import { delete_all, download } from "./subtree.js";
 
@@ -77,15 +78,6 @@ function forms(data) {
   return out;
 }
 
-/// Why a text is no JSON; `undefined` if it is.
-function json_error(text) {
-  try {
-    return void JSON.parse(text);
-  } catch (error) {
-    return error.message;
-  }
-}
-
 const permitted = (bits) => PERMISSIONS.filter(([bit]) => bits & bit).map(([, word]) => word);
 const letters = (bits) => permitted(bits).map((word) => word[0]).join("");
 
@@ -131,23 +123,8 @@ export function znode(pane, about, signal, changed) {
   /// What `limits` has told of the znode that is shown.
   let extra;
 
-  function edit(found, text) {
-    decide({
-      question: `Edit ${found.path}`,
-      text: `This replaces version ${found.stat.version}. If another client changes it meanwhile, nothing is done.`,
-      fields: [field("Data", el("textarea", { name: "data", rows: 12, spellcheck: "false" }, text))],
-      button: "Replace the data",
-      act: async ({ data }, insists) => {
-        const why = /^\s*[[{]/.test(text) && !json_error(text) && json_error(data);
-        if (why && !insists) return `The data was valid JSON, and this is not: ${why}`;
-        // Forms send lines with the ends of another system.
-        const { version, czxid } = found.stat;
-        const stat = await order("set", { path: found.path, data: data.replaceAll("\r\n", "\n"), version, czxid });
-        notice(`${found.path} has version ${stat.version} now`);
-        go(found.path);
-      },
-    });
-  }
+  const edit = (found, text) => open_editor(pane, found, text, new Map(forms(new TextEncoder().encode(text))).get("JSON"));
+  pane.addEventListener("editorclosed", (event) => go(event.detail));
 
   function edit_acl({ path, acl, stat }) {
     const lines = acl.map(({ scheme, id, permissions }) => `${scheme}:${id}:${letters(permissions)}`);
@@ -212,8 +189,7 @@ export function znode(pane, about, signal, changed) {
     const save = () => download(found.path).catch((error) => error.message).then(notice);
     const saves = about.subtrees && el("button", { disabled: !!(found.hidden || found.stat.owner), onclick: save }, "Download");
     if (!about.changes) return saves && el("div.buttons", {}, saves);
-    // A text field would change other line ends.
-    const can_edit = text !== undefined && !text.includes("\r") && !found.hidden;
+    const can_edit = text !== undefined && !found.hidden;
     return el("div.buttons", {},
       el("button", { disabled: !can_edit, title: can_edit ? undefined : "Only text can be edited here", onclick: () => edit(found, text) }, "Edit"),
       el("button", { disabled: !!found.stat.owner, onclick: () => create(found) }, "New child"),
@@ -234,6 +210,7 @@ export function znode(pane, about, signal, changed) {
   }
 
   function draw(found) {
+    if (shows_editor(pane, found.path)) return;
     const focused = pane.contains(document.activeElement) && document.activeElement.textContent;
     const data = Uint8Array.from(atob(found.data ?? ""), (letter) => letter.charCodeAt(0));
     pane.replaceChildren(...[
@@ -274,7 +251,7 @@ export function znode(pane, about, signal, changed) {
           draw(JSON.parse(last));
         });
       } catch (error) {
-        if (own.aborted) return;
+        if (own.aborted || shows_editor(pane, path)) return;
         last = undefined;
         pane.replaceChildren(el("a.back", { href: "#/tree" }, "‹ Tree"), crumbs(path), el("p.problem", {}, prose(error.message)));
       }
