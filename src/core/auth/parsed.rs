@@ -34,6 +34,13 @@ impl SharedAcl {
         SharedAcl { raw: list.raw().into(), index: (!is_plain).then(|| Arc::new(Index::new(list))) }
     }
 
+    /// Moves the list to new memory, unless a clone would keep the old.
+    pub(crate) fn reallocate(&mut self) {
+        if Arc::strong_count(&self.raw) == 1 {
+            *self = SharedAcl::new(self.list());
+        }
+    }
+
     pub(crate) fn list(&self) -> AclList<'_> {
         AclList::from_checked(&self.raw)
     }
@@ -93,6 +100,7 @@ impl Index {
                 }
                 is_same
             });
+            names.shrink_to_fit();
         }
         Index { addresses: ip::Ranges::new(&addresses), ..index }
     }

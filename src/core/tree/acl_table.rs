@@ -8,8 +8,15 @@ use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
+use std::ops::Bound::{Excluded, Unbounded};
 use zkctl_proto::format::snapshot::OPEN_ACL_ID;
 use zkctl_proto::wire::acl::AclList;
+
+/// Lists are moved once the table is smaller by this part, and by these bytes, than it has been.
+const SHRUNK_PART: u64 = 16;
+const SHRUNK_BYTES: u64 = 1 << 20;
+/// For each byte that is removed then, so many are moved.
+const MOVED_PER_REMOVED: i64 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AclSlot(u32);
@@ -53,6 +60,10 @@ pub(super) struct AclTable {
     last_interned: AclSlot,
     unresolved_users: usize,
     pub(super) memory_bytes: u64,
+    peak_bytes: u64,
+    /// The id of the list that was moved last, and the bytes that are to be moved; negative after a long list.
+    moved_id: i64,
+    bytes_to_move: i64,
 }
 
 /// An estimate of the memory of a list, with its index.
@@ -72,6 +83,9 @@ impl AclTable {
             last_interned: AclSlot::OPEN,
             unresolved_users: 0,
             memory_bytes: 0,
+            peak_bytes: 0,
+            moved_id: 0,
+            bytes_to_move: 0,
         }
     }
 
@@ -137,6 +151,7 @@ impl AclTable {
 
     fn add(&mut self, id: i64, list: AclList<'_>, unresolved: bool) -> AclSlot {
         self.memory_bytes += memory_of(list);
+        self.peak_bytes = self.peak_bytes.max(self.memory_bytes);
         let entry = Entry { id, users: 0, unresolved, acl: SharedAcl::new(list) };
         let slot = match self.free.pop() {
             Some(slot) => {
@@ -178,6 +193,25 @@ impl AclTable {
             found.remove();
         }
         self.free.push(slot);
+        if self.peak_bytes - self.memory_bytes > SHRUNK_BYTES.max(self.peak_bytes / SHRUNK_PART) {
+            self.compact(memory_of(entry.acl.list()));
+        }
+    }
+
+    /// Allocates some lists again. They fill the gaps of removed ones, so that the allocator gets whole pages back.
+    fn compact(&mut self, removed_bytes: u64) {
+        self.bytes_to_move += MOVED_PER_REMOVED * removed_bytes as i64;
+        while self.bytes_to_move > 0 {
+            let Some((&id, &slot)) = self.by_id.range((Excluded(self.moved_id), Unbounded)).next() else {
+                (self.moved_id, self.bytes_to_move) = (i64::MIN, 0);
+                return;
+            };
+            self.moved_id = id;
+            if let Some(entry) = &mut self.slots[slot as usize] {
+                self.bytes_to_move -= memory_of(entry.acl.list()) as i64;
+                entry.acl.reallocate();
+            }
+        }
     }
 
     /// Removes lists without users, which a fuzzy snapshot holds if their znodes were deleted while it was written.
@@ -207,9 +241,12 @@ impl AclTable {
         self.by_id.len()
     }
 
-    /// All lists with their ids, in ascending order of ids.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (i64, AclList<'_>)> {
-        self.by_id.iter().map(|(&id, &slot)| (id, self.list(AclSlot(slot))))
+    /// All lists with their ids.
+    pub(super) fn by_descending_id(&self) -> Vec<(i64, SharedAcl)> {
+        let mut all = Vec::with_capacity(self.len());
+        let entries = self.by_id.values().rev().filter_map(|slot| self.entry(AclSlot(*slot)));
+        all.extend(entries.map(|entry| (entry.id, entry.acl.clone())));
+        all
     }
 
     #[cfg(test)]

@@ -10,6 +10,7 @@
 
 use super::Tree;
 use super::arena::Node;
+use crate::auth::SharedAcl;
 use std::collections::BTreeMap;
 use zkctl_proto::format::snapshot::{self, NodeRecord};
 use zkctl_proto::ids::SessionId;
@@ -30,9 +31,11 @@ pub struct ImagePoint {
 
 struct Cursor {
     border: ImagePoint,
-    /// Sessions and ACL table, encoded when the cursor was opened.
+    /// The sessions and the number of ACLs, encoded when the cursor was opened.
     prologue: Vec<u8>,
     prologue_read: usize,
+    /// The ACLs that are still to be read; the next one is the last. They can be most of a tree, so they are not copied.
+    acls: Vec<(i64, SharedAcl)>,
     next: u32,
     /// Slots from here on were not in use when the cursor was opened.
     end: u32,
@@ -64,13 +67,11 @@ impl Tree {
             snapshot::write_session(&mut prologue, id.0, timeout_ms);
         }
         jute::put_vec_len(&mut prologue, self.acls.len());
-        for (id, list) in self.acls.iter() {
-            snapshot::write_acl(&mut prologue, id, list);
-        }
         let cursor = Cursor {
             border: ImagePoint { zxid: self.last_zxid, digest: self.digest },
             prologue,
             prologue_read: 0,
+            acls: self.acls.by_descending_id(),
             next: 0,
             end: self.arena.end(),
             saved: BTreeMap::new(),
@@ -87,7 +88,7 @@ impl Tree {
         self.cursors.open.get(&id).map(|c| c.border)
     }
 
-    /// Appends about `budget` bytes of the image: the last znode may exceed it, and empty slots may yield nothing. True
+    /// Appends about `budget` bytes of the image: the last ACL and znode may exceed it, and empty slots may yield nothing. True
     /// if the image is complete (the cursor must still be closed), or the cursor is not open.
     pub fn read_cursor(&mut self, id: CursorId, budget: usize, out: &mut Vec<u8>) -> bool {
         let Some(mut cursor) = self.cursors.open.remove(&id) else { return true };
@@ -98,7 +99,15 @@ impl Tree {
         if cursor.prologue_read == cursor.prologue.len() {
             cursor.prologue = Vec::new();
             cursor.prologue_read = 0;
-            self.read_nodes(&mut cursor, from, budget, out);
+            while out.len() - from < budget.max(1)
+                && let Some((id, acl)) = cursor.acls.pop()
+            {
+                snapshot::write_acl(out, id, acl.list());
+            }
+            if cursor.acls.is_empty() {
+                cursor.acls = Vec::new();
+                self.read_nodes(&mut cursor, from, budget, out);
+            }
         }
         let done = cursor.done;
         self.cursors.open.insert(id, cursor);

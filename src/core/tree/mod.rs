@@ -8,6 +8,7 @@ mod apply;
 mod arena;
 mod audit;
 mod blocks;
+mod chunks;
 mod excerpts;
 mod expiry;
 mod hint;

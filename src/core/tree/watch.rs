@@ -7,9 +7,10 @@
 //! Deliberately absent: permissions (the caller checks them against the ACL in the `Trigger`, ZOOKEEPER-4799), and
 //! sessions: watches end with the connection.
 
+use super::chunks::Chunks;
 use foldhash::quality::FixedState;
 use hashbrown::HashTable;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use zkctl_proto::ids::ConnId;
 use zkctl_proto::keyed_map::KeyedMap;
@@ -25,6 +26,10 @@ fn spread(hash: u32) -> u64 {
 /// The memory of a watched path beside its text, and of each watch on it.
 const PATH_BYTES: usize = size_of::<PathEntry>() + 32;
 const WATCH_BYTES: usize = 24;
+
+/// A table is compacted only if this part of its slots is free, and if it has no more paths than this: it takes one step.
+const COMPACTED_FREE_PART: usize = 8;
+const COMPACTED_PATHS_MAX: usize = 1_000_000;
 
 const ONE_SHOT: u8 = 1;
 const PERSISTENT: u8 = 2;
@@ -238,7 +243,7 @@ struct ConnPaths {
 }
 
 pub struct WatchTable {
-    entries: Vec<PathEntry>,
+    entries: Chunks<PathEntry>,
     free: Vec<u32>,
     /// Slots with the hashes of their paths, so that a table of millions grows without reading them.
     by_path: HashTable<(u32, u32)>,
@@ -253,7 +258,7 @@ pub struct WatchTable {
 impl WatchTable {
     pub fn new(seed: u64) -> WatchTable {
         WatchTable {
-            entries: Vec::new(),
+            entries: Chunks::default(),
             free: Vec::new(),
             by_path: HashTable::new(),
             hasher: FixedState::with_seed(seed),
@@ -285,11 +290,34 @@ impl WatchTable {
         paths.map(|path| (path.len() + PATH_BYTES + WATCH_BYTES) as u64).sum()
     }
 
+    /// An estimate of the memory that `compact` would free, or `None` if that is not worth its time.
+    pub(crate) fn reclaimable_bytes(&self) -> Option<u64> {
+        let is_sparse = self.free.len() > self.entries.len() / COMPACTED_FREE_PART;
+        let each = PATH_BYTES + self.path_bytes / self.path_count().max(1);
+        (is_sparse && self.path_count() <= COMPACTED_PATHS_MAX).then_some((self.free.len() * each) as u64)
+    }
+
+    /// Builds the table again without its free slots. All slots change.
+    pub(crate) fn compact(&mut self, seed: u64) {
+        let WatchTable { entries, watches, recursive, .. } = std::mem::replace(self, WatchTable::new(seed));
+        (self.watches, self.recursive) = (watches, recursive);
+        for PathEntry { path, data, child } in entries.into_items() {
+            let conns = BTreeSet::from_iter(data.connections().into_iter().chain(child.connections()));
+            if conns.is_empty() {
+                continue;
+            }
+            let index = self.find_or_add(&path);
+            let entry = &mut self.entries[index as usize];
+            (entry.data, entry.child) = (data, child);
+            conns.into_iter().for_each(|conn| self.add_path(conn, index));
+        }
+    }
+
     /// Lists data watches by path, for `wchp`. Looks at `count` slots, beginning at `from`. The second result is where
     /// the next call continues; `None` after the last slot.
     pub fn data_watches(&self, from: usize, count: usize) -> (Vec<(&str, Vec<ConnId>)>, Option<usize>) {
         let to = (from + count).min(self.entries.len());
-        let some = self.entries[from.min(to)..to].iter().filter(|entry| !entry.data.is_empty());
+        let some = (from..to).map(|slot| &self.entries[slot]).filter(|entry| !entry.data.is_empty());
         let some = some.map(|entry| (&*entry.path, entry.data.connections())).collect();
         (some, (to < self.entries.len()).then_some(to))
     }
@@ -297,7 +325,8 @@ impl WatchTable {
     /// The connection of each watch in the slots from `from` on, until there are `enough`; and the next slot, if there is one.
     pub(crate) fn holders(&self, from: usize, enough: usize) -> (Vec<ConnId>, Option<usize>) {
         let mut conns = Vec::new();
-        for (slot, entry) in self.entries.iter().enumerate().skip(from) {
+        for slot in from..self.entries.len() {
+            let entry = &self.entries[slot];
             if conns.len().max(slot - from) >= enough {
                 return (conns, Some(slot));
             }
@@ -570,6 +599,28 @@ mod tests {
         assert!(fire(&mut table, EventKind::DataChanged, "/a").is_empty());
         assert_eq!(fire(&mut table, EventKind::ChildrenChanged, "/a"), [2]);
         assert_eq!((table.watch_count(), table.path_count()), (0, 0));
+    }
+
+    #[test]
+    fn a_compacted_table_has_the_same_watches() {
+        let mut table = WatchTable::new(1);
+        for n in 0..6000 {
+            table.add(ConnId(n % 2 + 1), &format!("/a/{n}"), WatchMode::Data);
+        }
+        table.add(ConnId(3), "/a", WatchMode::Recursive);
+        table.add(B, "/a", WatchMode::Child);
+        table.remove_conn(A);
+        let before = table.memory_bytes();
+        assert!(table.reclaimable_bytes().is_some());
+        table.compact(1);
+        assert_eq!(
+            (table.entries.len(), table.memory_bytes(), table.reclaimable_bytes()),
+            (3001, before, None)
+        );
+        assert_eq!(fire(&mut table, EventKind::DataChanged, "/a/5998"), [3]);
+        assert_eq!(fire(&mut table, EventKind::DataChanged, "/a/5999"), [2, 3]);
+        table.remove_conn(B);
+        assert_eq!((table.watch_count(), table.path_count()), (1, 1));
     }
 
     #[test]

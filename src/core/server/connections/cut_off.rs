@@ -36,9 +36,17 @@ impl Connections {
         path.map_or(String::new(), |path| format!("; one of its watches is on {}", shown_path(path)))
     }
 
-    /// Closes the connection whose watches take the most memory, if all watches together exhaust it.
+    /// Closes the connection whose watches take the most memory, if all watches together exhaust it. The memory of removed watches
+    /// is freed first.
     pub(crate) fn limit_watches(&mut self, ctx: &mut Ctx<'_>) {
         let budget = ctx.db.budget();
+        if self
+            .watches
+            .reclaimable_bytes()
+            .is_some_and(|unused| budget.is_exhausted_by(self.watches.memory_bytes() + unused))
+        {
+            self.watches.compact(ctx.settings.seed);
+        }
         if !budget.is_exhausted_by(self.watches.memory_bytes()) || ctx.now.mono < self.next_watch_check {
             return;
         }
