@@ -31,6 +31,11 @@ pub fn note_unsent(server: &mut Server, unsent: Unsent) -> usize {
     budget.output_max() - server.db.tree().excerpt_bytes().min(budget.excerpts_max())
 }
 
+/// How many bytes the caller should read from a client before it asks `Server::intake` again. `None` stands for any client.
+pub fn read_max(server: &Server, conn: Option<ConnId>) -> usize {
+    server.connections.read_max(conn)
+}
+
 /// The memory of the server's tree in bytes, as its limit counts it.
 pub fn tree_bytes(server: &Server) -> u64 {
     server.db.tree().memory_bytes()
@@ -61,7 +66,6 @@ impl Server {
             self.sessions.local().len(),
             learners,
         );
-        self.connections
-            .set_output_room(self.db.budget(), self.unsent.clients + self.db.tree().excerpt_bytes());
+        self.connections.set_room(self.db.budget(), self.unsent.clients + self.db.tree().excerpt_bytes());
     }
 }

@@ -69,7 +69,7 @@ mod writes;
 
 pub use admin::{Listing, Load, VERSION};
 pub use budget::{
-    Unsent, keeps_peer_output, limit_memory, note_unsent, on_cut_off, takes_peer_bytes, tree_bytes,
+    Unsent, keeps_peer_output, limit_memory, note_unsent, on_cut_off, read_max, takes_peer_bytes, tree_bytes,
 };
 pub use common::{
     Action, AuditLine, ConfFacts, Event, ExpirySettings, Intake, Level, OrderId, PeerLogins, PeerPort,

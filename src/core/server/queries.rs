@@ -51,7 +51,7 @@ impl Server {
 
     /// Whether the runtime should read from a client connection now.
     pub fn intake(&self, conn: ConnId) -> Intake {
-        self.connections.intake(&self.settings, self.db.budget().requests_max(), conn)
+        self.connections.intake(&self.settings, self.db.budget(), conn)
     }
 
     /// Sizes of everything that grows with clients, by name. Tests check that all of it is freed when connections and

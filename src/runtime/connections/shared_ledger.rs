@@ -1,5 +1,6 @@
 //! Lets all threads use the core's `OutputLedger`. Only connections with unsent output take its lock.
 
+use super::streams::READ_BYTES;
 use crate::threading::{lock, spawn};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -17,6 +18,8 @@ pub(crate) struct SharedLedger {
     state: Mutex<State>,
     /// The room that the core has named last.
     room: AtomicUsize,
+    /// How many bytes the core lets an I/O thread read from a client at once.
+    read_max: AtomicUsize,
     /// Copies of the ledger's figures, which are read without the lock.
     total: AtomicUsize,
     markings: AtomicU64,
@@ -39,7 +42,7 @@ pub(crate) struct Account {
 
 impl SharedLedger {
     pub(crate) fn new(room: usize) -> Arc<SharedLedger> {
-        Arc::new(SharedLedger { room: room.into(), ..SharedLedger::default() })
+        Arc::new(SharedLedger { room: room.into(), read_max: READ_BYTES.into(), ..SharedLedger::default() })
     }
 
     fn room(&self) -> usize {
@@ -50,6 +53,17 @@ impl SharedLedger {
         // A store would take the cache line from the I/O threads.
         if room != self.room() {
             self.room.store(room, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn read_max(&self) -> usize {
+        self.read_max.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_read_max(&self, bytes: usize) {
+        let bytes = bytes.min(READ_BYTES);
+        if bytes != self.read_max() {
+            self.read_max.store(bytes, Ordering::Relaxed);
         }
     }
 

@@ -234,7 +234,10 @@ impl Clients {
                 ClientEvent::Finished if self.sockets.contains_key(conn) => {
                     self.hold(*conn).is_all = true;
                 }
-                ClientEvent::Finished => {}
+                ClientEvent::Waits if self.sockets.contains_key(conn) => {
+                    self.hold(*conn);
+                }
+                ClientEvent::Finished | ClientEvent::Waits => {}
                 ClientEvent::CutOff(why) => ctx.on_cut_off(*conn, why),
                 ClientEvent::Lost => {
                     self.held.remove(conn);

@@ -39,7 +39,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
-use zkctl_core::server::{Action, Event, MemoryLimit, PeerPort, Server, Unsent, limit_memory, note_unsent};
+use zkctl_core::server::{
+    Action, Event, MemoryLimit, PeerPort, Server, Unsent, limit_memory, note_unsent, read_max,
+};
 use zkctl_core::storage::{Batch, BatchDone, Lane};
 use zkctl_proto::ids::{ConnId, LinkId};
 use zkctl_proto::time::Now;
@@ -166,6 +168,7 @@ impl HotLoop {
         let ledger = self.ctx.streams.ledger();
         let unsent = Unsent { clients: ledger.total(), peers: self.peers.unsent(&self.ctx) };
         ledger.set_room(note_unsent(&mut self.ctx.server, unsent));
+        ledger.set_read_max(read_max(&self.ctx.server, None));
     }
 
     fn sleep(&self) -> Option<Duration> {
@@ -273,13 +276,23 @@ impl HotLoop {
         self.admin.expire(&mut self.ctx, now);
     }
 
+    fn read_len(&self, token: usize) -> usize {
+        if self.ctx.streams.ledger().read_max() < READ_BYTES
+            && let Some((StreamOwner::Client(conn), _)) = self.ctx.streams.get(token)
+        {
+            return read_max(&self.ctx.server, Some(*conn)).min(READ_BYTES);
+        }
+        READ_BYTES
+    }
+
     fn read(&mut self, token: usize, now: Now) {
         if self.clients.moves_to_io_thread(&mut self.ctx, token) {
             return;
         }
         let mut taken = 0;
         while self.clients.may_read(&mut self.ctx, token, taken > 0) {
-            match self.ctx.streams.read(token, &mut taken, &mut self.buffer) {
+            let len = self.read_len(token);
+            match self.ctx.streams.read(token, &mut taken, &mut self.buffer[..len]) {
                 ReadResult::Bytes { owner, len, is_last } => {
                     let bytes = &self.buffer[..len];
                     let event = match owner {

@@ -77,6 +77,8 @@ enum Message {
 pub(super) enum ClientEvent {
     /// So many bytes of the client are for the core.
     Read(usize),
+    /// The client has sent as much as the core has room for. It is not read until `Order::GoOn`.
+    Waits,
     /// Everything sent to the client is written to its socket.
     Drained,
     /// The client is not read at present, and has sent more bytes or read some of its answers.

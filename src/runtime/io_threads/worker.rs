@@ -223,7 +223,8 @@ impl Worker {
             let read = if has_more {
                 ReadResult::Bytes { owner: conn, len: 0, is_last: false }
             } else {
-                self.streams.read(token, &mut taken, &mut self.buffer)
+                let len = self.streams.ledger().read_max();
+                self.streams.read(token, &mut taken, &mut self.buffer[..len])
             };
             match read {
                 ReadResult::Bytes { owner, len, is_last } => {
@@ -258,6 +259,11 @@ impl Worker {
         self.report.has_many_notes |= output.has_many_notes;
         if let forwarded @ 1.. = self.report.bytes.len() - before {
             self.report.events.push((conn, ClientEvent::Read(forwarded)));
+            let read_max = self.streams.ledger().read_max();
+            if read_max < READ_BYTES && forwarded >= read_max {
+                client.waits = true;
+                self.report.events.push((conn, ClientEvent::Waits));
+            }
         }
         if !output.answers.is_empty() {
             self.answered += output.answers.len();

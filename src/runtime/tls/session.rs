@@ -60,8 +60,11 @@ impl Session {
         Ok(())
     }
 
-    /// Reads from the socket and decrypts into `buffer`, which is larger than `READ` by more than a record.
+    /// Reads from the socket and decrypts into `buffer`.
     pub(crate) fn read(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> SocketRead {
+        if buffer.len() < 2 * READ {
+            return self.read_little(tcp, buffer);
+        }
         let mut taken = match self.decrypted(buffer) {
             Ok(0) => return SocketRead::End,
             Ok(n) => n,
@@ -101,6 +104,23 @@ impl Session {
             (0, true) => SocketRead::Nothing,
             (n, true) => SocketRead::Last(n),
             (n, false) => SocketRead::Bytes(n),
+        }
+    }
+
+    /// For a buffer that may not hold a record. The rest stays in the connection, so the caller is always asked to read again.
+    fn read_little(&mut self, tcp: &mut TcpStream, buffer: &mut [u8]) -> SocketRead {
+        match self.decrypted(buffer) {
+            Ok(n @ 1..) => return SocketRead::Bytes(n),
+            Err(e) if e.kind() == ErrorKind::WouldBlock => {}
+            Ok(0) | Err(_) => return SocketRead::End,
+        }
+        match self.connection.read_tls(tcp) {
+            Ok(1..) if self.connection.process_new_packets().is_ok() => {
+                SocketRead::Bytes(self.decrypted(buffer).unwrap_or(0))
+            }
+            Err(e) if e.kind() == ErrorKind::Interrupted => SocketRead::Bytes(0),
+            Err(e) if e.kind() == ErrorKind::WouldBlock => SocketRead::Nothing,
+            _ => SocketRead::End,
         }
     }
 

@@ -6,4 +6,4 @@ pub(crate) mod kazoo;
 mod languages;
 mod local_sessions;
 mod reconnect_storm;
-mod unsent_output;
+pub(crate) mod unsent_output;

@@ -23,14 +23,14 @@ trait Duplex: Read + Write + Send {}
 impl<T: Read + Write + Send> Duplex for T {}
 
 /// A connection that reads only when it is told to.
-struct Connection {
+pub(crate) struct Connection {
     stream: BufReader<Box<dyn Duplex>>,
     /// How the server's log names it.
     name: String,
 }
 
 impl Connection {
-    fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> Connection {
+    pub(crate) fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> Connection {
         let tcp = TcpStream::connect(("127.0.0.1", port)).unwrap();
         tcp.set_read_timeout(Some(DEADLINE)).unwrap();
         // Else the system may take a whole answer for a client that does not read.
@@ -50,11 +50,11 @@ impl Connection {
         Connection { name: format!("client {address}, session {session:#x}"), ..connection }
     }
 
-    fn send(&mut self, bytes: &[u8]) {
+    pub(crate) fn send(&mut self, bytes: &[u8]) {
         self.stream.get_mut().write_all(bytes).unwrap();
     }
 
-    fn frame(&mut self) -> Vec<u8> {
+    pub(crate) fn frame(&mut self) -> Vec<u8> {
         let mut len = [0; 4];
         self.stream.read_exact(&mut len).unwrap();
         let mut payload = vec![0; u32::from_be_bytes(len) as usize];
@@ -63,7 +63,7 @@ impl Connection {
     }
 }
 
-fn tls_config(made: &Path) -> Arc<ClientConfig> {
+pub(crate) fn tls_config(made: &Path) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(made.join("ca.pem")).unwrap()).unwrap();
     let certificate = CertificateDer::from_pem_file(made.join("client.crt")).unwrap();

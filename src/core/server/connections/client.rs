@@ -28,7 +28,7 @@ use zkctl_proto::wire::words::{ClientLine, SessionPart};
 use zkctl_proto::zxid::Zxid;
 
 /// A longer request is read only while there is memory for it, and its buffer is not kept.
-const LARGE_FRAME_BYTES: usize = 128 << 10;
+pub(super) const LARGE_FRAME_BYTES: usize = 128 << 10;
 
 /// When more reads than this wait for a write to be committed, further writes of the connection are held back.
 const WAITING_READS_MAX: usize = 64;
@@ -364,24 +364,25 @@ impl Client {
     }
 
     /// Keeps what is not handled yet: `held` without its first `used` bytes, or `bytes` without them if nothing was held.
-    pub(super) fn keep_rest(&mut self, mut held: Vec<u8>, bytes: &[u8], used: usize) {
+    pub(super) fn keep_rest(&mut self, mut held: Vec<u8>, bytes: &[u8], used: usize, share: usize) {
         if !held.is_empty() {
             held.drain(..used);
-            let is_oversized = held.capacity() > LARGE_FRAME_BYTES.max(4 * held.len());
+            let is_oversized = held.capacity() > share.min(LARGE_FRAME_BYTES).max(4 * held.len());
             self.inbound = if is_oversized { held.as_slice().into() } else { held };
         } else if used < bytes.len() {
             self.inbound = bytes[used..].to_vec();
         }
     }
 
-    /// The length of the next request, if it is large and has begun to arrive.
-    pub(super) fn large_frame(&self) -> Option<usize> {
-        Some(u32::from_be_bytes(*self.inbound.first_chunk()?) as usize).filter(|len| *len > LARGE_FRAME_BYTES)
+    /// The length of the next request, if it has begun to arrive and is large, or longer than the client's `share` of input.
+    pub(super) fn large_frame(&self, share: usize) -> Option<usize> {
+        Some(u32::from_be_bytes(*self.inbound.first_chunk()?) as usize)
+            .filter(|len| *len > share.min(LARGE_FRAME_BYTES))
     }
 
     /// Keeps this client among the `senders` for as long as a large request of its own takes memory.
-    pub(super) fn note_large_frame(&self, conn: ConnId, senders: &mut BTreeMap<ConnId, usize>) {
-        match self.large_frame().filter(|_| self.inbound.len() > LARGE_FRAME_BYTES) {
+    pub(super) fn note_large_frame(&self, conn: ConnId, share: usize, senders: &mut BTreeMap<ConnId, usize>) {
+        match self.large_frame(share).filter(|_| self.inbound.len() > share.min(LARGE_FRAME_BYTES)) {
             Some(len) => senders.insert(conn, len),
             None => senders.remove(&conn),
         };

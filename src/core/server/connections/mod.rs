@@ -25,12 +25,13 @@ pub use shared_events::SharedEvents;
 
 use crate::server::common::{Action, Intake, Level, Settings};
 use crate::server::front::AtFront;
+use crate::server::memory::Budget;
 use crate::server::metrics::{Counter, Traffic};
 use crate::server::writes::Ctx;
 use crate::tree::WatchTable;
 use crate::zab::TxnBlocks;
 use audit::Audit;
-use client::ClientStage;
+use client::{ClientStage, LARGE_FRAME_BYTES};
 use hold::Hold;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -65,7 +66,7 @@ pub(crate) struct Connections {
     outstanding_bytes: usize,
     /// Bytes of the large requests among them.
     large_bytes: usize,
-    /// The connections that have sent more than `LARGE_FRAME_BYTES` of their next request, and its length.
+    /// The connections whose next request is large and has got room, and its length.
     large_senders: BTreeMap<ConnId, usize>,
     /// Holds the bodies of unanswered writes.
     bodies: TxnBlocks,
@@ -366,8 +367,9 @@ impl Connections {
         self.audit.flush(ctx.out);
     }
 
-    /// Whether the runtime should read from a client connection now. `bytes_max` bounds the unanswered requests of all clients.
-    pub(crate) fn intake(&self, settings: &Settings, bytes_max: usize, conn: ConnId) -> Intake {
+    /// Whether the runtime should read from a client connection now.
+    pub(crate) fn intake(&self, settings: &Settings, budget: &Budget, conn: ConnId) -> Intake {
+        let bytes_max = budget.requests_max();
         // The server has closed the connection, and the runtime still has to write the last answer. To read the
         // client's end (`nc -N`) before that would drop the answer.
         let Some(client) = self.clients.get(&conn) else { return Intake::Paused };
@@ -379,9 +381,7 @@ impl Connections {
             Intake::Paused
         } else if client.postponed || self.budget.is_spent() || self.has_held_enough(client, bytes_max) {
             Intake::Throttled
-        } else if (is_full && !client.pending.is_empty())
-            || self.lacks_room_for_frame(conn, client, bytes_max)
-        {
+        } else if (is_full && !client.pending.is_empty()) || self.lacks_room_for_frame(conn, client, budget) {
             // Other connections are still read: their pings keep sessions alive (`shouldThrottle` in Apache ZooKeeper).
             Intake::Throttled
         } else {
@@ -390,11 +390,23 @@ impl Connections {
     }
 
     /// Whether a client has begun a large request, which must wait for those that are arriving or unanswered.
-    fn lacks_room_for_frame(&self, conn: ConnId, client: &Client, bytes_max: usize) -> bool {
-        client.large_frame().is_some()
-            && !self.large_senders.contains_key(&conn)
-            && self.large_senders.values().sum::<usize>() + self.outstanding_bytes
-                >= bytes_max.saturating_mul(4)
+    fn lacks_room_for_frame(&self, conn: ConnId, client: &Client, budget: &Budget) -> bool {
+        let Some(len) = client.large_frame(self.budget.input_share) else { return false };
+        // Senders that stall in requests of a megabyte must not block those of a few kilobytes.
+        let rivals = self
+            .large_senders
+            .values()
+            .filter(|other| len > LARGE_FRAME_BYTES || **other <= LARGE_FRAME_BYTES);
+        self.outstanding_bytes >= budget.long_requests_max()
+            || !self.large_senders.contains_key(&conn) && rivals.sum::<usize>() >= budget.arriving_max()
+    }
+
+    /// How many bytes may be read at once from a connection, or with `None` from any.
+    pub(crate) fn read_max(&self, conn: Option<ConnId>) -> usize {
+        let missing = conn.and_then(|conn| {
+            Some(self.large_senders.get(&conn)?.saturating_sub(self.get(conn)?.inbound.len()))
+        });
+        self.budget.input_share.saturating_add(missing.unwrap_or(0))
     }
 
     /// Appends a piece of the answer to a four-letter word. After the last one the connection is closed.

@@ -118,8 +118,8 @@ impl Connections {
             }
             AfterFrame::KeepOpen => {
                 let client = self.clients.get_mut(&conn)?;
-                client.keep_rest(held, bytes, used);
-                client.note_large_frame(conn, &mut self.large_senders);
+                client.keep_rest(held, bytes, used, self.budget.input_share);
+                client.note_large_frame(conn, self.budget.input_share, &mut self.large_senders);
                 if !bytes.is_empty() && self.hold.is_none() {
                     client.keep_waiting(ctx);
                 }

@@ -36,6 +36,8 @@ pub(super) struct TurnBudget {
     output_max: usize,
     /// The output of earlier turns that is still in memory. `None` if the memory has no limit.
     unsent: Option<usize>,
+    /// See `Budget::input_share`.
+    pub(super) input_share: usize,
     /// From how many paths this turn has removed the watches of closed connections, and the connections that have more.
     unwatched: usize,
     still_watching: Vec<ConnId>,
@@ -43,7 +45,7 @@ pub(super) struct TurnBudget {
 
 impl TurnBudget {
     pub(super) fn new(most: usize) -> TurnBudget {
-        TurnBudget { most, output_max: usize::MAX, ..TurnBudget::default() }
+        TurnBudget { most, output_max: usize::MAX, input_share: usize::MAX, ..TurnBudget::default() }
     }
 
     pub(super) fn end_turn(&mut self) {
@@ -101,7 +103,8 @@ impl TurnBudget {
 }
 
 impl Connections {
-    pub(crate) fn set_output_room(&mut self, budget: &Budget, unsent: usize) {
+    pub(crate) fn set_room(&mut self, budget: &Budget, unsent: usize) {
+        self.budget.input_share = budget.input_share(self.clients.len());
         // A caller that has asked for no limit does not take shared events either.
         if self.sharing.is_on() {
             self.budget.output_max = budget.output_max();

@@ -13,6 +13,11 @@ const LEAST_PART: u64 = 16;
 /// Unanswered requests can take this part of the capacity, and at most these bytes. A leader holds several copies of each.
 const REQUESTS_PART: u64 = 128;
 const REQUEST_BYTES_MAX: u64 = 64 << 20;
+/// Requests are read without asking for room if each connection could send one within this part of the capacity.
+const INPUT_PART: u64 = 32;
+const INPUT_SHARE_MIN: usize = 4 << 10;
+/// Longer requests that are still arriving can take this part of the free capacity.
+const ARRIVING_PART: u64 = 8;
 /// The process is out of memory when less than this part of the capacity, plus these bytes, is left below the kernel's limit.
 const HEADROOM_PART: u64 = 16;
 const HEADROOM_BYTES: u64 = 4 << 20;
@@ -129,6 +134,23 @@ impl Budget {
     /// Above so many bytes of unanswered requests, connections that have some are not read.
     pub(crate) fn requests_max(&self) -> usize {
         size(self.capacity().map(|all| (all / REQUESTS_PART).min(REQUEST_BYTES_MAX)))
+    }
+
+    /// How many bytes are read at once from each of so many connections. A longer request waits for room.
+    pub(crate) fn input_share(&self, connections: usize) -> usize {
+        (size(self.capacity().map(|all| all / INPUT_PART)) / connections.max(1)).max(INPUT_SHARE_MIN)
+    }
+
+    /// Above so many bytes of unanswered requests, the longer ones are not read.
+    pub(crate) fn long_requests_max(&self) -> usize {
+        self.requests_max().saturating_mul(4)
+    }
+
+    /// The room for longer requests that are still arriving.
+    pub(crate) fn arriving_max(&self) -> usize {
+        let used = self.used.tree + self.used.watches_and_sessions;
+        size(self.capacity().map(|all| all.saturating_sub(used) / ARRIVING_PART))
+            .max(self.long_requests_max())
     }
 
     /// The most bytes of txns that wait for the disk, or arrive as a DIFF. They may be about to fill the tree, so only the

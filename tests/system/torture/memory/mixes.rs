@@ -12,7 +12,8 @@ use rustix::process::Signal;
 use std::time::Instant;
 
 /// Clients that do not read keep their sessions, and a paused follower its link.
-const PATIENT: &str = "minSessionTimeout=300000\nmaxSessionTimeout=300000\nsyncLimit=60\ninitLimit=60\n";
+pub(super) const PATIENT: &str =
+    "minSessionTimeout=300000\nmaxSessionTimeout=300000\nsyncLimit=60\ninitLimit=60\n";
 
 fn fill_at_random(load: &mut Workload<'_>, percent: u64) {
     let longest = [300, 2000, 5000, 20_000, 65_000, 130_000, 500_000, 1_000_000][load.prng.below(8) as usize];

@@ -3,4 +3,5 @@
 mod containers;
 mod limited;
 mod mixes;
+mod other_users;
 mod workload;

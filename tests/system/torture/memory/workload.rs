@@ -47,7 +47,7 @@ pub(super) struct Workload<'a> {
 }
 
 /// A session whose answers are read only when the test says so.
-fn raw_client(server: &Server) -> Framed {
+pub(super) fn raw_client(server: &Server) -> Framed {
     let mut bytes = Vec::new();
     hello(&mut bytes);
     until("a session is opened", || {
