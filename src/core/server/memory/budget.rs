@@ -13,8 +13,10 @@ const LEAST_PART: u64 = 16;
 /// Unanswered requests can take this part of the capacity, and at most these bytes. A leader holds several copies of each.
 const REQUESTS_PART: u64 = 128;
 const REQUEST_BYTES_MAX: u64 = 64 << 20;
-/// Requests are read without asking for room if each connection could send one within this part of the capacity.
+/// Requests are read without asking for room if each connection could send one within this part of the capacity, plus this part
+/// of what is free of it.
 const INPUT_PART: u64 = 32;
+const INPUT_FREE_PART: u64 = 4;
 const INPUT_SHARE_MIN: usize = 4 << 10;
 /// Longer requests that are still arriving can take this part of the free capacity.
 const ARRIVING_PART: u64 = 8;
@@ -111,14 +113,20 @@ impl Budget {
         }
     }
 
+    fn free(&self, capacity: u64) -> u64 {
+        let used =
+            if self.is_out_of_memory() { capacity } else { self.used.tree + self.used.watches_and_sessions };
+        capacity.saturating_sub(used)
+    }
+
     /// The room for a passing need, if those before it take `earlier` bytes.
     fn room(&self, capacity: u64, earlier: u64) -> u64 {
         if self.is_out_of_memory() {
             return capacity / LEAST_PART;
         }
-        let free = capacity.saturating_sub(self.used.tree + self.used.watches_and_sessions);
-        ((free + capacity / RESERVE_PART).saturating_sub(self.used.unused_in_tree + earlier) / 2)
-            .max(capacity / LEAST_PART)
+        ((self.free(capacity) + capacity / RESERVE_PART).saturating_sub(self.used.unused_in_tree + earlier)
+            / 2)
+        .max(capacity / LEAST_PART)
     }
 
     /// Whether watches, or sessions, that take so many bytes leave no room for more.
@@ -138,7 +146,8 @@ impl Budget {
 
     /// How many bytes are read at once from each of so many connections. A longer request waits for room.
     pub(crate) fn input_share(&self, connections: usize) -> usize {
-        (size(self.capacity().map(|all| all / INPUT_PART)) / connections.max(1)).max(INPUT_SHARE_MIN)
+        let room = size(self.capacity().map(|all| all / INPUT_PART + self.free(all) / INPUT_FREE_PART));
+        (room / connections.max(1)).max(INPUT_SHARE_MIN)
     }
 
     /// Above so many bytes of unanswered requests, the longer ones are not read.
@@ -148,9 +157,7 @@ impl Budget {
 
     /// The room for longer requests that are still arriving.
     pub(crate) fn arriving_max(&self) -> usize {
-        let used = self.used.tree + self.used.watches_and_sessions;
-        size(self.capacity().map(|all| all.saturating_sub(used) / ARRIVING_PART))
-            .max(self.long_requests_max())
+        size(self.capacity().map(|all| self.free(all) / ARRIVING_PART)).max(self.long_requests_max())
     }
 
     /// The most bytes of txns that wait for the disk, or arrive as a DIFF. They may be about to fill the tree, so only the

@@ -54,7 +54,8 @@ fn requests_over_tls_arrive_whole_in_short_reads() {
         let settings =
             format!("{PATIENT}maxClientCnxns=0\nzkctl.fronts={fronts}\nsecureClientPort={port}\n{tls}");
         let limited = Limited::start(1, Limit::Rlimit, 256, &settings);
-        let _idle = Vec::from_iter((0..200).map(|_| raw_client(&limited.ensemble.servers[0])));
+        Workload::new(&limited.ensemble, 1).fill(90, 10, (500_000, 500_000));
+        let _idle = Vec::from_iter((0..300).map(|_| raw_client(&limited.ensemble.servers[0])));
         let mut client = Connection::open(port, Some(&tls_config(&made)));
         for len in [0, 8000, 9000, 16_384, 70_000, 900_000] {
             let value = Vec::from_iter((0..len).map(|at| (at % 251) as u8));
