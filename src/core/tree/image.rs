@@ -31,10 +31,10 @@ pub struct ImagePoint {
 
 struct Cursor {
     border: ImagePoint,
-    /// The sessions and the number of ACLs, encoded when the cursor was opened.
+    /// The sessions, and as much of the ACL table as is encoded.
     prologue: Vec<u8>,
     prologue_read: usize,
-    /// The ACLs that are still to be read; the next one is the last. They can be most of a tree, so they are not copied.
+    /// The ACLs that are still to be encoded; the next one is the last. They can be most of a tree, so they are not copied.
     acls: Vec<(i64, SharedAcl)>,
     next: u32,
     /// Slots from here on were not in use when the cursor was opened.
@@ -46,6 +46,17 @@ struct Cursor {
 }
 
 impl Cursor {
+    /// Encodes ACLs until more than `len` bytes of the prologue are unread, or no ACL is left.
+    fn encode_acls(&mut self, len: usize) {
+        while self.prologue.len() - self.prologue_read <= len {
+            let Some((id, acl)) = self.acls.pop() else {
+                return self.acls.shrink_to_fit();
+            };
+            self.prologue.drain(..std::mem::take(&mut self.prologue_read));
+            snapshot::write_acl(&mut self.prologue, id, acl.list());
+        }
+    }
+
     fn needs_before_image(&self, index: u32) -> bool {
         index >= self.next && index < self.end && !self.saved.contains_key(&index)
     }
@@ -88,26 +99,19 @@ impl Tree {
         self.cursors.open.get(&id).map(|c| c.border)
     }
 
-    /// Appends about `budget` bytes of the image: the last ACL and znode may exceed it, and empty slots may yield nothing. True
+    /// Appends about `budget` bytes of the image: the last znode may exceed it, and empty slots may yield nothing. True
     /// if the image is complete (the cursor must still be closed), or the cursor is not open.
     pub fn read_cursor(&mut self, id: CursorId, budget: usize, out: &mut Vec<u8>) -> bool {
         let Some(mut cursor) = self.cursors.open.remove(&id) else { return true };
         let from = out.len();
+        cursor.encode_acls(budget.max(1));
         let sliced = (cursor.prologue.len() - cursor.prologue_read).min(budget.max(1));
         out.extend_from_slice(&cursor.prologue[cursor.prologue_read..cursor.prologue_read + sliced]);
         cursor.prologue_read += sliced;
         if cursor.prologue_read == cursor.prologue.len() {
             cursor.prologue = Vec::new();
             cursor.prologue_read = 0;
-            while out.len() - from < budget.max(1)
-                && let Some((id, acl)) = cursor.acls.pop()
-            {
-                snapshot::write_acl(out, id, acl.list());
-            }
-            if cursor.acls.is_empty() {
-                cursor.acls = Vec::new();
-                self.read_nodes(&mut cursor, from, budget, out);
-            }
+            self.read_nodes(&mut cursor, from, budget, out);
         }
         let done = cursor.done;
         self.cursors.open.insert(id, cursor);
