@@ -15,6 +15,7 @@ use zkctl::jute;
 use zkctl::wire::opcode::OpCode;
 
 #[test]
+#[ignore = "takes 500 threads: make soak-memory"]
 fn hundreds_of_clients_write_at_once_beside_stalled_ones() {
     for fronts in [0, 2] {
         let limited = Limited::start(
@@ -25,7 +26,8 @@ fn hundreds_of_clients_write_at_once_beside_stalled_ones() {
         );
         let mut load = Workload::new(&limited.ensemble, 1);
         let write = |len| request(2, OpCode::SetData, &set_body("/m", &vec![7; len]));
-        let mut stalled = Vec::from_iter((0..4).map(|_| raw_client(load.leader)));
+        let count = metric(load.leader, "zk_tree_limit_bytes") / 16 / 900_000;
+        let mut stalled = Vec::from_iter((0..count).map(|_| raw_client(load.leader)));
         stalled.iter_mut().for_each(|client| client.send(&write(900_000)[..400_000]).unwrap());
         load.fill(10, 10, (200_000, 200_000));
         load.fill(90, 10, (10_000, 10_000));
