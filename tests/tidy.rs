@@ -28,7 +28,7 @@ const CORE_LAYERS: &[&[&str]] = &[
     &["failover"],
     &["zab"],
     &["storage"],
-    &["server"],
+    &["server", "shadow"],
     &["compat"],
 ];
 

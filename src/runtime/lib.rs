@@ -12,6 +12,7 @@
 //! | `tls`, `kerberos` | keys, handshakes and GSSAPI calls, with their threads |
 //! | `disk` | the data directories |
 //! | `admin`, `http` | the control socket, the admin port and the metrics port |
+//! | `shadow` | the link and the watchdog of `zkctl shadow` |
 
 mod admin;
 mod clock;
@@ -31,6 +32,8 @@ mod logging;
 mod net;
 mod preflight;
 mod serve;
+#[doc(hidden)]
+pub mod shadow;
 mod startup;
 mod threading;
 mod tls;

@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
-use zkctl_proto::config::ServerConfig;
+use zkctl_proto::config::{ServerConfig, TlsUse};
 use zkctl_proto::text::Kind;
 
 use crate::disk::directories;
@@ -62,17 +62,10 @@ fn start(parsed: &ServerConfig, options: &ServeOptions) -> Preflight {
 }
 
 fn read_named_files(config: &ServerConfig) -> Vec<ServeFailure> {
-    let tls = &config.tls;
-    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
-    let keys = |prefix, settings, of| Keys::load(&config.file, prefix, settings, of).err();
-    let failures = [
-        for_clients.then(|| keys("ssl.", &tls.clients, "clients")).flatten(),
-        tls.accepts_servers().then(|| keys("ssl.quorum.", &tls.servers, "servers")).flatten(),
-        Https::load(config).err(),
-        accounts::read(config).err(),
-        startup::passwords(config).err(),
-    ];
-    failures.into_iter().flatten().collect()
+    let of_keys = TlsUse::needed(config).into_iter().map(|purpose| Keys::for_use(config, purpose).err());
+    let failures =
+        [Https::load(config).err(), accounts::read(config).err(), startup::passwords(config).err()];
+    of_keys.chain(failures).flatten().collect()
 }
 
 /// Why the other servers would refuse this one's certificate. Without `myid`, it may name any member.

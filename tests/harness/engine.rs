@@ -1,6 +1,6 @@
 //! What a server process runs: zkctl, or a release of Apache ZooKeeper.
 
-use crate::paths::{apache_jars, installed};
+use crate::paths::{apache_jars, installed, jars_of};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -16,8 +16,9 @@ pub enum Engine {
     Before,
     /// Debian's Apache ZooKeeper.
     Apache38,
-    /// The newest 3.9, as tests/originals/pom.xml names it.
+    /// The newest 3.9, as tests/originals/pom.xml names it. `APACHE_RELEASE` can put another release in its place.
     Apache39,
+    Apache310,
 }
 
 /// The lines of our zoo.cfg that Apache takes as properties only.
@@ -66,6 +67,7 @@ impl Engine {
                 jars.map(|j| j.display().to_string()).join(":")
             }
             Engine::Apache39 => format!("{}/*", apache_jars().display()),
+            Engine::Apache310 => format!("{}/*", jars_of("3.10").display()),
         };
         let mut command = Command::new("java");
         command

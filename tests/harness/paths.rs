@@ -20,10 +20,16 @@ pub fn installed(path: PathBuf) -> PathBuf {
     path
 }
 
-/// The directory with the jars of Apache ZooKeeper 3.9.
+/// The directory with the jars of Apache ZooKeeper 3.9, or of the release that `APACHE_RELEASE` puts in its place.
 #[track_caller]
 pub fn apache_jars() -> PathBuf {
-    installed(root().join("target/originals/zookeeper-3.9"))
+    jars_of(&env::var("APACHE_RELEASE").unwrap_or("3.9".into()))
+}
+
+/// The directory with the jars of a minor release of Apache ZooKeeper.
+#[track_caller]
+pub fn jars_of(release: &str) -> PathBuf {
+    installed(root().join(format!("target/originals/zookeeper-{release}")))
 }
 
 /// The text of a file in `inventories/`.

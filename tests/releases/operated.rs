@@ -22,8 +22,9 @@ const NEEDS: &str = "needs release 0.2.0 or later";
 
 /// Commands that need ssh, which `hosts::releases` tries.
 const OVER_SSH: [&str; 2] = ["import", "replace"];
-/// Commands that deal with no deployed server.
-const OFFLINE: [&str; 8] = ["init", "serve", "lint", "purge", "schema", "completions", "man", "health"];
+/// Commands that deal with no deployed server of zkctl.
+const OFFLINE: [&str; 9] =
+    ["shadow", "init", "serve", "lint", "purge", "schema", "completions", "man", "health"];
 
 /// The last release that cannot serve a command, and the exit code with which the command says so.
 #[derive(Clone, Copy, PartialEq)]

@@ -18,7 +18,8 @@ and continue, or revert, later: an ensemble of both kinds works.
 
 Before the first step it checks that the other server can start on each node:
 settings, certificates and database. Settings on the command line of Apache's
-JVM are written into the inventory.
+JVM are written into the inventory. If the other server would not honour a
+setting that protects something, the migration is refused.
 
 --finish gives zkctl's servers a zoo.cfg of their own, so that Apache ZooKeeper
 can be removed, and new sessions get passwords that cannot be predicted.")]
@@ -31,6 +32,9 @@ pub(super) struct Migrate {
     /// All run zkctl, and Apache ZooKeeper is not needed any more
     #[arg(long, conflicts_with = "to")]
     finish: bool,
+    /// Migrate although the other server would not honour this setting. May be repeated
+    #[arg(long, value_name = "KEY", value_delimiter = ',', conflicts_with = "finish")]
+    accept_setting: Vec<String>,
     #[command(flatten)]
     converge: Converge,
 }
@@ -38,7 +42,8 @@ pub(super) struct Migrate {
 impl Run for Migrate {
     fn run(self, cli: Invocation) -> u8 {
         let (options, nodes) = (self.converge.options(), self.nodes.names());
-        let cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
+        let mut cli = cli.on(self.nodes.inventory()).allowing(&self.converge.older);
+        cli.accepted_settings = self.accept_setting;
         cli.change(&self.converge.dry, async |context| match self.to {
             Some(engine) => features::migrate(context, &options, engine.into(), &nodes).await,
             None => features::finish_migration(context, &options, &nodes).await,

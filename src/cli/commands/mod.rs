@@ -29,6 +29,7 @@ mod render;
 mod restore;
 mod schema;
 mod serve;
+mod shadow;
 mod shell;
 mod snapshot;
 mod status;
@@ -60,6 +61,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<members::AddObserver>(),
             entry::<members::Promote>(),
             entry::<move_ensemble::Move>(),
+            entry::<shadow::Shadow>(),
             entry::<migrate::Migrate>(),
             entry::<upgrade::Upgrade>(),
             entry::<upgrade::Rollback>(),
@@ -117,6 +119,7 @@ const GROUPS: &[(&str, &[Entry])] = &[
             entry::<man::Man>(),
             entry::<agent::Probe>(),
             entry::<agent::Host>(),
+            entry::<shadow::Watchdog>(),
             entry::<container::Container>(),
             entry::<kubernetes::Kubernetes>(),
         ],
@@ -155,6 +158,7 @@ pub(super) fn run_alone(definition: fn() -> Command) -> Option<u8> {
         "serve" => entry::<serve::Serve>(),
         "probe" => entry::<agent::Probe>(),
         "host" => entry::<agent::Host>(),
+        zkctl_runtime::shadow::WATCHDOG => entry::<shadow::Watchdog>(),
         _ => return None,
     };
     let root = Globals::augment_args(Command::new("zkctl").subcommand((entry.define)()));

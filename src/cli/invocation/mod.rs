@@ -49,6 +49,8 @@ pub(crate) struct Invocation {
     pub(crate) definition: fn() -> clap::Command,
     /// The value of `--confirm`, for commands that have it.
     pub(crate) confirm: Option<String>,
+    /// The values of `--accept-setting`.
+    pub(crate) accepted_settings: Vec<String>,
     allow_older: bool,
     matches: ArgMatches,
     /// The inventory that a positional argument names.
@@ -75,6 +77,7 @@ impl Invocation {
             screen,
             definition,
             confirm: None,
+            accepted_settings: Vec::new(),
             allow_older: false,
             matches: matches.clone(),
             positional: None,
@@ -133,7 +136,7 @@ impl Invocation {
         reached.unwrap_or_else(|error| Err(Failure::new(exit::FAILED, error.to_string())))
     }
 
-    fn context(&self, dry_run: bool) -> Result<Context, Failure> {
+    pub(crate) fn context(&self, dry_run: bool) -> Result<Context, Failure> {
         let Globals { inventory, yes, quiet, .. } = &self.globals;
         let directory = std::env::current_dir()
             .map_err(|e| Failure::new(exit::USAGE, format!("the current directory cannot be used: {e}")))?;
@@ -158,6 +161,7 @@ impl Invocation {
                 yes: *yes,
                 confirm: self.confirm.clone(),
                 allow_older: self.allow_older,
+                accepted_settings: self.accepted_settings.clone(),
             }),
             interrupted: Arc::default(),
             changes: Arc::default(),
@@ -189,7 +193,7 @@ impl Invocation {
     }
 
     /// Names `--server` if the command has it, and has failed because there is no inventory.
-    fn offer_server(&self, context: &Context, failure: Failure) -> Failure {
+    pub(crate) fn offer_server(&self, context: &Context, failure: Failure) -> Failure {
         let located = locate(&context.directory, context.argument.as_deref(), context.environment.as_deref());
         let has_flag = |name| {
             let command = (self.definition)().find_subcommand(name).cloned().unwrap_or_default();

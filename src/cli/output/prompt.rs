@@ -18,6 +18,8 @@ pub(crate) struct Prompt {
     pub(crate) confirm: Option<String>,
     /// `--allow-older`.
     pub(crate) allow_older: bool,
+    /// `--accept-setting`.
+    pub(crate) accepted_settings: Vec<String>,
 }
 
 impl Prompt {
@@ -30,6 +32,10 @@ impl Prompt {
 impl Approver for Prompt {
     fn allows_older_inventory(&self) -> bool {
         self.allow_older
+    }
+
+    fn accepts_setting(&self, key: &str) -> bool {
+        self.accepted_settings.iter().any(|accepted| accepted == key)
     }
 
     fn approve(&self, question: &Question) -> Approval {

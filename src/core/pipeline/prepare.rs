@@ -23,6 +23,7 @@ use zkctl_proto::wire::acl::{AclList, perms};
 use zkctl_proto::wire::errcode::ErrorCode;
 use zkctl_proto::wire::opcode::OpCode;
 use zkctl_proto::wire::quorum::AuthInfo;
+use zkctl_proto::wire::quota;
 use zkctl_proto::wire::request::{
     self, CreateRequest, MultiOp, MultiOps, PathIntRequest, SetAclRequest, SetDataRequest,
 };
@@ -414,6 +415,9 @@ impl Job<'_> {
         }
         if matches!(OwnerKind::of(parent.stat.owner, types), OwnerKind::Ephemeral(_)) {
             return Err(ErrorCode::NOCHILDRENFOREPHEMERALS);
+        }
+        if quota::is_limit_of_no_path(path) {
+            return Err(ErrorCode::BADARGUMENTS);
         }
         let data_len = create.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 1, data_len as i64)?;

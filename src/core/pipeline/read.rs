@@ -10,6 +10,7 @@ use crate::auth::{self, Access, AuthRules};
 use crate::tree::{Gap, Tree, WatchMode, WatchTable, WatcherType, Znode};
 use std::cell::Cell;
 use std::ops::Deref;
+use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::{ConnId, SessionId};
 use zkctl_proto::jute;
 use zkctl_proto::limits;
@@ -71,6 +72,7 @@ pub(crate) struct Reading<'a, W> {
     pub(crate) discarded: usize,
     /// A multiRead fails when its answer has grown beyond so many bytes.
     pub(crate) multi_max: usize,
+    pub(crate) multi_limits: MultiReadLimits,
     /// What the checks of ACLs have cost beyond the ordinary, in comparisons of two ids.
     pub(crate) acl_cost: Cell<usize>,
     /// A multiRead or setWatches fails when `acl_cost` has grown beyond this.
@@ -94,6 +96,7 @@ impl<'a, W> Reading<'a, W> {
             visited: 0,
             discarded: 0,
             multi_max: limits::MULTI_READ_BYTES_MAX,
+            multi_limits: MultiReadLimits::default(),
             acl_cost: Cell::new(0),
             acl_cost_max: limits::READ_ACL_COST_MAX,
             buffer_max: usize::MAX,
@@ -460,7 +463,42 @@ impl<'a, W: AddWatch> Reading<'a, W> {
         Ok(len + MULTI_HEADER_LEN)
     }
 
+    /// Applies the limits of zoo.cfg, counted as by Apache ZooKeeper 3.10. It stops where `multi_read` refuses the request anyway.
+    fn check_multi_limits(&mut self, request: &ReadJob<'_>) -> Answered {
+        let MultiReadLimits { operations, bytes } = self.multi_limits;
+        let all = || MultiOps::new(request.body).map_while(Result::ok);
+        if operations > 0 && all().nth(operations).is_some() {
+            return Err(ErrorCode::BADARGUMENTS);
+        }
+        if bytes == 0 {
+            return Ok(());
+        }
+        let (mut len, mut children) = (0, 0);
+        for op in all() {
+            if len > self.multi_max || children > MULTI_READ_CHILDREN_MAX || self.are_acls_too_costly() {
+                break;
+            }
+            let (MultiOp::GetData(get) | MultiOp::GetChildren(get)) = &op else { break };
+            let Ok(node) = self.readable(request, get.path) else { continue };
+            if op.op() == OpCode::GetData {
+                len += node.data().map_or(0, <[u8]>::len);
+            } else {
+                children += node.child_count();
+                len += node
+                    .children()
+                    .map(|name| String::from_utf8_lossy(name).chars().count() + 4)
+                    .sum::<usize>();
+                self.visited += node.child_count();
+            }
+            if len > bytes {
+                return Err(ErrorCode::BADARGUMENTS);
+            }
+        }
+        Ok(())
+    }
+
     fn multi_read(&mut self, request: &ReadJob<'_>, out: &mut Vec<u8>) -> Answered {
+        self.check_multi_limits(request)?;
         let (from, mut is_sized) = (out.len(), false);
         for op in MultiOps::new(request.body) {
             let op = op.map_err(marshalling_error)?;

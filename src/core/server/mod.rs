@@ -96,6 +96,7 @@ use peers::Peers;
 use replica::Replica;
 use sessions::Sessions;
 use writes::WritePath;
+use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::{ConnId, LinkId, SessionId};
 use zkctl_proto::time::{Millis, Now};
 
@@ -148,6 +149,11 @@ impl std::fmt::Debug for Server {
 pub fn with_failover(mut server: Server, failover: Failover) -> Server {
     server.replica.drive(|zab, _| zab.enable_failover(failover));
     server
+}
+
+/// Must be called before `Server::add_front`.
+pub fn limit_multi_reads(server: &mut Server, limits: MultiReadLimits) {
+    server.db.limit_multi_reads(limits);
 }
 
 /// Lets a server keep the files for its next start few, and replace those that something else deletes.

@@ -72,6 +72,10 @@ pub(super) fn memory_of(list: AclList<'_>) -> u64 {
 }
 
 impl AclTable {
+    pub(super) fn lists(&self) -> impl Iterator<Item = AclList<'_>> {
+        self.slots.iter().flatten().map(|entry| entry.acl.list())
+    }
+
     pub(super) fn new(seed: u64) -> AclTable {
         AclTable {
             slots: Vec::new(),

@@ -130,6 +130,10 @@ impl Tree {
         self.options
     }
 
+    pub(crate) fn acl_lists(&self) -> impl Iterator<Item = AclList<'_>> {
+        self.acls.lists()
+    }
+
     pub fn last_zxid(&self) -> Zxid {
         self.last_zxid
     }

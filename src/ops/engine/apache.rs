@@ -91,6 +91,11 @@ pub(crate) fn release_numbers(version: &str) -> Option<[u32; 3]> {
     Some([numbers.next()??, numbers.next()??, numbers.next()??])
 }
 
+/// The release in the name of an archive or jar.
+pub(crate) fn release_in_name(path: &str) -> Option<[u32; 3]> {
+    path.rsplit('/').next()?.split('-').find_map(release_numbers)
+}
+
 /// The zkServer.sh that has started a JVM with these arguments and variables. Apache's names its jars by way of its own directory.
 /// A script that only lies near the jars or zoo.cfg may run another release, and with other flags.
 pub(crate) fn script_of(words: &[String]) -> Option<String> {

@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
 pub use apache::{APACHE_RELEASE, ARCHIVE};
-pub(crate) use apache::{INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_numbers, script_of};
+pub(crate) use apache::{
+    INCOMPLETE, JVM_OPTIONS, base_of, is_side_log, release_in_name, release_numbers, script_of,
+};
 
 /// The comment above the JVM properties in a java.env that `deploy` writes.
 pub(crate) const JAVA_ENV_HEADING: &str = "# Settings that Apache ZooKeeper does not read from zoo.cfg.";

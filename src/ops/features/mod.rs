@@ -15,6 +15,7 @@ pub mod kubernetes;
 mod lifecycle;
 mod members;
 mod migrate;
+pub mod shadow;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod top;

@@ -91,4 +91,9 @@ pub trait Approver: Send + Sync {
     fn allows_older_inventory(&self) -> bool {
         false
     }
+
+    /// Whether a change of engine may lose the effect of this setting (`--accept-setting`).
+    fn accepts_setting(&self, _key: &str) -> bool {
+        false
+    }
 }

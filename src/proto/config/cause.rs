@@ -18,12 +18,14 @@ pub enum Cause {
     AbsentFeature,
     /// The setting tunes or selects a part of Apache ZooKeeper that zkctl does without.
     OnlyForApache,
+    /// No release of Apache ZooKeeper that zkctl knows has this key.
+    UnknownKey,
 }
 
 impl Cause {
     /// Whether the spelling of the value is at fault.
     pub fn is_of_value(self) -> bool {
-        !matches!(self, Cause::AbsentFeature | Cause::OnlyForApache)
+        !matches!(self, Cause::AbsentFeature | Cause::OnlyForApache | Cause::UnknownKey)
     }
 }
 

@@ -2,6 +2,34 @@
 
 use super::keys::Setting;
 use super::server::ServerConfig;
+use super::tls_uses::DirectedStores;
+
+/// `multiRead.maxOps` and `multiRead.maxResponseBytes`. A request beyond either fails with BADARGUMENTS. 0 means no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MultiReadLimits {
+    pub operations: usize,
+    /// Of the data and the children's names in the answer.
+    pub bytes: usize,
+}
+
+impl MultiReadLimits {
+    pub fn of(config: &ServerConfig) -> MultiReadLimits {
+        ExtraSettings::of(config).multi_read
+    }
+
+    fn apply(&mut self, s: &mut Setting<'_>) -> bool {
+        let limit = match s.key {
+            "multiRead.maxOps" => &mut self.operations,
+            "multiRead.maxResponseBytes" => &mut self.bytes,
+            _ => return false,
+        };
+        s.is_property = true;
+        if let Some(number) = s.number::<i64>(i64::MIN..=i64::MAX, "a number, or 0 for no limit") {
+            *limit = number.try_into().unwrap_or(0);
+        }
+        true
+    }
+}
 
 /// The settings that `ServerConfig` has no field for. Every `ServerConfig` carries them: see [`ExtraSettings::of`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +43,9 @@ pub struct ExtraSettings {
     pub election_hold_ms: Option<u64>,
     /// `zkctl.leader.silenceMs=off`: only `syncLimit` replaces a silent leader.
     pub leader_silence_is_off: bool,
+    multi_read: MultiReadLimits,
+    pub(super) client_stores: DirectedStores,
+    pub(super) server_stores: DirectedStores,
 }
 
 impl ExtraSettings {
@@ -41,6 +72,8 @@ impl ExtraSettings {
             self.leader_silence_is_off = true;
             return true;
         }
-        false
+        self.multi_read.apply(s)
+            || self.client_stores.apply("ssl.", s)
+            || self.server_stores.apply("ssl.quorum.", s)
     }
 }

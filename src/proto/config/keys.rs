@@ -123,7 +123,8 @@ pub(super) fn apply(c: &mut ServerConfig, s: &mut Setting<'_>) {
         return;
     }
     let bare = s.key.strip_prefix("zookeeper.").unwrap_or(s.key);
-    s.warn_of_unknown("unknown key, ignored", bare, KNOWN);
+    let fix = s.suggestion(bare, KNOWN);
+    s.warn_because(Cause::UnknownKey, "unknown key, ignored", fix);
 }
 
 /// Applies keys that only zkctl has. Returns whether this is one of them.
@@ -379,10 +380,10 @@ impl Setting<'_> {
         self.warnings.push(self.causes.record(cause, problem));
     }
 
-    /// Warns of a `word` that is not among the `known` ones, and suggests the nearest.
-    fn warn_of_unknown(&mut self, reason: &str, word: &str, known: &[&str]) {
+    /// Suggests the `known` word that is nearest to an unknown one.
+    fn suggestion(&self, word: &str, known: &[&str]) -> Option<String> {
         let near = (self.warnings.len() < SUGGESTIONS_MAX).then(|| nearest(word, known.iter().copied()));
-        self.warn(reason, near.flatten().map(|near| format!("did you mean {near}?")));
+        near.flatten().map(|near| format!("did you mean {near}?"))
     }
 
     /// The path of a directory in which the server makes its `version-2`.
@@ -549,7 +550,8 @@ impl Setting<'_> {
         let (all, words): (Vec<&str>, Vec<&str>) = words.partition(|w| *w == "*");
         for word in &words {
             if !FOUR_LETTER_WORDS.contains(word) {
-                self.warn_of_unknown(&format!("`{word}` is not a four-letter word"), word, FOUR_LETTER_WORDS);
+                let fix = self.suggestion(word, FOUR_LETTER_WORDS);
+                self.warn(&format!("`{word}` is not a four-letter word"), fix);
             }
         }
         Whitelist { all: !all.is_empty(), words: words.into_iter().map(str::to_owned).collect() }
@@ -559,7 +561,7 @@ impl Setting<'_> {
     fn purge_interval(&mut self, into: &mut u64) {
         const HOUR: u64 = 3_600_000;
         let digits = self.value.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let unit = match &self.value[digits.len()..] {
+        let unit = match self.value[digits.len()..].to_ascii_lowercase().as_str() {
             "" | "h" => Some(HOUR),
             "ms" => Some(1),
             "s" => Some(1000),

@@ -27,6 +27,7 @@ mod server_line;
 mod spelling;
 mod throttles;
 mod tls;
+mod tls_uses;
 
 #[cfg(test)]
 mod as_saved_tests;
@@ -38,7 +39,7 @@ pub use cause::{Cause, Causes};
 pub(crate) use defaults::intended_key;
 pub use defaults::{DEFAULTS, Defaults, FOUR_LETTER_WORDS};
 pub use error::{ConfigErrors, Problem};
-pub use extra::ExtraSettings;
+pub use extra::{ExtraSettings, MultiReadLimits};
 pub use groups::{Groups, is_quorum, weights_of};
 pub use jaas::{Jaas, JaasSection, refusal_by_java};
 pub use kerberos::{KerberosLogin, KerberosSettings, Principal};
@@ -56,3 +57,4 @@ pub use server_line::{HostPort, Member, PeerAddress, Role, is_loopback};
 pub use spelling::escaped;
 pub use throttles::{SessionThrottle, Throttles};
 pub use tls::{ALLOW_WEAK_CERTIFICATES, CIPHERS, ClientAuth, Store, StoreKind, Tls, TlsSettings, TlsVersion};
+pub use tls_uses::TlsUse;

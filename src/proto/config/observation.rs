@@ -25,6 +25,9 @@ pub struct Observation {
     /// Whether `metricsProvider.className` names Apache ZooKeeper's provider for Prometheus.
     has_metrics: bool,
     metrics: HostPort,
+    /// Whether `metricsProvider.httpPort` is set, and `metricsProvider.httpsPort`.
+    has_http_port: bool,
+    has_https_port: bool,
     /// `metricsProvider.exportJvmInfo`: here, whether there are metrics of the process.
     pub has_process_metrics: bool,
     namespaces: usize,
@@ -45,6 +48,8 @@ impl Default for Observation {
             has_web_ui: true,
             has_metrics: false,
             metrics: HostPort { host: "0.0.0.0".into(), port: 7000 },
+            has_http_port: false,
+            has_https_port: false,
             has_process_metrics: true,
             namespaces: 0,
             extra: ExtraSettings::default(),
@@ -82,7 +87,8 @@ impl Observation {
 
     /// Where Prometheus reads the metrics; `None` if it cannot.
     pub fn metrics(&self) -> Option<&HostPort> {
-        self.has_metrics.then_some(&self.metrics)
+        let demands_tls = self.has_https_port && !self.has_http_port;
+        (self.has_metrics && !demands_tls).then_some(&self.metrics)
     }
 }
 
@@ -120,7 +126,18 @@ pub(super) fn metrics_key(o: &mut Observation, s: &mut Setting<'_>) -> bool {
             s.int(&mut o.namespaces, 0..=1000, "how many top-level znodes, 0 to 1000")
         }
         "metricsProvider.httpHost" => o.metrics.host = s.value.into(),
-        "metricsProvider.httpPort" => s.int(&mut o.metrics.port, 1..=65535, PORT),
+        "metricsProvider.httpPort" | "metricsProvider.httpsPort" if s.value == "-1" => {}
+        "metricsProvider.httpPort" => {
+            o.has_http_port = true;
+            s.int(&mut o.metrics.port, 1..=65535, PORT);
+        }
+        "metricsProvider.httpsPort" => {
+            o.has_https_port = true;
+            let reason = "zkctl does not serve metrics over HTTPS, so this port stays closed";
+            let fix =
+                "set metricsProvider.httpPort and metricsProvider.httpHost=127.0.0.1 behind a TLS proxy";
+            s.warn_because(Cause::AbsentFeature, reason, Some(fix.into()));
+        }
         "metricsProvider.exportJvmInfo" => s.bool(&mut o.has_process_metrics),
         _ => return false,
     }
@@ -162,5 +179,8 @@ mod tests {
         );
         assert_eq!(port(&format!("{class}.impl.DefaultMetricsProvider")), None);
         assert_eq!(port("metricsProvider.httpPort=7001"), None);
+        let https = format!("{prometheus}metricsProvider.httpsPort=7443\n");
+        assert_eq!(port(&https), None);
+        assert_eq!(port(&format!("{https}metricsProvider.httpPort=7001")).as_deref(), Some("0.0.0.0:7001"));
     }
 }

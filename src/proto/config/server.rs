@@ -21,6 +21,7 @@ use super::properties::Properties;
 use super::server_line::{Member, Role, is_loopback};
 use super::throttles::Throttles;
 use super::tls::Tls;
+use super::tls_uses::TlsUse;
 use crate::format::compressed::Compression;
 use crate::ids::Sid;
 use crate::limits;
@@ -267,7 +268,7 @@ impl ServerConfig {
     pub(super) fn names_client_port(&self) -> bool {
         self.client.is_some()
             || self.secure_client.is_some()
-            || self.members.members.iter().any(|m| m.client.is_some())
+            || self.members.members.iter().any(|m| m.client.is_some() || m.secure_client.is_some())
     }
 
     pub(super) fn empty(file: &str) -> ServerConfig {
@@ -679,6 +680,23 @@ impl Draft {
             self.warn(list, &format!("server.{sid}"), reason, format!("write peerType={}", me.role));
         }
         self.take_client_address(&me);
+        self.take_secure_address(&me, list);
+    }
+
+    /// Takes the port for TLS from the server's line in the member list, where Apache ZooKeeper 3.10 may have it.
+    fn take_secure_address(&mut self, me: &Member, list: &ListSource) {
+        let Some(listed) = &me.secure_client else { return };
+        if let Some((setting, _)) = TlsUse::FromClients.missing(&self.config) {
+            let reason = format!("the TLS port {} stays closed, because {setting} is not set", listed.port);
+            return self.warn(
+                list,
+                &format!("server.{}", me.sid),
+                reason,
+                format!("add a line {setting}=..."),
+            );
+        }
+        let address = Some(listed.host.clone()).filter(|host| host != "0.0.0.0" && host != "::");
+        self.config.secure_client = Some(ClientAddress { address, port: listed.port });
     }
 
     fn needs_my_id(&self) -> bool {
@@ -828,15 +846,16 @@ impl Draft {
         } else {
             "admin.portUnification"
         };
+        let lack = |of: TlsUse| of.missing(&self.config);
         let uses = [
-            (admin.is_some(), admin_key, "ssl.quorum.", admin.as_ref().unwrap_or(&tls.servers)),
-            (self.config.secure_client.is_some(), "secureClientPort", "ssl.", &tls.clients),
-            (tls.client_port_accepts, "client.portUnification", "ssl.", &tls.clients),
-            (tls.with_servers, "sslQuorum", "ssl.quorum.", &tls.servers),
-            (tls.servers_may_choose, "portUnification", "ssl.quorum.", &tls.servers),
+            (admin.is_some(), admin_key, admin.and_then(|admin| admin.missing("ssl.quorum."))),
+            (self.config.secure_client.is_some(), "secureClientPort", lack(TlsUse::FromClients)),
+            (tls.client_port_accepts, "client.portUnification", lack(TlsUse::FromClients)),
+            (tls.with_servers, "sslQuorum", lack(TlsUse::FromServers).or(lack(TlsUse::ToServers))),
+            (tls.servers_may_choose, "portUnification", lack(TlsUse::FromServers)),
         ];
-        let missing = uses.into_iter().filter(|(is_on, ..)| *is_on).find_map(|(_, key, prefix, settings)| {
-            let (setting, why) = settings.missing(prefix)?;
+        let missing = uses.into_iter().filter(|(is_on, ..)| *is_on).find_map(|(_, key, lack)| {
+            let (setting, why) = lack?;
             Some((key, format!("{setting} is not set: {why}"), format!("add a line {setting}=...")))
         });
         if let Some((key, reason, fix)) = missing {

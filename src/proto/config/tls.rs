@@ -50,7 +50,7 @@ impl Store {
         self.kind.or_else(|| StoreKind::of_file(&self.location))
     }
 
-    fn apply(&mut self, name: &str, s: &mut Setting<'_>) -> bool {
+    pub(super) fn apply(&mut self, name: &str, s: &mut Setting<'_>) -> bool {
         match name {
             "location" => self.location = s.path(),
             "password" => self.password = s.value.into(),

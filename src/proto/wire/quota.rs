@@ -7,6 +7,18 @@ pub const ROOT: &str = "/zookeeper/quota";
 pub const LIMITS: &str = "zookeeper_limits";
 pub const USAGE: &str = "zookeeper_stats";
 
+/// Whether Apache ZooKeeper before 3.10 takes this znode for the limits of an empty path. It then cannot load a snapshot with
+/// the znode, or cannot replay the znode's deletion, and so does not start.
+pub fn is_limit_of_no_path(path: &str) -> bool {
+    let Some(parent) = path.strip_suffix(LIMITS).and_then(|rest| rest.strip_suffix('/')) else {
+        return false;
+    };
+    // Loading cuts the path at the first occurrence of the name, and deleting cuts the length of `ROOT` off the parent.
+    let fails_to_load = path.starts_with(&format!("{ROOT}/{LIMITS}"));
+    let fails_to_delete = parent.starts_with("/zookeeper") && parent.chars().count() <= ROOT.len();
+    fails_to_load || fails_to_delete
+}
+
 /// The four limits that a quota may have. Servers refuse writes above the hard ones only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {

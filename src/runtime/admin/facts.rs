@@ -54,8 +54,6 @@ fn threads() -> (u64, u64) {
 }
 
 pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
-    let statm = fs::read_to_string("/proc/self/statm").ok();
-    let pages: u64 = statm.and_then(|s| s.split(' ').nth(1)?.parse().ok()).unwrap_or(0);
     let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let memory = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key));
@@ -68,7 +66,7 @@ pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
         max_files: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
         data_bytes: size(&dirs.data),
         log_bytes: size(&dirs.log),
-        resident_bytes: pages * rustix::param::page_size() as u64,
+        resident_bytes: resident_bytes().unwrap_or(0),
         free_memory: memory("MemAvailable:"),
         memory: memory("MemTotal:"),
         fronts,
@@ -76,6 +74,11 @@ pub(crate) fn gather(dirs: &Directories) -> ProcessFacts {
         tls_handshakes: tls::pending(),
         certificate_left_s: tls::certificate_left_s(),
     }
+}
+
+pub(crate) fn resident_bytes() -> Option<u64> {
+    let pages: u64 = fs::read_to_string("/proc/self/statm").ok()?.split(' ').nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size() as u64)
 }
 
 /// Process metrics that only Prometheus gets.

@@ -15,7 +15,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::thread;
 use zkctl_core::server::{RareWarning, closed_text, not_logged};
-use zkctl_proto::config::{MemberList, ServerConfig, Tls};
+use zkctl_proto::config::{MemberList, ServerConfig, Tls, TlsUse};
 use zkctl_proto::ids::LinkId;
 
 /// How many handshakes one address may have begun at a port for servers. Several servers may share an address.
@@ -50,6 +50,8 @@ pub(crate) struct Encryption {
     tls: Tls,
     clients: Option<Arc<Keys>>,
     servers: Option<Arc<Keys>>,
+    /// For connections that this server opens.
+    to_servers: Option<Arc<Keys>>,
     client_handshakes: Option<Handshakes<HandshakeOrigin>>,
     /// These have threads of their own: servers must find each other also while thousands of clients return.
     server_handshakes: Option<Handshakes<HandshakeOrigin>>,
@@ -69,12 +71,11 @@ pub(crate) struct Encryption {
 impl Encryption {
     /// Reads the keys that the configuration names.
     pub(crate) fn start(config: &ServerConfig, waker: &Arc<Waker>) -> Result<Encryption, ServeFailure> {
-        let (tls, file) = (&config.tls, &config.file);
-        let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
-        let clients = for_clients.then(|| Keys::load(file, "ssl.", &tls.clients, "clients")).transpose()?;
-        let for_servers = tls.accepts_servers();
-        let servers =
-            for_servers.then(|| Keys::load(file, "ssl.quorum.", &tls.servers, "servers")).transpose()?;
+        let (tls, needed) = (&config.tls, TlsUse::needed(config));
+        let keys = |purpose| needed.contains(&purpose).then(|| Keys::for_use(config, purpose)).transpose();
+        let (clients, servers) = (keys(TlsUse::FromClients)?, keys(TlsUse::FromServers)?);
+        let to_servers = keys(TlsUse::ToServers)?.or(servers.clone());
+        let (for_clients, for_servers) = (clients.is_some(), servers.is_some());
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
         let failure = |e| fail(format!("TLS: {e}"));
         let start =
@@ -92,6 +93,7 @@ impl Encryption {
             tls: tls.clone(),
             clients,
             servers,
+            to_servers,
             client_handshakes,
             server_handshakes,
             members: hosts(&config.members).into(),
@@ -242,7 +244,7 @@ impl Encryption {
 
     /// Hands a connection that was dialled to the handshake threads. The peer's certificate must name one of `hosts`.
     pub(super) fn begin_dialled(&mut self, link: LinkId, tcp: TcpStream, hosts: Arc<[String]>) {
-        if let (Some(handshakes), Some(keys)) = (&mut self.server_handshakes, self.servers.clone()) {
+        if let (Some(handshakes), Some(keys)) = (&mut self.server_handshakes, self.to_servers.clone()) {
             handshakes.begin(HandshakeOrigin::Dialled(link), tcp, keys, HandshakeRole::Dial { hosts });
         }
     }

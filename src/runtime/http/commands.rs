@@ -96,6 +96,8 @@ const REFUSED: &[&str] = &[
     "rest",
     "restore",
     "set_trace_mask",
+    "shed",
+    "shed_connections",
     "snap",
     "snapshot",
     "srst",

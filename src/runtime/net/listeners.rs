@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
-use zkctl_proto::config::{ClientAddress, HostPort, Member, ServerConfig};
+use zkctl_proto::config::{ClientAddress, HostPort, Member, ServerConfig, TlsUse};
 
 /// An address to listen at; without a host, all addresses of the machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,6 +88,8 @@ pub(crate) struct ListenAddresses {
     pub(crate) secure: Vec<ListenAddress>,
     pub(crate) election: Vec<ListenAddress>,
     pub(crate) quorum: Vec<ListenAddress>,
+    /// Without keys for clients, a TLS port in the member list stays closed.
+    has_client_keys: bool,
 }
 
 impl ListenAddresses {
@@ -95,7 +97,8 @@ impl ListenAddresses {
         let place = |c: &ClientAddress| ListenAddress { host: c.address.clone(), port: c.port };
         let client = config.client.iter().map(place).collect();
         let secure = config.secure_client.iter().map(place).collect();
-        let places = ListenAddresses { client, secure, ..ListenAddresses::default() };
+        let has_client_keys = TlsUse::needed(config).contains(&TlsUse::FromClients);
+        let places = ListenAddresses { client, secure, has_client_keys, ..ListenAddresses::default() };
         match config.me() {
             Some(me) if !config.is_standalone() => places.moved(me, config.quorum_listen_on_all_ips),
             _ => places,
@@ -115,9 +118,19 @@ impl ListenAddresses {
         let own_or = |own: &Option<HostPort>, present: &[ListenAddress]| {
             own.as_ref().map_or_else(|| present.to_vec(), |own| vec![ListenAddress::new(own)])
         };
+        let secure = match &me.secure_client {
+            Some(place) if !self.has_client_keys => {
+                tracing::warn!(
+                    "the TLS port {place} of the member list stays closed until this server is restarted with ssl.keyStore.location and ssl.trustStore.location"
+                );
+                Vec::new()
+            }
+            listed => own_or(listed, &self.secure),
+        };
         ListenAddresses {
+            has_client_keys: self.has_client_keys,
             client: own_or(&me.client, &self.client),
-            secure: own_or(&me.secure_client, &self.secure),
+            secure,
             election: peers(me.election_places()),
             quorum: peers(me.quorum_places()),
         }

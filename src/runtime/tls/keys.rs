@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime};
-use zkctl_proto::config::TlsSettings;
+use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse};
 use zkctl_proto::text::Kind;
 use zkctl_proto::time::rfc3339;
 use zkctl_security::{Revocations, Secrets, explain};
@@ -72,6 +72,15 @@ struct LoadedKeys {
 }
 
 impl Keys {
+    pub(crate) fn for_use(config: &ServerConfig, purpose: TlsUse) -> Result<Arc<Keys>, ServeFailure> {
+        let of = match purpose {
+            TlsUse::FromClients | TlsUse::AsClient => "clients",
+            TlsUse::FromServers => "servers",
+            TlsUse::ToServers => "connections to servers",
+        };
+        Keys::load(&config.file, purpose.prefix(), &purpose.settings(config), of)
+    }
+
     /// Reads the files of these settings, whose names begin with `prefix`.
     pub(crate) fn load(
         zoo_cfg: &str,

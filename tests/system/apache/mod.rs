@@ -8,6 +8,9 @@ mod direct;
 mod drop_in_parity;
 mod four_letter_parity;
 mod mixed;
+mod release_3_10;
+mod setting_names;
+pub(crate) mod shadow;
 mod subtrees;
 mod zkcli_parity;
 

@@ -182,6 +182,25 @@ fn kerberos_is_introduced_server_by_server() {
 }
 
 #[test]
+#[ignore = "starts Apache ZooKeeper: make soak"]
+fn a_shadow_joins_with_a_members_keytab() {
+    let mut site = Site::new("kerberos-shadow", &STEPS.concat());
+    site.ensemble.servers.iter_mut().for_each(|server| server.engine = Engine::Apache39);
+    site.start();
+    // The shadow's machine does not know the members' names.
+    let leader = site.ensemble.leader() + 1;
+    let project = harness::project::Project::empty("kerberos-shadow-operator");
+    let node = format!("name: a, id: 1, host: 127.0.1.{leader}, client_port: 218{leader}, quorum_port: 2888");
+    project.write("inventories/local.yaml", &format!("cluster: c\nnodes: [{{ {node} }}]\n"));
+    let flags =
+        format!("--peer-config {}/1/zoo.cfg --peer-principal {}", site.dir.display(), principal(leader));
+    let shadow = crate::apache::shadow::Shadow::start(&project, &flags);
+    shadow.wait_for(": following", 1);
+    site.write("/seen");
+    shadow.end(0);
+}
+
+#[test]
 fn a_new_server_is_admitted_once_it_is_announced_and_until_it_is_removed() {
     let mut site = Site::new("kerberos-reconfig", &STEPS.concat());
     site.ensemble.servers.iter_mut().for_each(Server::enable_control_socket);

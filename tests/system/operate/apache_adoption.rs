@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use super::apache_settings::{authenticates_bob, holds_a_large_znode, jaas_file};
 use crate::rigs::library_client::write_in_one_session;
+use crate::rigs::manual_apache::install;
+use harness::paths::jars_of;
 use harness::project::Project;
 use harness::wait::until;
 use zkctl::client::Options;
 
 const SCRIPT: &str = "/usr/share/zookeeper/bin/zkServer.sh";
-const SMALL: &str = "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
+pub(super) const SMALL: &str =
+    "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
 /// Settings that the servers have only on their command lines.
 const FLAGS: &str =
     "-Djute.maxbuffer=4194304 -Dzookeeper.DigestAuthenticationProvider.superDigest=super:c2VjcmV0";
@@ -24,7 +27,19 @@ pub(super) fn manual_ensemble(name: &str) -> Project {
 
 /// With these settings of the JVM.
 pub(super) fn manual_ensemble_with(name: &str, settings: &str) -> Project {
-    let project = Project::empty(name);
+    let release = std::env::var("APACHE_RELEASE").ok();
+    manual_ensemble_of(Project::empty(name), release.as_deref(), settings, |text| text)
+}
+
+/// With another release than Debian's, and with each zoo.cfg edited.
+pub(super) fn manual_ensemble_of(
+    project: Project,
+    release: Option<&str>,
+    settings: &str,
+    edit: impl Fn(String) -> String,
+) -> Project {
+    let script =
+        release.map_or(SCRIPT.into(), |release| install(&project.path.join("apache"), &jars_of(release)));
     let (path, ports) = (&project.path, project.ports);
     let line = |(i, port): (usize, &u16)| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, port + 1, port + 2);
     let members: String = ports.iter().enumerate().map(line).collect();
@@ -32,7 +47,7 @@ pub(super) fn manual_ensemble_with(name: &str, settings: &str) -> Project {
         "version: 1\ncluster: found\n# Apache's, for now\nengine: apache\nconnection: local\n\
         config: { autopurge.purgeInterval: 0, 4lw.commands.whitelist: srvr, maxClientCnxns: 0 }\n"
             .to_owned();
-    inventory += &format!("service: {{ script: {SCRIPT} }}\nnodes:\n");
+    inventory += &format!("service: {{ script: {script} }}\nnodes:\n");
     for (i, port) in ports.iter().enumerate() {
         let dir = path.join(format!("zk{}", i + 1));
         let at = dir.display();
@@ -43,7 +58,7 @@ pub(super) fn manual_ensemble_with(name: &str, settings: &str) -> Project {
             "# typed by hand\ntickTime = 2000\ninitLimit=10\nsyncLimit=5\ndataDir={at}/data/\ndataLogDir={at}/log\n\
              clientPort={port}\nmaxClientCnxns=0\n{members}"
         );
-        fs::write(dir.join("conf/zoo.cfg"), zoo_cfg).unwrap();
+        fs::write(dir.join("conf/zoo.cfg"), edit(zoo_cfg)).unwrap();
         inventory += &format!(
             "- name: zk{id}\n  id: {id}\n  client_port: {port}\n  quorum_port: {}\n  election_port: {}\n  paths: {{ dir: \
              {own}/zk{id}, zoo_cfg: {at}/conf/zoo.cfg, data: {at}/data, txlog: {at}/log }}\n",
@@ -55,7 +70,7 @@ pub(super) fn manual_ensemble_with(name: &str, settings: &str) -> Project {
     }
     project.write("inventories/local.yaml", &inventory);
     for id in 1..=3 {
-        let started = Command::new(SCRIPT)
+        let started = Command::new(&script)
             .args(["start", &zoo_cfg(&project, id)])
             .env("SERVER_JVMFLAGS", settings)
             .output();

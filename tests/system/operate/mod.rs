@@ -3,6 +3,7 @@
 mod ansible;
 mod apache_adoption;
 mod apache_install;
+mod apache_protections;
 mod apache_reconfig;
 mod apache_settings;
 mod apache_top;

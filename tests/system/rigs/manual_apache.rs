@@ -20,6 +20,16 @@ export SERVER_JVMFLAGS="-Xmx${ZK_SERVER_HEAP:-1000}m $SERVER_JVMFLAGS"
 /// Three of them start together on a test machine. The archive's jetty is not among the jars.
 const JAVA: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false";
 
+/// Installs these jars and the scripts into a directory. Returns the path of zkServer.sh.
+pub(crate) fn install(directory: &Path, jars: &Path) -> String {
+    let script = directory.join("bin/zkServer.sh");
+    std::fs::create_dir_all(directory.join("bin")).unwrap();
+    std::fs::copy("/usr/share/zookeeper/bin/zkServer.sh", &script).unwrap();
+    std::fs::write(directory.join("bin/zkEnv.sh"), ENV).unwrap();
+    std::os::unix::fs::symlink(jars, directory.join("lib")).unwrap();
+    script.display().to_string()
+}
+
 /// One server of the ensemble.
 pub(crate) struct ManualApache<'a> {
     pub(crate) id: usize,

@@ -10,4 +10,4 @@ mod lint_certificates;
 mod pem_files;
 mod port_scans;
 pub(crate) mod sasl;
-mod unauthenticated_peers;
+pub(crate) mod unauthenticated_peers;

@@ -310,6 +310,7 @@ impl Connections {
         let before = client.out.len();
         reads.buffer_max = before.min(self.budget.buffered_max()).saturating_add(self.budget.client_share());
         reads.gaps = Some(Vec::new());
+        reads.multi_limits = ctx.db.multi_limits();
         let after = if only_short {
             reads.answer_short_multi_read(&request, &mut client.out).then_some(After::Keep)
         } else {

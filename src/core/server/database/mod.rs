@@ -19,6 +19,7 @@ use memory::Memory;
 use snapshots::Outline;
 use std::collections::VecDeque;
 use zkctl_proto::config::MemberList;
+use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::ids::LinkId;
 use zkctl_proto::time::{Millis, Now};
 use zkctl_proto::wire::txn::TxnRecord;
@@ -38,6 +39,7 @@ pub(crate) struct Database {
     /// or the synchronization ends, mismatches are expected and not reported.
     is_tree_exact: bool,
     digests_compared: u64,
+    multi_limits: MultiReadLimits,
     mismatch_warning: RareWarning,
     /// Digests of the tree after certain zxids, as `hash` shows them.
     digests: VecDeque<(Zxid, u64)>,
@@ -61,6 +63,7 @@ impl Database {
             sessions,
             is_tree_exact: true,
             digests_compared: 0,
+            multi_limits: MultiReadLimits::default(),
             mismatch_warning: RareWarning::new(MISMATCH_REPORT_MS),
             digests: VecDeque::new(),
             memory: Memory::new(),
@@ -94,7 +97,15 @@ impl Database {
     }
 
     pub(crate) fn add_front(&mut self, settings: &Settings, meter: Meter) -> Front {
-        Front::new(self.tree.add_reader(Notes::new(meter)), settings)
+        Front::new(self.tree.add_reader(Notes::new(meter)), settings, self.multi_limits)
+    }
+
+    pub(crate) fn multi_limits(&self) -> MultiReadLimits {
+        self.multi_limits
+    }
+
+    pub(crate) fn limit_multi_reads(&mut self, limits: MultiReadLimits) {
+        self.multi_limits = limits;
     }
 
     /// Lets the fronts read the tree until its next change.

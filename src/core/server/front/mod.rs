@@ -17,6 +17,7 @@ use crate::server::common::Settings;
 use crate::server::metrics::error_of;
 use crate::tree::shared::{Reader, Shared};
 use crate::tree::{Tree, TreeOptions};
+use zkctl_proto::config::MultiReadLimits;
 use zkctl_proto::jute;
 use zkctl_proto::limits;
 use zkctl_proto::time::Millis;
@@ -34,6 +35,7 @@ const INCOMPLETE_MAX: usize = 1 << 10;
 pub struct Front {
     tree: Reader<Tree, Notes>,
     rules: AuthRules,
+    multi_limits: MultiReadLimits,
     /// Longer requests are left to the core, which has the limits for them.
     frame_max: usize,
     /// See `client_share`. Longer answers are left to the core, which sends them in pieces.
@@ -69,11 +71,16 @@ struct NextRead<'a> {
 }
 
 impl Front {
-    pub(crate) fn new(tree: Reader<Tree, Notes>, settings: &Settings) -> Front {
+    pub(crate) fn new(
+        tree: Reader<Tree, Notes>,
+        settings: &Settings,
+        multi_limits: MultiReadLimits,
+    ) -> Front {
         let large_from = settings.throttles.large_from.map_or(usize::MAX, |bytes| bytes as usize);
         Front {
             tree,
             rules: settings.rules.clone(),
+            multi_limits,
             frame_max: settings.frame_max.min(large_from),
             share: LIST_UNSIZED,
         }
@@ -83,7 +90,13 @@ impl Front {
     #[doc(hidden)]
     pub fn without_core() -> Front {
         let mut tree = Shared::new(Tree::new(TreeOptions::default()));
-        Front { tree: tree.add_reader(Notes::default()), rules: AuthRules::default(), frame_max: 0, share: 0 }
+        Front {
+            tree: tree.add_reader(Notes::default()),
+            rules: AuthRules::default(),
+            multi_limits: MultiReadLimits::default(),
+            frame_max: 0,
+            share: 0,
+        }
     }
 
     /// Answers the reads with which a client's bytes begin. Appends to `forward` what the core must get, as
@@ -157,6 +170,7 @@ impl Front {
         let (watches, activity, mut meter) = notes.of(permit, &mut client.note);
         let mut reads = Reading {
             multi_max: limits::FRONT_ANSWERS_MAX,
+            multi_limits: self.multi_limits,
             acl_cost_max: limits::FRONT_ACL_COST_MAX,
             ..Reading::new(tree, watches, &self.rules)
         };

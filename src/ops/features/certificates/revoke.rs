@@ -21,6 +21,9 @@ use crate::runner::executor::unfinished;
 use crate::runner::job::{Context, Job, Outcome};
 use crate::runner::{self, Operation};
 
+/// It replaces the trust store in which revocations are recorded.
+const OWN_TRUST: &str = "ssl.server.trustStore.location";
+
 /// Revokes the certificates of the client with this name, on every host that can be reached.
 pub async fn revoke(context: &Context, name: &str, dry_run: bool) -> Result<Outcome, Failure> {
     let (job, _) = Job::open(context, &[])?;
@@ -29,6 +32,12 @@ pub async fn revoke(context: &Context, name: &str, dry_run: bool) -> Result<Outc
     let name = name.strip_prefix("CN=").unwrap_or(name);
     check_client_name(name)?;
     own_place(&job.ensemble, "revoke it at your CA, and name the CRL in `zkctl.ssl.crlFiles`")?;
+    if let Some(node) = job.ensemble.nodes.iter().find(|node| node.config.contains_key(OWN_TRUST)) {
+        let what =
+            format!("{} checks its clients against {OWN_TRUST}, which zkctl does not manage", node.name);
+        return Err(Failure::new(exit::USAGE, what)
+            .next("remove that setting and deploy, or name a CRL in `zkctl.ssl.crlFiles`"));
+    }
     let outcome = runner::run(&job, "tls", dry_run, |survey| revocation(&job, name, survey)).await?;
     if outcome.done {
         // A certificate that is issued in the second of the revocation would count as revoked.

@@ -96,6 +96,11 @@ impl Direct {
         self.named.first().map(ToString::to_string).unwrap_or_default()
     }
 
+    /// The member list of the last survey, and the server that has told it.
+    pub(crate) fn member_list(&self) -> Option<(MemberList, HostPort)> {
+        locked(&self.memory).list.clone()
+    }
+
     /// Sends a four-letter word to the named servers.
     pub async fn words(&self, word: &str) -> Result<Vec<NodeReply<String>>, Failure> {
         let word = known_word(word)?;

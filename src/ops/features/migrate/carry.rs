@@ -16,8 +16,13 @@ pub(crate) struct Carried {
 }
 
 /// What the JVMs of the `moving` nodes have and the inventory lacks. A setting that all running servers have is carried for
-/// all nodes: like `import`, this takes the others to be alike.
-pub(crate) fn settings(ensemble: &Ensemble, views: &[NodeView], moving: &[&str]) -> Vec<Carried> {
+/// all nodes: like `import`, this takes the others to be alike. A setting whose loss the operator has accepted is kept for the way back.
+pub(crate) fn settings(
+    ensemble: &Ensemble,
+    views: &[NodeView],
+    moving: &[&str],
+    is_accepted: impl Fn(&str) -> bool,
+) -> Vec<Carried> {
     let mut holders: BTreeMap<Setting, Vec<&str>> = BTreeMap::new();
     for view in views.iter().filter(|view| view.in_inventory) {
         let (Some(process), Some(node)) = (view.process(), ensemble.node(&view.node.name)) else { continue };
@@ -25,10 +30,13 @@ pub(crate) fn settings(ensemble: &Ensemble, views: &[NodeView], moving: &[&str])
         if moving.contains(&node.name.as_str()) || node.is_foreign() {
             let found =
                 jvm_settings::hidden(&process.jvm_settings, view.zoo_cfg().unwrap_or_default(), &node.config);
-            found
-                .portable
-                .into_iter()
-                .for_each(|setting| holders.entry(setting).or_default().push(&node.name));
+            let is_kept = |setting: &&Setting| {
+                found.portable.contains(setting)
+                    || (is_accepted(&setting.0) && !node.config.contains_key(&setting.0))
+            };
+            for setting in process.jvm_settings.iter().filter(is_kept) {
+                holders.entry(setting.clone()).or_default().push(&node.name);
+            }
         }
     }
     let running = views.iter().filter(|view| view.in_inventory && view.process().is_some()).count();
@@ -93,8 +101,8 @@ mod tests {
             NodeView::example(node, NodeFacts { process, ..NodeFacts::default() })
         };
         let views: Vec<NodeView> = ensemble.nodes.iter().zip(own).map(view).collect();
-        assert_eq!(settings(&ensemble, &views, &["b"]).len(), 2);
-        for carried in settings(&ensemble, &views, &["a", "b", "stopped"]) {
+        assert_eq!(settings(&ensemble, &views, &["b"], |_| false).len(), 2);
+        for carried in settings(&ensemble, &views, &["a", "b", "stopped"], |_| false) {
             text = carried.write(("f", &text, Path::new("/")), &ensemble, &carried.setting.1).unwrap();
         }
         let nodes = read(&text).nodes;

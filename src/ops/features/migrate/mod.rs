@@ -57,7 +57,8 @@ pub async fn migrate(
     let mut inventory = with_running_engines(&path, inventory, &views, &names)?;
     let mut secret_files = Vec::new();
     if engine == Engine::Zkctl {
-        let of_jvm = carry::settings(&inventory.ensemble, &views, &names);
+        let of_jvm =
+            carry::settings(&inventory.ensemble, &views, &names, |key| context.approver.accepts_setting(key));
         inventory =
             with_settings(context, &path, inventory, of_jvm, "from the command line of", &mut secret_files)?;
         let seen = observed::settings(&job, &inventory.ensemble, &views, &names).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::carry::Carried;
+use crate::engine::release_numbers;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::has_relative_paths;
 use crate::hosts::agent::configuration;
@@ -31,6 +32,7 @@ pub(crate) async fn settings(
         // Without an answer nothing is carried, and the plan says what that changes.
         let Ok(seen) = surface::ask(&job.fleet, &job.ensemble, view).await else { continue };
         let mut found = of_monitoring(node, view, &seen);
+        found.extend(of_release(node, view));
         if let Some(directory) = &seen.directory {
             found.extend(of_paths(node, directory));
             found.extend(of_jaas(job, node, directory).await);
@@ -64,6 +66,23 @@ fn of_monitoring(node: &Node, view: &NodeView, seen: &Surface) -> Vec<Setting> {
     if is_default && seen.words.len() > 1 {
         out.push((WHITELIST, seen.words.iter().map(String::as_str).collect::<Vec<_>>().join(", ")));
     }
+    out.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// What Apache ZooKeeper 3.10 does without a line of zoo.cfg: it deletes containers that were never used, and opens the TLS port
+/// of its `server.N` line.
+fn of_release(node: &Node, view: &NodeView) -> Vec<Setting> {
+    const NEVER_USED: &str = "znode.container.maxNeverUsedIntervalMs";
+    let mut out = Vec::new();
+    let release = view.srvr().and_then(|srvr| release_numbers(&srvr.version));
+    if release.is_some_and(|release| release >= [3, 10, 0]) && in_effect(view, NEVER_USED).is_none() {
+        out.push((NEVER_USED, "300000".into()));
+    }
+    if let Some(secure) = view.members().and_then(|list| list.get(node.sid)?.secure_client.clone()) {
+        out.push(("secureClientPort", secure.port.to_string()));
+        out.extend((secure.host != "0.0.0.0").then_some(("secureClientPortAddress", secure.host)));
+    }
+    out.retain(|(key, _)| !node.config.contains_key(*key));
     out.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 

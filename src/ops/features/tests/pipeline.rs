@@ -17,7 +17,7 @@ use crate::planner::view::{Action, Plan, Step};
 const OTHERS: &str = "init, import, render, check, status, top, audit, logs, log-level, tls, tls client, tls check, words, exec, \
     backup, backup verify, data, data du, data find, data export, data import, data copy, data diff, shell, ui, serve, health, \
     lint, purge, snapshot, snapshot take, snapshot dump, snapshot summary, snapshot diff, txnlog, txnlog dump, txnlog verify, \
-    txnlog repair, bench, schema, completions, man, ls, get, set, create, delete, watch, recover";
+    txnlog repair, bench, schema, completions, man, ls, get, set, create, delete, watch, recover, shadow";
 
 const SECRET: &str = "hunter2";
 const FOUR: &str = "zk1/4 zk2/4 zk3/4 zk4/4";

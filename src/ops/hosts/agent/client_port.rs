@@ -12,7 +12,7 @@ use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
-use zkctl_proto::config::{ServerConfig, TlsSettings, escaped};
+use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
@@ -56,7 +56,7 @@ impl ClientPort {
     /// The port that `config` names, at `host`.
     pub(crate) fn at(host: String, config: &ServerConfig) -> Option<ClientPort> {
         let port = config.client.as_ref().or(config.secure_client.as_ref())?.port;
-        let tls = config.client.is_none().then(|| as_server(Some(config.tls.clients.clone())));
+        let tls = config.client.is_none().then(|| as_server(Some(TlsUse::AsClient.settings(config))));
         Some(ClientPort { node: None, host, port, tls, relay: OnceLock::new() })
     }
 
@@ -153,7 +153,7 @@ fn client_tls(zoo_cfg: &str, state: Option<&State>) -> Option<TlsSettings> {
     let lines = jvm.into_iter().flat_map(apache::jvm_settings).filter(|(key, _)| key.starts_with("ssl."));
     let lines: String =
         lines.map(|(key, value)| format!("{}={}\n", escaped(&key), escaped(&value))).collect();
-    let mut settings = apache::configuration(Some(&(lines + zoo_cfg)))?.tls.clients;
+    let mut settings = TlsUse::AsClient.settings(&apache::configuration(Some(&(lines + zoo_cfg)))?);
     for path in [&mut settings.key_store.location, &mut settings.trust_store.location] {
         if let Some(pid) = jvm.filter(|_| !path.is_empty() && !path.starts_with('/')) {
             *path = format!("/proc/{pid}/cwd/{path}");

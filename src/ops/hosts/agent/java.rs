@@ -19,8 +19,7 @@ impl Java {
 
     /// The oldest Java version for the release that the name of an archive shows.
     pub(crate) fn needed_by(archive: &str) -> u32 {
-        let name = archive.rsplit('/').next().unwrap_or_default();
-        let release = name.split('-').find_map(crate::engine::release_numbers);
+        let release = crate::engine::release_in_name(archive);
         if release.is_some_and(|release| release >= [3, 10, 0]) { 17 } else { Java::OLDEST }
     }
 

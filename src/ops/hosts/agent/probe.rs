@@ -21,6 +21,7 @@ use crate::base::support::names_in;
 use crate::engine::{ARCHIVE, JVM_OPTIONS};
 use crate::inventory::Apache;
 use crate::inventory::kerberos::JAAS_FILE;
+use zkctl_proto::config::MemberList;
 use zkctl_proto::config::Tls;
 use zkctl_proto::format::files::SnapshotName;
 use zkctl_proto::wire::words::{ReportError, ServerReport};
@@ -59,6 +60,14 @@ pub(crate) fn has_systemd() -> bool {
     Path::new("/run/systemd/system").is_dir()
 }
 
+/// How many `observers` of an Apache leader are in no member list. `zkctl shadow` joins like that, and the leader's metrics do not
+/// tell it from a removed observer.
+fn possible_shadows(facts: &NodeFacts, observers: u64) -> u64 {
+    let apache = facts.process.as_ref().filter(|process| process.engine.profile().runs_on_jvm);
+    let list = apache.and_then(|process| MemberList::from_dynamic_text("members", &process.members).ok());
+    list.map_or(0, |list| observers.saturating_sub(list.observers().count() as u64))
+}
+
 async fn node_facts(
     node: NodeSpec,
     session: bool,
@@ -89,7 +98,8 @@ async fn node_facts(
         };
         facts.digest_mismatches = count("zk_digest_mismatches_count").unwrap_or(0);
         extra.full_tree = FullTree::find(&facts, count);
-        facts.learners = count("zk_learners").unwrap_or(0);
+        let shadows = possible_shadows(&facts, count("zk_synced_observers").unwrap_or(0));
+        facts.learners = count("zk_learners").unwrap_or(0).saturating_sub(shadows);
         // The connection on which `mntr` was asked may be one of them.
         let own = u64::from(!server.only_tls());
         facts.plain_clients = count("zk_connections_without_tls").map(|count| count.saturating_sub(own));

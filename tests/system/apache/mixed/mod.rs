@@ -18,7 +18,7 @@ mod reconfig;
 mod rejoin;
 mod releases;
 mod rolling_migration;
-mod setup;
+pub(super) mod setup;
 mod skipped_zxids;
 mod syncs;
 mod weights;

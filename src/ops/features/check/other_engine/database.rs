@@ -3,6 +3,8 @@
 
 use std::fs;
 
+use super::release::{Release, is_from_3_10};
+use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
 use crate::features::backup::fetch::{copy, list};
 use crate::features::backup::source::{Listed, needed};
@@ -17,7 +19,8 @@ use zkctl_proto::format::compressed::Expander;
 use zkctl_proto::format::files::{SnapshotName, parse};
 use zkctl_proto::format::txn_log::{EndKind, HEADER_LEN, Records, find_record, is_zero, read_header};
 use zkctl_proto::jute::Reader;
-use zkctl_proto::wire::txn::TxnHeader;
+use zkctl_proto::wire::quota::is_limit_of_no_path;
+use zkctl_proto::wire::txn::{Txn, TxnHeader, TxnRecord};
 use zkctl_proto::zxid::Zxid;
 
 /// Apache ZooKeeper reads records of `jute.maxbuffer` bytes plus `jute.maxbuffer.extrasize`, which is at least this.
@@ -33,7 +36,12 @@ enum Defect {
 }
 
 /// What would keep a server with these settings from loading the node's database.
-pub(super) async fn finding(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Option<Finding> {
+pub(super) async fn finding(
+    job: &Job<'_>,
+    view: &NodeView,
+    config: &ServerConfig,
+    release: Release,
+) -> Option<Finding> {
     if !view.facts.as_ref().is_ok_and(|facts| facts.has_data) {
         return None;
     }
@@ -43,7 +51,9 @@ pub(super) async fn finding(job: &Job<'_>, view: &NodeView, config: &ServerConfi
         examined = examine(job, view, config).await;
     }
     match examined {
-        Ok(scan) if view.node.engine.profile().runs_on_jvm => scan.too_large(config),
+        Ok(scan) if view.node.engine.profile().runs_on_jvm => {
+            scan.too_large(config).or(scan.stray_limit().filter(|_| !is_from_3_10(release)))
+        }
         Ok(_) => None,
         Err(Defect::NotCopied(why)) => Some(Finding::error(
             format!("its database could not be copied to this machine and checked: {why}"),
@@ -129,6 +139,8 @@ struct Scan {
     last: Zxid,
     /// The size of the largest record, in bytes, and its file.
     largest: (usize, String),
+    /// A znode that Apache ZooKeeper before 3.10 cannot load. Earlier releases of zkctl let clients create it.
+    stray_limit: Option<String>,
 }
 
 impl Scan {
@@ -136,6 +148,30 @@ impl Scan {
         if bytes > self.largest.0 {
             self.largest = (bytes, file.to_owned());
         }
+    }
+
+    fn note_path(&mut self, path: &str) {
+        if is_limit_of_no_path(path) {
+            self.stray_limit = Some(path.to_owned());
+        }
+    }
+
+    fn note_txn(&mut self, txn: &Txn<'_>) {
+        match txn {
+            Txn::Create(create) => self.note_path(create.path),
+            Txn::Multi(multi) if !multi.failed() => multi.iter().for_each(|(_, txn)| self.note_txn(&txn)),
+            _ => {}
+        }
+    }
+
+    fn stray_limit(&self) -> Option<Finding> {
+        let path = self.stray_limit.as_ref()?;
+        Some(Finding::error(
+            format!(
+                "its database holds the znode {path}, with which Apache ZooKeeper before 3.10 can fail to start"
+            ),
+            advice!("run `{}`, and then `{}`", zkctl!("shell", "delete", path), zkctl!("snapshot", "take")),
+        ))
     }
 
     fn snapshot(&mut self, file: &Listed, mut bytes: Vec<u8>) -> Result<(), String> {
@@ -149,6 +185,7 @@ impl Scan {
         let sizes =
             snapshot.znodes.values().map(|znode| znode.path.len().max(znode.data.map_or(0, <[u8]>::len)));
         self.note_size(sizes.max().unwrap_or(0), &file.path);
+        snapshot.znodes.values().for_each(|znode| self.note_path(znode.path));
         self.last = name.zxid;
         Ok(())
     }
@@ -171,6 +208,11 @@ impl Scan {
                     "the txns between zxid {} and {zxid} are missing, in or before {file}",
                     self.last
                 ));
+            }
+            if zxid > self.last
+                && let Ok(record) = TxnRecord::decode(body)
+            {
+                self.note_txn(&record.txn);
             }
             self.last = self.last.max(zxid);
             self.note_size(body.len(), file);

@@ -6,6 +6,8 @@ mod database;
 pub(crate) mod host_files;
 pub(crate) mod named_files;
 mod quorum_mechanism;
+mod release;
+pub(crate) mod settings;
 
 use crate::base::advice::{advice, zkctl};
 use crate::base::finding::Finding;
@@ -15,12 +17,12 @@ use crate::hosts::agent::configuration;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::named;
 use crate::hosts::transport::{Command, Target};
-use crate::inventory::{Node, secrets};
+use crate::inventory::secrets;
 use crate::planner::render::Renderer;
 use crate::runner::event::Event;
 use crate::runner::job::Job;
 use host_files::HostFiles;
-use zkctl_proto::config::{Draft, ServerConfig, without};
+use zkctl_proto::config::{Draft, ServerConfig, TlsUse, without};
 use zkctl_security::{ReadFile, Secrets};
 
 /// What would keep the new server from starting on the nodes that are about to change their engine. Of the other nodes, it
@@ -120,13 +122,14 @@ async fn of_new_engine(job: &Job<'_>, renderer: &Renderer, view: &NodeView, has_
     let (node, title) = (view.node.name.clone(), view.node.engine.profile().title);
     let text = format!("checking that {title} can start there");
     job.context.reporter.report(&Event::Working { node: node.clone(), text });
-    let mut findings = of_settings(&view.node, &config);
+    let release = release::of_apache(job, view).await;
+    let mut findings = settings::findings(job, view, &config, release);
     match of_files(job, view, &config, has_files).await {
         Ok(found) => findings.extend(found),
         Err(why) => findings
             .push(Finding::error(format!("its files could not be read: {why}"), "run the command again")),
     }
-    findings.extend(database::finding(job, view, &config).await);
+    findings.extend(database::finding(job, view, &config, release).await);
     job.context.reporter.report(&Event::Done { node, text: String::new() });
     findings
 }
@@ -145,10 +148,8 @@ async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> 
     if config.logins.jaas_file.as_deref().is_some_and(is_named) {
         out.extend(named_files::of_jaas(&mut files, node.engine, &config, false).await.ok()?);
     }
-    let tls = &config.tls;
-    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
-    for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
-        if is_used && is_named(&settings.key_store.location) {
+    for settings in TlsUse::needed(&config).into_iter().map(|purpose| purpose.settings(&config)) {
+        if is_named(&settings.key_store.location) {
             // Only the server can resolve a relative path, and the deploy brings the files of the `tls` section.
             let load = |read: ReadFile<'_>| {
                 let is_known = std::cell::Cell::new(true);
@@ -156,7 +157,7 @@ async fn unusable_files(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> 
                     is_known.set(is_known.get() && is_named(path));
                     read(path)
                 };
-                Secrets::load(settings, &noting).err().filter(|_| is_known.get())
+                Secrets::load(&settings, &noting).err().filter(|_| is_known.get())
             };
             let why = files.with(load).await.ok()?;
             out.extend(
@@ -181,32 +182,6 @@ fn future_config(job: &Job<'_>, renderer: &Renderer, view: &NodeView) -> Option<
     let kept = view.zoo_cfg().filter(|_| view.node.paths.zoo_cfg.is_some()).unwrap_or_default();
     let kept = without(kept, |key| !secrets::is_secret(key) || key.starts_with("zkctl."));
     configuration(Some(&format!("{kept}\n{}", rendered.zoo_cfg)))
-}
-
-/// Settings that zkctl's server takes and Apache ZooKeeper does not. Rendering finds those of the other direction.
-fn of_settings(node: &Node, config: &ServerConfig) -> Vec<Finding> {
-    let mut out = Vec::new();
-    if node.engine.profile().reads_zkctl_settings {
-        return out;
-    }
-    let has_netty = node.config.get("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
-    if (config.secure_client.is_some() || config.tls.client_port_accepts) && !has_netty {
-        out.push(Finding::error(
-            "clients may use TLS, which Apache ZooKeeper offers only with Netty",
-            "add `serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory` below `config:`",
-        ));
-    }
-    if let Some(value) =
-        node.config.get("autopurge.purgeInterval").filter(|n| n.trim().parse::<i32>().is_err())
-    {
-        out.push(Finding::error(
-            format!(
-                "autopurge.purgeInterval is `{value}`, and Apache ZooKeeper up to 3.9 takes no unit there"
-            ),
-            "write a number of hours",
-        ));
-    }
-    out
 }
 
 /// Problems with the files that the settings name, and marks of an incomplete database. Fails if the host does not answer.
@@ -242,33 +217,4 @@ async fn of_files(
         }
     }
     Ok(out)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn settings_that_apache_does_not_start_with_are_named() {
-        let tls = "secureClientPort: 2281, ssl.keyStore.location: /k.pem, ssl.trustStore.location: /t.pem";
-        for (config, expected) in [
-            ("autopurge.purgeInterval: 2", ""),
-            ("autopurge.purgeInterval: 30m", "takes no unit"),
-            (tls, "only with Netty"),
-            (&format!("{tls}, serverCnxnFactory: org.apache.zookeeper.server.NettyServerCnxnFactory"), ""),
-        ] {
-            let text = format!(
-                "cluster: c\nengine: apache\napache: {{ archive: a.tar.gz }}\nconfig: {{ {config} }}\n\
-                 nodes: [{{ name: a, id: 1, host: h }}]\n"
-            );
-            let (ensemble, _) = crate::inventory::parse("f", &text, Path::new("/")).unwrap();
-            let node = &ensemble.nodes[0];
-            let files = Renderer::new(None).unwrap().render(&ensemble, node, &ensemble.members()).unwrap();
-            let findings = of_settings(node, &configuration(Some(&files.zoo_cfg)).unwrap());
-            assert_eq!(findings.len(), usize::from(!expected.is_empty()), "{config}: {findings:?}");
-            assert!(findings.iter().all(|finding| finding.what.contains(expected)), "{findings:?}");
-        }
-    }
 }

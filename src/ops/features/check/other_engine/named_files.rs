@@ -5,7 +5,7 @@ use crate::base::clock::unix_seconds;
 use crate::base::finding::Finding;
 use crate::engine::Engine;
 use zkctl_proto::config::{
-    Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, refusal_by_java, text_of,
+    Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, TlsUse, refusal_by_java, text_of,
 };
 use zkctl_proto::time::rfc3339;
 use zkctl_security::{ReadFile, Secrets, certificates, member_name_problem};
@@ -18,14 +18,9 @@ pub(crate) async fn of_stores(
     address: &str,
 ) -> Result<Vec<Finding>, String> {
     let tls = &config.tls;
-    let for_clients = config.secure_client.is_some() || tls.client_port_accepts;
     let mut out = Vec::new();
-    for (is_used, settings) in [(for_clients, &tls.clients), (tls.accepts_servers(), &tls.servers)] {
-        if is_used {
-            out.extend(
-                files.with(|read| of_store(engine, settings, read).err()).await?.map(|finding| *finding),
-            );
-        }
+    for settings in TlsUse::needed(config).into_iter().map(|purpose| purpose.settings(config)) {
+        out.extend(files.with(|read| of_store(engine, &settings, read).err()).await?.map(|finding| *finding));
     }
     out.dedup();
     if engine.profile().reads_zkctl_settings && tls.accepts_servers() {

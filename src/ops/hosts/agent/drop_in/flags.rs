@@ -12,7 +12,7 @@ use super::super::read_config;
 use crate::base::durable::{self, Access};
 use zkctl_client::Tls;
 use zkctl_gssapi::jaas::JavaProperties;
-use zkctl_proto::config::{Draft, JaasSection, MyId, Properties, TlsSettings, is_secret, text_of};
+use zkctl_proto::config::{Draft, JaasSection, MyId, Properties, TlsSettings, TlsUse, is_secret, text_of};
 use zkctl_proto::text::Kind;
 
 /// The variable in which the scripts pass the flags. Unlike arguments, it is hidden from other users.
@@ -169,7 +169,7 @@ pub(super) fn tls_settings(properties: &[(String, String)]) -> Result<TlsSetting
     let is_tls = |(name, _): &&(String, String)| name.starts_with("zookeeper.ssl.");
     let defines: Settings = properties.iter().filter(is_tls).cloned().collect();
     let read = Draft::read("-D", "dataDir=/\nclientPort=2181\n", &defines).finish(MyId::Unchecked, None);
-    Ok(read.map_err(|errors| errors.to_string())?.0.tls.clients)
+    Ok(TlsUse::AsClient.settings(&read.map_err(|errors| errors.to_string())?.0))
 }
 
 pub(super) fn load_tls(settings: &TlsSettings) -> Result<Tls, String> {

@@ -1,0 +1,179 @@
+//! `zkctl shadow`.
+
+mod peers;
+mod report;
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use signal_hook::consts::{SIGINT, SIGTERM};
+
+use super::prelude::*;
+use crate::cli::invocation::time;
+use peers::PeerFlags;
+use report::Report;
+use zkctl_ops::runner::event::Question;
+use zkctl_runtime::shadow::{Monitor, Runner, WATCHDOG, watch};
+
+const REDRAW: Duration = Duration::from_millis(100);
+/// How often the progress is printed without a terminal.
+const LOG_EVERY: Duration = Duration::from_secs(5);
+
+/// Try zkctl on an Apache ensemble's writes, without changing it
+#[derive(Parser)]
+#[command(name = "shadow")]
+#[command(after_help = "\
+Examples
+  zkctl shadow --server zk1:2181                      until Ctrl-C
+  zkctl shadow --server zk1:2181 --duration 1h --yes -o json
+  zkctl shadow --server zk1:2181 --peer-ca ca.pem --peer-cert shadow.pem
+
+The shadow joins the leader as an observer that is in no member list. It applies
+each transaction to a copy in memory, and compares its digest with the leader's.
+It never votes, serves no client and forwards nothing. It needs no root or ssh,
+but must reach the client port and the quorum port.
+
+It first says what joining costs the leader, and asks. A watchdog process resets
+the link if the shadow makes no progress for 5 s.
+
+Exit code: 0 only if digests were compared and none differed; 8 if the shadow
+could not join; 1 for any other result.")]
+pub(super) struct Shadow {
+    /// The inventory, instead of --server
+    #[arg(value_name = "INVENTORY")]
+    file: Option<PathBuf>,
+    /// Stop after this time: seconds, or a duration such as 1h30m
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds)]
+    duration: Option<Duration>,
+    /// Give up if a snapshot takes longer, since the leader queues all transactions meanwhile
+    #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = time::seconds)]
+    snapshot_timeout: Duration,
+    /// At the end, write the copy as a snapshot into this new or empty directory
+    #[arg(long, value_name = "DIR")]
+    keep_copy: Option<PathBuf>,
+    #[command(flatten)]
+    peers: PeerFlags,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Run for Shadow {
+    fn run(self, cli: Invocation) -> u8 {
+        let cli = cli.on(self.file.clone());
+        match self.follow(&cli) {
+            Ok(report) => report.print(cli.screen),
+            Err(failure) => cli.screen.fail(&failure),
+        }
+    }
+}
+
+fn failed(why: impl ToString) -> Failure {
+    Failure::new(exit::FAILED, why.to_string())
+}
+
+impl Shadow {
+    fn follow(&self, cli: &Invocation) -> Result<Report, Failure> {
+        let usage = |why: String| Failure::new(exit::USAGE, why);
+        let context = cli.context(false)?;
+        let settings = self.peers.zoo_cfg().map_err(usage)?;
+        let credentials = self.peers.credentials(settings.as_ref()).map_err(usage)?;
+        let (named, login) = (self.client.named(&context, &[])?, self.client.login()?);
+        let examined =
+            block_on(features::shadow::examine(&context, named, login, settings)).map_err(failed)?;
+        let production = examined.map_err(|failure| cli.offer_server(&context, failure))?;
+        let monitor = Monitor::default();
+        let mut runner =
+            Runner::new(production.quorum_ports.clone(), credentials, self.snapshot_timeout, &monitor)
+                .map_err(failed)?;
+        if !(cli.globals.quiet && cli.globals.yes) {
+            err(&report::cost(&production, runner.sid));
+        }
+        features::confirm(&context, &Question::plain("Join the ensemble?"))?;
+        if let Some(directory) = &self.keep_copy {
+            prepare(directory).map_err(|why| usage(format!("--keep-copy {}: {why}", directory.display())))?;
+        }
+        let begun = Instant::now();
+        let ended = self.show_progress(cli, &monitor, &mut runner)?;
+        Ok(Report {
+            sid: runner.sid,
+            elapsed: begun.elapsed(),
+            status: monitor.status(),
+            ended,
+            obstacles: production.obstacles,
+            schemes: runner.custom_schemes(),
+            kept: self.keep_copy.as_ref().map(|directory| runner.keep(directory)),
+        })
+    }
+
+    /// Runs the shadow until it ends, the time is over or a signal arrives. Returns why it has ended by itself.
+    fn show_progress(
+        &self,
+        cli: &Invocation,
+        monitor: &Monitor,
+        runner: &mut Runner<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let is_interrupted = Arc::new(AtomicBool::new(false));
+        for signal in [SIGINT, SIGTERM] {
+            // A second signal ends the process at once.
+            signal_hook::flag::register_conditional_shutdown(
+                signal,
+                exit::INTERRUPTED.into(),
+                Arc::clone(&is_interrupted),
+            )
+            .map_err(failed)?;
+            signal_hook::flag::register(signal, Arc::clone(&is_interrupted)).map_err(failed)?;
+        }
+        let is_live = cli.screen.terminal_err && !cli.globals.quiet;
+        let line = if is_live { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+        let print_events = || monitor.take_events().iter().for_each(|event| line.suspend(|| cli.note(event)));
+        let (begun, mut logged) = (Instant::now(), Instant::now());
+        let result = thread::scope(|scope| {
+            let running = scope.spawn(|| runner.run());
+            while !running.is_finished() {
+                if is_interrupted.load(Ordering::Relaxed)
+                    || self.duration.is_some_and(|most| begun.elapsed() >= most)
+                {
+                    monitor.stop();
+                }
+                thread::sleep(REDRAW);
+                print_events();
+                if is_live {
+                    line.set_message(report::progress(&monitor.status()));
+                } else if logged.elapsed() >= LOG_EVERY {
+                    logged = Instant::now();
+                    cli.note(&report::progress(&monitor.status()));
+                }
+            }
+            running.join()
+        });
+        print_events();
+        line.finish_and_clear();
+        result.map(Result::err).map_err(|_| failed("the shadow has crashed"))
+    }
+}
+
+/// Creates the directory for the copy. One with files could be a server's, which would load the snapshot.
+fn prepare(directory: &Path) -> std::io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    rustix::fs::access(directory, rustix::fs::Access::WRITE_OK)?;
+    match directory.read_dir()?.next() {
+        Some(_) => Err(std::io::Error::other("the directory is not empty; name a new one")),
+        None => Ok(()),
+    }
+}
+
+/// Relay a shadow's connection, and reset it when the shadow hangs
+#[derive(Parser)]
+#[command(name = WATCHDOG, hide = true)]
+pub(super) struct Watchdog {}
+
+impl Run for Watchdog {
+    fn run(self, _: Invocation) -> u8 {
+        watch().map_or(exit::FAILED, |()| 0)
+    }
+}

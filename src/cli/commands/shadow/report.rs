@@ -1,0 +1,165 @@
+//! What `zkctl shadow` prints: before it joins, while it follows, and at its end.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cli::output::{Screen, error_json, out, print_json};
+use zkctl_core::shadow::SNAPSHOTS_MAX;
+use zkctl_ops::base::failure::{Failure, exit};
+use zkctl_ops::features::shadow::Production;
+use zkctl_proto::ids::Sid;
+use zkctl_runtime::shadow::Status;
+
+pub(super) fn cost(production: &Production, sid: Sid) -> String {
+    let Production { release, snapshot, .. } = production;
+    format!(
+        "The shadow will join this ensemble (ZooKeeper {release}) as observer {sid}.\n\
+         The leader sends it one snapshot, and then each transaction.\n\
+         The snapshot has {snapshot}.\n\
+         If the shadow hangs or falls behind, the link is reset. It gives up after {SNAPSHOTS_MAX} snapshots.\n\
+         One risk remains: if this machine or its network vanishes during a snapshot, the leader\n\
+         queues every transaction in its heap until TCP gives up, by default after about 15 minutes.\n"
+    )
+}
+
+fn usage(status: &Status) -> String {
+    match status.memory_bytes.zip(status.cpu_seconds) {
+        Some((memory, cpu)) => format!("{} MB, CPU {cpu:.1} s", memory >> 20),
+        None => "memory and CPU unknown".into(),
+    }
+}
+
+pub(super) fn progress(status: &Status) -> String {
+    let counts = status.counts;
+    let digests = match counts.digests_compared {
+        0 if counts.without_digest > 0 => "the leader sends no digests".into(),
+        compared => format!("{compared} compared, {} differing", counts.digests_differing),
+    };
+    format!(
+        "{}: {} applied, {digests}, lag {} ms, {}",
+        status.state,
+        counts.transactions,
+        counts.lag_ms,
+        usage(status)
+    )
+}
+
+pub(super) struct Report {
+    pub(super) sid: Sid,
+    pub(super) elapsed: Duration,
+    pub(super) status: Status,
+    /// Why the shadow has ended before it was told to.
+    pub(super) ended: Option<String>,
+    /// See `Production::obstacles`.
+    pub(super) obstacles: Option<BTreeSet<String>>,
+    /// ACL schemes that need a Java class.
+    pub(super) schemes: BTreeSet<String>,
+    pub(super) kept: Option<io::Result<PathBuf>>,
+}
+
+impl Report {
+    /// Returns the exit code.
+    pub(super) fn print(&self, screen: Screen) -> u8 {
+        let failure = self.failure();
+        if screen.json {
+            let mut all = self.json();
+            if let Some(failure) = &failure {
+                all["error"] = error_json(failure);
+            }
+            print_json(&all);
+        } else if self.status.counts.snapshots > 0 {
+            out(&self.text());
+        }
+        failure.map_or(0, |failure| screen.print_error(&failure))
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        let counts = self.status.counts;
+        let failed = |what: &str| Failure::new(exit::FAILED, what);
+        Some(match (&self.ended, &self.kept) {
+            (Some(why), _) if counts.snapshots == 0 => Failure::new(exit::PREFLIGHT, why),
+            (Some(why), _) if counts.digests_differing > 0 => failed(why).next(
+                "do not migrate yet. If zk_digest_mismatches_count in `mntr` has risen on Apache's servers too, they disagree \
+                 among themselves; otherwise report this as a fault of zkctl",
+            ),
+            (Some(why), _) => failed(why),
+            _ if counts.digests_compared == 0 && counts.without_digest > 0 => {
+                failed("nothing was compared, because the leader sends no digests")
+                    .next("digests need Apache ZooKeeper 3.6 or later, without digest.enabled=false")
+            }
+            _ if counts.digests_compared == 0 => failed("nothing was compared, because no write arrived after the snapshot")
+                .next("let the shadow run longer, while clients write"),
+            (None, Some(Err(error))) => failed(&format!("the digests agree, but the copy could not be kept: {error}")),
+            (None, _) => return None,
+        })
+    }
+
+    fn not_migratable(&self) -> Vec<String> {
+        let of_schemes = self.schemes.iter().map(|scheme| {
+            format!("authProvider: ACLs use the scheme `{}`, which needs a Java class", scheme.escape_debug())
+        });
+        self.obstacles.iter().flatten().cloned().chain(of_schemes).collect()
+    }
+
+    fn json(&self) -> Value {
+        let Status { state, counts, copy, memory_bytes, cpu_seconds } = &self.status;
+        json!({
+            "schema": 1,
+            "id": self.sid.0,
+            "state": state,
+            "elapsed_ms": self.elapsed.as_millis() as u64,
+            "transactions": counts.transactions,
+            "largest_transaction_bytes": counts.largest_transaction,
+            "digests_compared": counts.digests_compared,
+            "digests_differing": counts.digests_differing,
+            "without_digest": counts.without_digest,
+            "snapshots": counts.snapshots,
+            "lag_ms": counts.lag_ms,
+            "highest_lag_ms": counts.highest_lag_ms,
+            "zxid": copy.map(|(zxid, _)| zxid.to_string()),
+            "znodes": copy.map(|(_, znodes)| znodes),
+            "memory_bytes": memory_bytes,
+            "cpu_seconds": cpu_seconds,
+            "settings_checked": self.obstacles.is_some(),
+            "not_migratable": self.not_migratable(),
+            "kept": self.kept.iter().flatten().next().map(|path| path.display().to_string()),
+        })
+    }
+
+    fn text(&self) -> String {
+        let counts = self.status.counts;
+        let mut digests =
+            format!("{} compared, {} differing", counts.digests_compared, counts.digests_differing);
+        if counts.without_digest > 0 {
+            digests += &format!("; {} transactions had none", counts.without_digest);
+        }
+        let size = self
+            .status
+            .copy
+            .map_or("incomplete".into(), |(zxid, znodes)| format!("{znodes} znodes at zxid {zxid}"));
+        let fate = match &self.kept {
+            None => "discarded".into(),
+            Some(Ok(path)) => format!("kept in {}", path.display()),
+            Some(Err(error)) => format!("not kept: {error}"),
+        };
+        let mut rows = vec![
+            ("transactions", format!("{} applied in {} s", counts.transactions, self.elapsed.as_secs())),
+            ("digests", digests),
+            ("lag", format!("{} ms, at most {} ms", counts.lag_ms, counts.highest_lag_ms)),
+            ("snapshots", counts.snapshots.to_string()),
+            ("resources", usage(&self.status)),
+            ("copy", format!("{size}, {fate}")),
+        ];
+        let checked = match self.obstacles {
+            Some(_) => "checked, except for the flags of the JVMs",
+            None => "only ACL schemes were checked; --peer-config checks a zoo.cfg too",
+        };
+        rows.push(("settings", checked.into()));
+        rows.extend(self.not_migratable().into_iter().map(|obstacle| ("not migratable", obstacle)));
+        rows.into_iter().map(|(name, value)| format!("{name:16}{value}\n")).collect()
+    }
+}

@@ -1,0 +1,111 @@
+//! What `shadow` finds out on the client ports before it joins: the members, the size of the tree, and obstacles to a migration.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use super::check::other_engine::settings::on_zkctl;
+use super::direct::{Direct, Login};
+use crate::base::failure::{Failure, exit};
+use crate::engine::release_numbers;
+use crate::hosts::agent::protocol::Answer;
+use crate::hosts::agent::{Mode, answer_to_srvr};
+use crate::hosts::facts::ANSWER;
+use crate::runner::job::Context;
+use zkctl_client::four_letter_word;
+use zkctl_proto::config::{HostPort, Member, MemberList, is_loopback};
+
+/// What a znode takes in a snapshot beside its path and data.
+const ZNODE_BYTES: u64 = 76;
+
+/// The ensemble that is to be followed.
+pub struct Production {
+    pub quorum_ports: Vec<HostPort>,
+    /// The release and the size of the snapshot, for the question.
+    pub release: String,
+    pub snapshot: String,
+    /// Settings that a migration could not carry over; `None` if no settings could be seen.
+    pub obstacles: Option<BTreeSet<String>>,
+}
+
+fn refusal(what: impl Into<String>) -> Failure {
+    Failure::new(exit::PREFLIGHT, what)
+}
+
+/// Examines the ensemble of these client ports, or else the inventory's. `zoo_cfg` holds the settings of a member.
+pub async fn examine(
+    context: &Context,
+    named: Option<&[(String, u16)]>,
+    login: Login,
+    zoo_cfg: Option<BTreeMap<String, String>>,
+) -> Result<Production, Failure> {
+    let inventory =
+        named.is_none().then(|| context.inventory()).transpose()?.map(|(_, inventory)| inventory.ensemble);
+    let servers = inventory
+        .as_ref()
+        .map_or_else(|| named.unwrap_or_default().to_vec(), |ensemble| ensemble.client_ports());
+    let direct = Direct::new(&servers, login);
+    let survey = direct.survey(false).await;
+    let rows = survey.status.nodes.iter().zip(&survey.addresses);
+    let serving = rows.filter_map(|(row, address)| Some((row.mode.as_deref()?, address.as_ref()?)));
+    let no_server = || {
+        refusal("no server of the ensemble serves on its client port")
+            .next("`zkctl status` with the same flags shows why")
+    };
+    let (_, (host, port)) = serving.min_by_key(|(mode, _)| *mode != "leader").ok_or_else(no_server)?;
+    let word = |word| four_letter_word(host, *port, direct.login.tls.as_ref(), word, ANSWER);
+    let Answer::Serving(srvr) = answer_to_srvr(word("srvr").await) else { return Err(no_server()) };
+    if srvr.mode == Mode::Standalone {
+        return Err(refusal(format!(
+            "{host}:{port} is a standalone server, which has no quorum port for a shadow to join"
+        )));
+    }
+    if srvr.mode == Mode::Leader && srvr.version.contains("zkctl") {
+        return Err(refusal(format!(
+            "the leader runs zkctl ({host}:{port}), and a shadow would delay the expiry of its sessions"
+        )));
+    }
+    let quorum_ports = match (&inventory, direct.member_list()) {
+        (Some(ensemble), _) => quorum_ports(&ensemble.members(), host),
+        (None, Some((list, source))) => quorum_ports(&list, &source.host),
+        (None, None) => {
+            return Err(refusal(format!(
+                "the members cannot be read from /zookeeper/config on {host}:{port}"
+            ))
+            .next("authenticate with --auth, --user or --kerberos, or name an inventory"));
+        }
+    };
+    let of_nodes = inventory.iter().flat_map(|ensemble| &ensemble.nodes).map(|node| &node.config);
+    let settings: Vec<_> = of_nodes.chain(&zoo_cfg).collect();
+    let differences = settings.iter().flat_map(|settings| on_zkctl(settings, release_numbers(&srvr.version)));
+    let obstacles = differences.map(|difference| format!("{}: {}", difference.key, difference.why)).collect();
+    Ok(Production {
+        quorum_ports,
+        release: srvr.version.split('-').next().unwrap_or_default().to_owned(),
+        snapshot: snapshot_size(srvr.znodes, &word("mntr").await.unwrap_or_default()),
+        obstacles: (!settings.is_empty()).then_some(obstacles),
+    })
+}
+
+/// A wildcard or loopback address in the list means the machine of the server that has told it, which is `source`.
+fn quorum_ports(list: &MemberList, source: &str) -> Vec<HostPort> {
+    let mut places: Vec<HostPort> = list.voters().flat_map(Member::quorum_places).collect();
+    for place in &mut places {
+        let is_any = place.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        if is_any || (is_loopback(&place.host) && !is_loopback(source)) {
+            place.host = source.into();
+        }
+    }
+    places
+}
+
+fn snapshot_size(znodes: u64, mntr: &str) -> String {
+    let data =
+        mntr.lines().find_map(|line| line.strip_prefix("zk_approximate_data_size\t")?.parse::<u64>().ok());
+    let megabytes = (znodes * ZNODE_BYTES + data.unwrap_or(0)).div_ceil(1 << 20);
+    match data {
+        Some(_) => format!("{znodes} znodes, about {megabytes} MB"),
+        None => format!(
+            "{znodes} znodes, {megabytes} MB plus their paths and data (mntr would tell how much, but is not whitelisted)"
+        ),
+    }
+}
