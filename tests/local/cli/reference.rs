@@ -21,44 +21,67 @@ fn commands(help: &str) -> Vec<&str> {
     names.filter(|name| !["", "help"].contains(name)).collect()
 }
 
-/// A help text without the options that `top`, the help of zkctl itself, describes.
-fn without_global_options(help: &str, top: &str) -> String {
-    let mut global = false;
-    let is_own = |line: &&str| {
-        if !line.is_empty() && !line.starts_with("        ") {
-            global = line.trim_start().starts_with('-') && top.lines().any(|known| known == *line);
-        }
-        !global
-    };
-    let own: String = help.lines().filter(is_own).map(|line| format!("{line}\n")).collect();
-    own.replace("Options:\nExamples", "Examples")
-        .trim_end()
-        .trim_end_matches("Options:")
-        .trim_end()
-        .to_owned()
+/// The index row of a command, followed by the rows of its subcommands.
+fn rows(project: &Project, command: &str) -> String {
+    let help = help(project, command);
+    let summary: Vec<&str> = help.lines().take_while(|line| !line.is_empty()).collect();
+    let own = format!("| `zkctl {command}` | {} |\n", summary.join(" "));
+    commands(&help).iter().fold(own, |text, name| text + &rows(project, &format!("{command} {name}")))
 }
 
-/// The section of a command, followed by those of its subcommands.
-fn section(project: &Project, top: &str, command: &str) -> String {
-    let help = help(project, command);
-    let level = "#".repeat(1 + command.split(' ').count());
-    let own = format!("\n{level} zkctl {command}\n\n```text\n{}\n```\n", without_global_options(&help, top));
-    commands(&help).iter().fold(own, |text, name| text + &section(project, top, &format!("{command} {name}")))
+/// One table for each group of commands in `top`, the help of zkctl itself.
+fn index(project: &Project, top: &str) -> String {
+    let groups = top.split("\n\n").skip_while(|part| !part.starts_with("Usage:")).skip(1);
+    let table = |group: &str| {
+        let (title, listed) = group.split_once('\n').unwrap();
+        let names = listed.lines().filter_map(|line| line.split_whitespace().next());
+        let rows: String = names.map(|name| rows(project, name)).collect();
+        format!("## {title}\n\n| command | purpose |\n|---|---|\n{rows}\n")
+    };
+    groups.take_while(|part| !part.starts_with("Options")).map(table).collect()
+}
+
+/// A table of the options that a help text lists from `first` up to, but not including, `end`.
+fn options(help: &str, first: &str, end: &str) -> String {
+    let is_option = |line: &str| line.trim_start().starts_with('-') && !line.starts_with("        ");
+    let lines = help.lines().skip_while(|line| !(is_option(line) && line.contains(first)));
+    let mut found: Vec<(&str, String)> = Vec::new();
+    for line in lines.take_while(|line| !(is_option(line) && line.contains(end))) {
+        let text = line.trim();
+        if is_option(line) {
+            found.push((text, String::new()));
+        } else if let Some((value, meaning)) = text.strip_prefix("- ").and_then(|item| item.split_once(':')) {
+            found.last_mut().unwrap().1 += &format!(". `{value}`: {}", meaning.trim());
+        } else if !["", "Possible values:"].contains(&text) {
+            found.last_mut().unwrap().1 += &format!(" {text}");
+        }
+    }
+    assert!(found.len() >= 5, "{help}");
+    let rows: String = found.iter().map(|(name, meaning)| format!("| `{name}` |{meaning} |\n")).collect();
+    format!("| option | meaning |\n|---|---|\n{rows}")
 }
 
 #[test]
 fn the_command_reference_is_the_help() {
     let project = Project::empty("reference");
     let top = help(&project, "");
-    let sections: String = commands(&top).iter().map(|name| section(&project, &top, name)).collect();
-    assert!(
-        sections.contains("## zkctl deploy\n") && sections.contains("### zkctl txnlog repair\n"),
-        "{top}"
-    );
+    let index = index(&project, &top);
+    for name in commands(&top).into_iter().chain(["deploy", "txnlog repair"]) {
+        assert!(index.contains(&format!("| `zkctl {name}` |")), "{name}\n{top}");
+    }
+    let global = options(&top, "--inventory", "--help");
+    let connection = options(&help(&project, "status"), "--server ", "--inventory");
     let update = format!("{UPDATE}=1 cargo test --test local cli::reference");
     let page = format!(
-        "# Commands\n\nThe help of every command. The options in the first block are not repeated. A command ignores those that its `--help` does not list, and only `zkctl` itself takes `--version`.\n\n\
-         <!-- Generated; to update: {update} -->\n\n```text\n{top}```\n{sections}"
+        "# Commands\n\n\
+         `zkctl help COMMAND` prints the arguments and options of a command, with examples. This page lists the commands and the options that\n\
+         they share. Scripts can rely on the [exit codes](exit-codes.md) and the [JSON output](json.md).\n\n\
+         <!-- Generated; to update: {update} -->\n\n{index}\
+         ## Global options\n\n\
+         The help of each command lists the global options that apply to that command. The other global options are accepted and have no\n\
+         effect, except that `txnlog` refuses `-o json`.\n\n{global}\n\
+         ## Connection options\n\n\
+         The commands that [need only the client port](../operating/without-inventory.md#name-the-servers) share these options.\n\n{connection}"
     );
     let file = root().join("docs/reference/commands.md");
     if std::env::var_os(UPDATE).is_some() {

@@ -346,7 +346,10 @@ fn no_server_is_stopped_that_cannot_be_started(row: &Row) {
 #[test]
 fn every_command_that_changes_an_ensemble_has_a_row() {
     let reference = include_str!("../../../../docs/reference/commands.md").lines();
-    for (_, command) in reference.filter_map(|line| line.strip_prefix("##")?.split_once(" zkctl ")) {
+    let listed: Vec<_> =
+        reference.filter_map(|line| line.strip_prefix("| `zkctl ")?.split_once('`')).collect();
+    assert!(listed.len() > COMMANDS.len(), "{listed:?}");
+    for (command, _) in listed {
         let is_known = COMMANDS.contains(&command) != OTHERS.split(", ").any(|other| other == command);
         assert!(
             is_known,
