@@ -122,7 +122,7 @@ fn no_client_notices_a_short_pause_of_the_leader() {
     assert!(assert_unnoticed(Victim::Leader, Kind::Pause).is_leader_replaced);
 }
 
-/// Prints the rows of the table in docs/reliability.md. `DISTURBANCE_JOBS` cells run at the same time.
+/// Prints the rows of the table in results.md. `DISTURBANCE_JOBS` cells run at the same time.
 #[test]
 #[ignore = "takes a minute for each cell: make soak-disturbances"]
 fn zkctl_is_no_worse_than_apache_in_any_cell() {
