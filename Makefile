@@ -53,7 +53,7 @@ bench-operator:
 mutants:
 	cargo test --profile dist --locked --features mutants --test sim mutants::hunt -- --ignored --nocapture
 
-# Writes what tests/memory/sim/mutants.txt holds into docs/internals/mutants.md.
+# Writes what tests/memory/sim/mutants.txt holds into tests/memory/sim/mutants.md.
 mutants-page:
 	MUTANT_PAGE=1 cargo test --locked --features mutants --test sim mutants::the_page
 

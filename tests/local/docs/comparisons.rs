@@ -1,12 +1,12 @@
-//! A row of the compatibility tables that calls zkctl the same as Apache ZooKeeper names a test that compares them, or says "not compared".
+//! A row of the comparison tables that calls zkctl the same as Apache ZooKeeper names a test that compares them, or says "not compared".
 
 use super::{assert_none, files, read};
 use harness::paths;
 use std::collections::BTreeMap;
 use std::fs;
 
-const FEATURES: &str = "docs/reference/feature-tables.md";
-const PAGES: [&str; 2] = [FEATURES, "docs/reference/compatibility.md"];
+const FEATURES: &str = "tests/system/apache/comparisons.md";
+const DIFFERENCES: &str = "docs/reference/compatibility.md";
 /// How a cell says "same" without beginning with that word.
 const CLAIMS: [&str; 5] = ["as in Apache", "as by Apache", "as Apache's", "are Apache's", "same as Apache"];
 /// What a file of tests names if it runs Apache's server, client or scripts, or reads bytes that Apache wrote.
@@ -44,10 +44,10 @@ fn claims(page: &str) -> Vec<Vec<&str>> {
 }
 
 /// What is wrong with the evidence in these cells.
-fn problem(cells: &[&str], is_only_tests: bool, tests: &BTreeMap<String, bool>) -> Option<String> {
+fn problem(cells: &[&str], tests: &BTreeMap<String, bool>) -> Option<String> {
     let text = cells.join(" ");
     let spans: Vec<&str> = text.split('`').skip(1).step_by(2).collect();
-    let is_name = |span: &&&str| is_only_tests && span.matches('_').count() >= 2;
+    let is_name = |span: &&&str| span.matches('_').count() >= 2;
     if let Some(name) = spans.iter().filter(is_name).find(|name| tests.get(**name) != Some(&true)) {
         return Some(format!("`{name}` is no test that uses Apache ZooKeeper"));
     }
@@ -58,20 +58,20 @@ fn problem(cells: &[&str], is_only_tests: bool, tests: &BTreeMap<String, bool>) 
 
 #[test]
 fn each_row_that_says_same_names_its_test_or_says_not_compared() {
-    let (tests, mut problems) = (tests(), Vec::new());
-    for path in PAGES {
-        let page = read(path);
-        let claims = claims(&page);
-        assert!(claims.len() > 3, "{path}: {claims:?}");
-        for cells in claims {
-            // The feature tables have a column for it.
-            let evidence = if path == FEATURES { &cells[cells.len() - 1..] } else { &cells[1..] };
-            problems.extend(
-                problem(evidence, path == FEATURES, &tests).map(|why| format!("{path}: {}: {why}", cells[0])),
-            );
-        }
-    }
-    assert_none(&problems);
+    let (tests, page) = (tests(), read(FEATURES));
+    let claims = claims(&page);
+    assert!(claims.len() > 50, "{claims:?}");
+    let problems = claims.iter().filter_map(|cells| {
+        problem(&cells[cells.len() - 1..], &tests).map(|why| format!("{FEATURES}: {}: {why}", cells[0]))
+    });
+    assert_none(&problems.collect::<Vec<_>>());
+}
+
+#[test]
+fn the_page_of_differences_has_no_row_that_says_same() {
+    let page = read(DIFFERENCES);
+    let claims = claims(&page);
+    assert!(claims.is_empty(), "these rows belong in {FEATURES}, with their tests: {claims:?}");
 }
 
 #[test]
@@ -79,8 +79,7 @@ fn rows_without_evidence_are_found() {
     let tests = tests();
     let page = "## T\n| a | same | |\n| b | same | `no_such_test` |\n| c | same | `pages_stay_short` |\n| d | better | |\n\
                 | e | same | not compared |\n| f | as in Apache ZooKeeper | `apache_and_zkctl_answer_alike` |\n";
-    let found =
-        claims(page).into_iter().map(|cells| (cells[0], problem(&cells[2..], true, &tests).is_some()));
+    let found = claims(page).into_iter().map(|cells| (cells[0], problem(&cells[2..], &tests).is_some()));
     assert_eq!(
         found.collect::<Vec<_>>(),
         [("a", true), ("b", true), ("c", true), ("e", false), ("f", false)]

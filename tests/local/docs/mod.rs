@@ -75,6 +75,17 @@ fn pages() -> Vec<Page> {
     files(&root.join("docs"), "md").into_iter().chain([root.join("README.md")]).map(page).collect()
 }
 
+/// The manual, and the tables that lie beside the tests.
+fn pages_and_test_tables() -> Vec<Page> {
+    let tables = [
+        "tests/memory/sim/mutants.md",
+        "tests/system/apache/comparisons.md",
+        "tests/system/torture/disturbances/results.md",
+        "tests/README.md",
+    ];
+    pages().into_iter().chain(tables.map(|path| Page { path: path.into(), text: read(path) })).collect()
+}
+
 /// All Rust code below these directories, with continued string literals joined.
 fn code(directories: &[&str]) -> String {
     let files = directories.iter().flat_map(|directory| files(&paths::root().join(directory), "rs"));

@@ -3,7 +3,7 @@
 use super::read;
 use zkctl_proto::config::DEFAULTS;
 
-const FEATURES: &str = "docs/reference/feature-tables.md";
+const FEATURES: &str = "tests/system/apache/comparisons.md";
 const SETTINGS: &str = "docs/reference/configuration.md";
 /// Keys that the parser recognizes by their prefix.
 const NUMBERED: [&str; 6] =

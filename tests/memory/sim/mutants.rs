@@ -426,7 +426,7 @@ fn the_page_tells_what_the_table_holds() {
         let killer = row.killer.replace('|', "\\|");
         writeln!(page, "| `{}` | {} | {} | {killer} |", mutant.name(), mutant.origin(), row.tried).unwrap();
     }
-    let path = file("docs/internals/mutants.md");
+    let path = file("tests/memory/sim/mutants.md");
     let text = fs::read_to_string(&path).unwrap();
     let (begin, end) = ("<!-- mutants: begin -->\n", "<!-- mutants: end -->");
     let (before, rest) = text.split_once(begin).unwrap();
@@ -435,7 +435,7 @@ fn the_page_tells_what_the_table_holds() {
         fs::write(&path, format!("{before}{begin}{page}{end}{after}")).unwrap();
         return;
     }
-    assert!(found == page, "docs/internals/mutants.md tells another table: make mutants-page");
+    assert!(found == page, "tests/memory/sim/mutants.md tells another table: make mutants-page");
 }
 
 fn number(name: &str) -> Option<u64> {

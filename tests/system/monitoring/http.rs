@@ -217,7 +217,7 @@ const COMMANDS: [&str; 21] = [
     "no_such_command",
 ];
 
-/// Fields of Apache's answers that docs/reference/feature-tables.md calls absent.
+/// Fields of Apache's answers that tests/system/apache/comparisons.md calls absent.
 const ABSENT_FIELDS: [&str; 12] = [
     "reachable_address",
     "all_reachable_addresses",

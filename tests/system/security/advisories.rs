@@ -1,4 +1,4 @@
-//! Security holes that Apache ZooKeeper has had, tried on zkctl. docs/reference/compatibility.md lists all of them, with the tests in other files.
+//! Security holes that Apache ZooKeeper has had, tried on zkctl. tests/system/apache/comparisons.md lists all of them, with the tests in other files.
 
 use crate::monitoring::http::ask;
 use crate::security::sasl::{MODULE, PROVIDER, jaas_file, with_users};

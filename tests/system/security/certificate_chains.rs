@@ -18,7 +18,7 @@ enum Verdict {
     ClientOnly(&'static str),
     /// Java accepts it, and zkctl with `zkctl.ssl.allowWeakCertificates`.
     Weak(&'static str),
-    /// Java accepts it, and zkctl never; docs/operating/tls.md lists these.
+    /// Java accepts it, and zkctl never; docs/reference/files.md lists these.
     Stricter(&'static str),
 }
 

@@ -214,10 +214,10 @@ fn compare(name: &str, ops: u64, draw: fn(&mut Prng, i64) -> Request) {
     assert!(late_changes > asked / 500, "void: the tree has stopped changing");
 }
 
-/// docs/reference/feature-tables.md calls an operation the same only if it is compared here.
+/// tests/system/apache/comparisons.md calls an operation the same only if it is compared here.
 #[test]
 fn operations_that_are_called_the_same_are_compared() {
-    let page = include_str!("../../../../docs/reference/feature-tables.md");
+    let page = include_str!("../comparisons.md");
     let (_, table) = page.split_once("\n## Operations\n").unwrap();
     let rows = table.lines().take_while(|line| !line.starts_with("## "));
     let mut same = 0;
