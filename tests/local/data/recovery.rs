@@ -32,7 +32,7 @@ fn generalized(line: &str) -> String {
 
 /// Runs the page's transcript. Returns the zxid that it found in the log.
 fn follow_the_manual(project: &Project) -> String {
-    let page = fs::read_to_string(paths::root().join("docs/operating/recover-a-subtree.md")).unwrap();
+    let page = fs::read_to_string(paths::root().join("docs/operating/subtrees.md")).unwrap();
     let (mut zxid, mut session) = (String::new(), String::new());
     for example in blocks(&page).iter().flat_map(|block| commands(block)) {
         let line = generalized(example.command.strip_prefix("$ zkctl ").unwrap()).replace('…', &session);

@@ -1,6 +1,6 @@
 //! The manual's commands parse, and its `console` blocks print what they show.
 
-use super::{Page, assert_none, pages};
+use super::{Page, assert_none, pages, read};
 use harness::examples::{blocks, commands, fits};
 use harness::paths;
 use harness::project::{INVENTORY, Project};
@@ -9,44 +9,84 @@ use std::fs;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-/// Pages whose `console` blocks need three hosts. The tests in tests/system/operate/hosts run them.
-const ON_HOSTS: &[&str] = &["docs/start.md", "docs/start.zh.md", "docs/operating/import-and-migrate.md"];
+/// The page whose `console` blocks need three hosts. A test in tests/system/operate/hosts runs them.
+const ON_HOSTS: &str = "docs/operating/import-and-migrate.md";
+
+/// The introduction and its translation, which deploy an ensemble of their own.
+const START: [&str; 2] = ["docs/start.md", "docs/start.zh.md"];
+
 /// tests/local/data runs this page.
-const RECOVERY: &str = "docs/operating/recover-a-subtree.md";
+const RECOVERY: &str = "docs/operating/subtrees.md";
 /// The page that deploys the local ensemble, so its blocks run first.
 const DEPLOY: &str = "docs/operating/deploy.md";
+
+/// A line without the padding of its columns, whose widths vary.
+fn unpadded(line: &str) -> String {
+    line.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// A line of the output of `command`, with `…` for what differs between runs: measurements, ports, and which server leads.
+fn masked(command: &str, line: &str) -> String {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
+    let is_top = command.starts_with("zkctl top");
+    if is_top && words.first().is_some_and(|word| is_number(word)) {
+        return "…".into();
+    }
+    let is_status_row = words.get(2) == Some(&"127.0.0.1");
+    let varies = |at: usize, word: &str| {
+        (is_number(word) && (is_top || (is_status_row && at > 2)))
+            || (["leader", "follower"].contains(&word) && (is_status_row || words[0] == "Mode:"))
+            || (words.get(at + 1) == Some(&"leads;") && !command.starts_with("zkctl lead"))
+    };
+    let kept: Vec<&str> =
+        words.iter().enumerate().map(|(at, word)| if varies(at, word) { "…" } else { word }).collect();
+    let ports = [2181, 2281, 2381].into_iter().flat_map(|port| port..port + 3);
+    let masked = ports.fold(kept.join(" "), |line, port| line.replace(&port.to_string(), "…"));
+    // If the node led, the step goes on to announce a new leader.
+    if masked.ends_with(" observes") { masked + "…" } else { masked }
+}
+
+/// Runs the `console` blocks of a page, and returns the number of their commands.
+fn follow(project: &Project, page: &str) -> usize {
+    let path = format!("{}:{}", paths::zkctl().parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let examples: Vec<_> = blocks(&read(page)).iter().flat_map(|block| commands(block)).collect();
+    for example in &examples {
+        let mut line = example.command.strip_prefix("$ ").unwrap().to_owned();
+        if line.contains("--host ") {
+            // A new node's default ports may belong to another test.
+            line += &format!(" --client-port {}", project.ports[2] + 10);
+        }
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
+        let output = shell.env("PATH", &path).env_remove("ZKCTL_INVENTORY").output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        let found: Vec<String> = said.lines().map(unpadded).collect();
+        let mut expected: Vec<String> = example.expected.iter().map(|shown| masked(&line, shown)).collect();
+        expected.dedup_by(|a, b| a == "…" && b == "…");
+        let shows_error = expected.iter().any(|shown| shown.starts_with("error: "));
+        let is_true = output.status.success() != shows_error
+            && fits(&expected, &found.iter().map(String::as_str).collect::<Vec<_>>());
+        assert!(is_true, "{page}: {line}\n{}\n--- but it says:\n{said}", expected.join("\n"));
+    }
+    examples.len()
+}
 
 #[test]
 fn console_blocks_are_true_of_a_local_ensemble() {
     let project = Project::new("docs-examples");
-    let path = format!("{}:{}", paths::zkctl().parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let mut pages: Vec<Page> = pages().into_iter().filter(|page| !ON_HOSTS.contains(&&*page.path)).collect();
-    pages.retain(|page| page.path != RECOVERY);
+    let mut pages: Vec<Page> = pages();
+    pages.retain(|page| ![ON_HOSTS, RECOVERY, START[0], START[1]].contains(&&*page.path));
     pages.sort_by_key(|page| page.path != DEPLOY);
-    let mut count = 0;
-    for page in pages {
-        for example in blocks(&page.text).iter().flat_map(|block| commands(block)) {
-            let mut line = example.command.strip_prefix("$ ").unwrap().to_owned();
-            if line.contains("--host ") {
-                // A new node's default ports may belong to another test.
-                line += &format!(" --client-port {}", project.ports[2] + 10);
-            }
-            let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(&project.path).stdin(Stdio::null());
-            let output = shell.env("PATH", &path).env_remove("ZKCTL_INVENTORY").output().unwrap();
-            let said = String::from_utf8_lossy(&output.stdout);
-            let is_true =
-                output.status.success() && fits(&example.expected, &said.lines().collect::<Vec<_>>());
-            assert!(
-                is_true,
-                "{}: {line}\n{}\n--- but it says:\n{said}",
-                page.path,
-                example.expected.join("\n")
-            );
-            count += 1;
-        }
-    }
+    let count: usize = pages.iter().map(|page| follow(&project, &page.path)).sum();
     assert!(count >= 15, "{count}");
+}
+
+#[test]
+fn getting_started_is_true_in_both_languages() {
+    assert_eq!(blocks(&read(START[0])), blocks(&read(START[1])));
+    let count = follow(&Project::new("docs-start"), START[0]);
+    assert!(count >= 10, "{count}");
 }
 
 /// A command without `-i` would act on the ensemble that was deployed last, which may be production.

@@ -1,9 +1,21 @@
 //! Every link, path, test name and quoted message in the manual exists.
 
-use super::{Page, assert_none, code, pages, read};
+use super::{Page, assert_none, code, pages_and_test_tables, read};
 use harness::paths;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+
+/// Only the messages of release 0.1.0 lead to this page.
+const FORWARDING_PAGE: &str = "docs/operations.md";
+
+/// The pages and headings that messages name. Released binaries go on printing them, so no entry is ever removed.
+const NAMED_BY_MESSAGES: &[(&str, &str)] = &[
+    (FORWARDING_PAGE, "One server becomes three"),
+    ("docs/operating/disaster-recovery.md", "A server's data has diverged"),
+    ("docs/operating/disaster-recovery.md", "Writes that a leader lacks"),
+    ("docs/operating/membership.md", "Grow a standalone server by hand"),
+    ("docs/operating/tls.md", "CA rotation"),
+];
 
 /// The anchor that GitHub gives a heading.
 fn anchor(heading: &str) -> String {
@@ -28,8 +40,8 @@ fn resolve<'a>(page: &Page, link: &'a str) -> (Option<PathBuf>, &'a str) {
 
 #[test]
 fn every_link_and_anchor_exists_and_every_page_is_linked() {
-    let pages = pages();
-    let (mut problems, mut linked) = (Vec::new(), BTreeSet::from(["README.md"]));
+    let pages = pages_and_test_tables();
+    let (mut problems, mut linked) = (Vec::new(), BTreeSet::from(["README.md", FORWARDING_PAGE]));
     for page in &pages {
         for link in links(page) {
             let (file, fragment) = resolve(page, &link);
@@ -52,7 +64,7 @@ fn the_names_in_the_docs_exist() {
     let code = code(&["src", "tests", "fuzz"]);
     let words: BTreeSet<&str> = code.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     let mut problems = Vec::new();
-    for page in pages() {
+    for page in pages_and_test_tables() {
         for name in page.code_spans() {
             let is_plain = name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
             // The code adds the prefix of metrics.
@@ -81,6 +93,14 @@ fn pages_that_the_code_names_exist() {
     let named = words.filter_map(|word| Some(word[word.find("docs/")?..].trim_end_matches('.')));
     let missing = named.filter(|path| path.contains(".md") && !paths::root().join(path).exists());
     assert_none(&missing.map(|path| format!("there is no {path}")).collect::<Vec<_>>());
+}
+
+#[test]
+fn sections_that_released_messages_name_exist() {
+    for (path, heading) in NAMED_BY_MESSAGES {
+        let page = Page { path: (*path).into(), text: read(path) };
+        assert!(page.headings().contains(heading), "{path} needs the heading \"{heading}\"");
+    }
 }
 
 #[test]

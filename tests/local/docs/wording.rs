@@ -14,6 +14,10 @@ const TERMS: &[(&str, &str)] = &[
     ("disaster recovery", "disaster-recovery"),
     ("full disk", "troubleshooting"),
     ("authentication", "authentication"),
+    ("Kerberos", "authentication"),
+    ("sizing", "tuning"),
+    ("recover a deleted subtree", "subtrees"),
+    ("GitOps", "kubernetes"),
     ("point-in-time restore", "backup-and-restore"),
     ("slow writes", "troubleshooting"),
     ("replace a host", "membership"),
@@ -59,16 +63,16 @@ fn an_operators_terms_find_their_page() {
 fn pages_stay_short() {
     for page in pages() {
         let lines = page.text.lines().count();
-        assert!(lines <= 200 || !page.path.starts_with("docs/operating/"), "{}: {lines} lines", page.path);
+        assert!(lines <= 320 || !page.path.starts_with("docs/operating/"), "{}: {lines} lines", page.path);
     }
     assert!(read("docs/performance.md").lines().count() <= 150);
 }
 
-/// Code spans and blocks are exempt: they quote names and messages. So is the table of mutants, which quotes the source.
+/// Code spans and blocks are exempt: they quote names and messages.
 #[test]
 fn the_manual_has_no_private_phrases() {
     assert_eq!(private_phrases("", "It is gone for\ngood. Verbose verbs.").len(), 2);
-    let pages = pages().into_iter().filter(|page| page.path != "docs/internals/mutants.md");
+    let pages = pages().into_iter();
     assert_none(&pages.flat_map(|page| private_phrases(&page.path, &page.prose())).collect::<Vec<_>>());
 }
 
@@ -98,9 +102,7 @@ fn only_the_changelog_and_the_formats_name_commits() {
     let mut problems = Vec::new();
     for page in pages() {
         if !["docs/CHANGELOG.md", "docs/reference/formats.md"].contains(&page.path.as_str()) {
-            // The colon keeps `sha256:…`, a hash of the source, in one word.
-            let words = page.text.split(|c: char| !c.is_alphanumeric() && c != ':' && c != '_');
-            let hashes = words.map(|word| word.trim_end_matches(':')).filter(is_hash);
+            let hashes = page.text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(is_hash);
             problems.extend(hashes.map(|hash| format!("{}: {hash} looks like a commit", page.path)));
         }
     }

@@ -494,12 +494,9 @@ fn the_article_s_scripts_go_on_working() {
 #[test]
 #[ignore = "takes a minute or more: make soak-slow"]
 fn the_page_beside_the_article_is_true() {
-    let (english, chinese) =
-        (include_str!("../../../../docs/start.md"), include_str!("../../../../docs/start.zh.md"));
-    assert_eq!(examples::blocks(english), examples::blocks(chinese), "both languages show the same commands");
     let world = prod();
     let mut wrong = String::new();
-    for shown in examples::blocks(english).iter().flat_map(|b| examples::commands(b)) {
+    for shown in examples::blocks(include_str!("walkthrough.md")).iter().flat_map(|b| examples::commands(b)) {
         let said = doc_examples::run(&world, &shown.command);
         let lines: Vec<&str> = said.lines().collect();
         if !examples::fits(&shown.expected, &lines) {
