@@ -155,7 +155,9 @@ def failovers(results: Results) -> str:
 
 def failover_headline(results: Results) -> str:
     ours, theirs = (cell(results, "leader killed", "Java_follower_ms", name) for name in COLOURS)
-    return f"When the leader is killed, a Java client of a follower waits {ours} for its next write; with Apache's servers, {theirs}.\n"
+    ours_at_leader, theirs_at_leader = (cell(results, "leader killed", "Java_leader_ms", name) for name in COLOURS)
+    return (f"When the leader is killed, a Java client of a follower waits {ours} for its next write; with Apache's servers, {theirs}.\n"
+            f"A Java client of the leader itself must reconnect, and waits {ours_at_leader}; with Apache's servers, {theirs_at_leader}.\n")
 
 
 def fill(block: str, texts: dict[str, str], root: Path, to: Path) -> None:
