@@ -47,7 +47,7 @@ Exit codes
   130 interrupted
   ls, get, set, create, delete: 12 no such znode, 13 exists or other version
   status: 0 healthy, 4 unknown, 10 degraded, 11 no quorum
-  serve: those of Apache ZooKeeper (0 to 4, 10, 12 to 14); its own from 64";
+  serve: 0 to 3, 12 and 14 as in Apache ZooKeeper; 64 to 66 are its own";
 
 /// The first line is the version alone: every release reads it from a binary that it deploys.
 macro_rules! long_version {

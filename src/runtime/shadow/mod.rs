@@ -29,8 +29,9 @@ use zkctl_proto::zxid::Zxid;
 
 /// The pause between two rounds of attempts doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// How long the shadow tries to be admitted for the first time, and after it has lost a leader.
-const FIRST_JOIN: Duration = Duration::from_secs(3);
+/// How often each voter is tried if no leader has admitted the shadow yet.
+const FIRST_ROUNDS: u32 = 4;
+/// How long the shadow looks for the next leader.
 const REJOIN: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Debug, Default)]
@@ -103,8 +104,8 @@ impl<'a> Runner<'a> {
     pub fn run(&mut self) -> Result<(), String> {
         // If memory runs out on a server's host, the kernel is to kill the shadow and not the server.
         let _ = fs::write("/proc/self/oom_score_adj", "1000");
-        let (mut pause, mut deadline, mut last_leader) = (HEARTBEAT, Instant::now() + FIRST_JOIN, None);
-        while self.monitor.goes_on() {
+        let (mut pause, mut deadline, mut last_leader) = (HEARTBEAT, Instant::now() + REJOIN, None);
+        for round in (1..).take_while(|_| self.monitor.goes_on()) {
             let mut refusals = String::new();
             for place in self.places() {
                 let begun = Instant::now();
@@ -123,7 +124,8 @@ impl<'a> Runner<'a> {
             while self.monitor.goes_on() && Instant::now() < next_round {
                 std::thread::sleep(HEARTBEAT);
             }
-            if next_round > deadline || (last_leader.is_none() && !self.monitor.goes_on()) {
+            let is_refused = last_leader.is_none() && (round == FIRST_ROUNDS || !self.monitor.goes_on());
+            if is_refused || next_round > deadline {
                 return Err(format!("no leader has admitted the shadow:{refusals}"));
             }
             pause = (pause * 2).min(PAUSE_MAX);

@@ -5,8 +5,23 @@ use harness::paths::{jars_of, root};
 use std::collections::BTreeSet;
 use zkctl::config::{Draft, MyId};
 
-/// Constants that look like the name of a server's setting, and are none.
-const NO_SETTINGS: &[&str] = &[];
+/// Constants that are values, or that only Apache's own tests set.
+const NO_SETTINGS: &[&str] = &[
+    "QuorumLearner",
+    "QuorumServer",
+    "configuration",
+    "controllerPort",
+    "false",
+    "myid",
+    "observer",
+    "participant",
+    "serverid",
+    "test.allowDiscontinuousProposals",
+    "testingonly.initialZxid",
+    "true",
+    "version",
+    "x509",
+];
 
 /// The string constants of the server's classes, each with its source file.
 fn constants(release: &str) -> Vec<(String, String)> {
@@ -50,12 +65,14 @@ fn names(release: &str) -> BTreeSet<String> {
 #[test]
 #[ignore = "disassembles two jars: make soak"]
 fn every_setting_in_the_jars_is_supported_or_listed() {
-    let page = std::fs::read_to_string(root().join("docs/reference/compatibility.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/reference/configuration.md")).unwrap();
     let is_listed = |name: &str| {
         let mut listed = page.split('`').skip(1).step_by(2);
         listed.any(|key| {
             key == name
-                || key.strip_suffix('*').is_some_and(|start| start.len() > 3 && name.starts_with(start))
+                || key
+                    .strip_suffix(['*', 'N'])
+                    .is_some_and(|start| start.len() > 3 && name.starts_with(start))
         })
     };
     let all = &names("3.9") | &names("3.10");

@@ -190,7 +190,9 @@ fn a_shadow_joins_with_a_members_keytab() {
     // The shadow's machine does not know the members' names.
     let leader = site.ensemble.leader() + 1;
     let project = harness::project::Project::empty("kerberos-shadow-operator");
-    let node = format!("name: a, id: 1, host: 127.0.1.{leader}, client_port: 218{leader}, quorum_port: 2888");
+    let node = format!(
+        "name: a, id: 1, host: 127.0.1.{leader}, client_port: 218{leader}, quorum_port: 2888, election_port: 3888"
+    );
     project.write("inventories/local.yaml", &format!("cluster: c\nnodes: [{{ {node} }}]\n"));
     let flags =
         format!("--peer-config {}/1/zoo.cfg --peer-principal {}", site.dir.display(), principal(leader));
