@@ -12,7 +12,7 @@ Examples
   zkctl audit -n 100 -o json
   zkctl audit zk2
 
-Changes are recorded beside the inventories and on the hosts, but for those made
+Changes are recorded beside the inventories and on the hosts, except those made
 as a client with `shell`, `ui`, `bench` or `words`. With nodes named, only the
 records of their hosts are shown. Times are in UTC.")]
 pub(super) struct Audit {

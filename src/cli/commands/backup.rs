@@ -23,16 +23,17 @@ Examples
   zkctl backup zk3 --to .
   zkctl backup verify /backup/zookeeper/prod-20261222T040000Z.tar.gz
 
-Every write that was acknowledged before is in it. A backup is read back before
-it gets its name, or goes to standard output. One that fails leaves nothing, and
-the exit code is not 0. Reading back takes as much memory as a server has.
+A backup has every write that was acknowledged before the command began. It is
+verified before it gets its final name or goes to standard output. Verifying
+takes as much memory as a server uses. A failed backup leaves no file, and the
+exit code is not 0.
 `tar` opens backups too; the unpacked directory is a dataDir.
 In a server's container or pod, it copies that server and needs no inventory.")]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Backup {
     #[command(subcommand)]
     verify: Option<Verify>,
-    /// Take the files of this node; by default, of one that serves and does not lead
+    /// Back up this node; by default a node that serves clients and is not the leader
     #[arg(add = complete::nodes())]
     node: Option<String>,
     /// The directory that gets the backup; - for standard output
@@ -41,7 +42,7 @@ pub(super) struct Backup {
     /// Delete all but the newest N backups of this cluster in DIR afterwards
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
-    /// Include all snapshots and txn logs that the host keeps, to reach back before a mistake
+    /// Include all snapshots and txn logs that the host keeps, so that earlier points in time can be restored
     #[arg(long)]
     history: bool,
 }
@@ -69,7 +70,8 @@ impl Run for Backup {
 async fn backup(context: &Context, wanted: &Backup, to: &Path, screen: Screen) -> Result<u8, Failure> {
     let to_stdout = to.as_os_str() == "-";
     if to_stdout && wanted.keep.is_some() {
-        let why = "--keep needs a directory: what standard output becomes is not known";
+        let why =
+            "--keep needs a directory: old backups cannot be deleted when the backup goes to standard output";
         return Err(Failure::new(exit::USAGE, why));
     }
     if to_stdout && io::stdout().is_terminal() {
@@ -134,7 +136,7 @@ fn summary(manifest: &Manifest, oldest_snapshot: Option<Zxid>) -> String {
         &manifest.contents;
     let time = last_time.as_deref().map(|time| format!(" of {time}")).unwrap_or_default();
     let note = match digest {
-        Digest::Differs => "\nwarning: the znodes are not those that the leader had",
+        Digest::Differs => "\nwarning: the znodes in this backup differ from the leader's",
         Digest::Same | Digest::Absent => "",
     };
     let older = oldest_snapshot.filter(|oldest| oldest < first_zxid);

@@ -18,7 +18,7 @@ use zkctl_ops::features::ClientPorts;
 use zkctl_ops::features::direct::Login;
 use zkctl_ops::runner::event::Question;
 
-/// Load servers and measure them
+/// Put servers under load, and measure throughput and latency
 #[derive(Parser)]
 #[command(name = "bench")]
 #[command(after_help = "\
@@ -30,8 +30,8 @@ Examples
   zkctl bench --mix get -c 64 --scaling
 
 It makes its znodes below /zkctl-bench-<pid> and removes them at the end, also
-when interrupted. At a fixed rate requests leave when they are due, as those of
-many independent clients do, and latency counts from when a request was due.")]
+when interrupted. At a fixed rate requests are sent on schedule, as if by many
+independent clients, and latency is measured from the scheduled time.")]
 pub(super) struct Bench {
     /// Servers as HOST:PORT; the inventory's nodes by default. Sessions are spread over them in turn
     #[arg(value_name = "SERVER", value_delimiter = ',', conflicts_with = "server")]
@@ -42,7 +42,7 @@ pub(super) struct Bench {
     /// Requests that each session keeps in flight
     #[arg(short, long, value_name = "N", default_value_t = 1)]
     pipeline: usize,
-    /// What to ask for
+    /// The workload to run
     #[arg(short, long, value_enum, default_value_t = Operations::Mixed)]
     mix: Operations,
     /// Bytes of data in each znode
@@ -51,16 +51,16 @@ pub(super) struct Bench {
     /// Znodes that get and set choose from
     #[arg(short, long, value_name = "N", default_value_t = 1000)]
     keys: u64,
-    /// Measure for so long: seconds, or a duration such as 1m30s
+    /// How long to measure: seconds, or a duration such as 1m30s
     #[arg(short, long, value_name = "SECONDS", default_value = "10", value_parser = time::seconds)]
     time: Duration,
-    /// Measure so many operations instead
+    /// Measure this number of operations instead of a fixed time
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "time")]
     count: Option<u64>,
-    /// Load before measuring
+    /// How long to run the workload before measuring begins
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = time::seconds)]
     warm_up: Duration,
-    /// Requests per second in all, sent when due; latency counts from then
+    /// Total requests per second, sent on a fixed schedule; latency is measured from the scheduled time
     #[arg(short, long, value_name = "N")]
     rate: Option<u64>,
     /// Report the CPU time and memory of these processes of this host, such as 812,813
@@ -69,14 +69,15 @@ pub(super) struct Bench {
     /// Measure a server that does nothing: the cost of the kernel alone
     #[arg(long, conflicts_with_all = ["server", "user", "Kerberos"])]
     null: bool,
-    /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and
-    /// uses neither the inventory nor TLS. From four cores on, server and clients are pinned apart. For get, set, create and mixed
+    /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and uses
+    /// neither the inventory nor TLS. With four or more cores, server and clients are pinned to separate cores. Only for the
+    /// workloads get, set, create and mixed
     #[arg(long, conflicts_with_all = ["servers", "server", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
     scaling: bool,
     /// Leave the znodes of the run where they are
     #[arg(long)]
     keep: bool,
-    /// Seed of the choice of keys
+    /// Seed for the random choice of keys
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
@@ -98,7 +99,7 @@ enum Operations {
     App,
     /// Sessions that are opened and closed
     Connect,
-    /// Changes of one znode that all sessions watch, until the last of them has heard
+    /// Changes of one znode that all sessions watch, each timed until the last session is notified
     Watch,
     /// Nothing, to see what idle sessions cost
     Idle,

@@ -34,7 +34,7 @@ Stopping some nodes is refused when the others would lose their quorum, unless
 pub(super) struct Stop {
     #[command(flatten)]
     control: Control,
-    /// Stop even if the others lose their quorum
+    /// Stop even if the remaining servers lose their quorum
     #[arg(long)]
     force: bool,
 }
@@ -53,9 +53,9 @@ Examples
   zkctl restart
   zkctl restart zk1 zk2
 
-Each restart is proven by an acknowledged write before the next. The command
-asks first if writes would stop, and if no server leads: then it restarts all
-at once.")]
+Each restarted server must acknowledge a write before the next one restarts.
+If there is no leader, all servers restart at once. The command asks for
+confirmation in that case, and whenever writes would stop.")]
 pub(super) struct Restart {
     #[command(flatten)]
     control: Control,

@@ -25,7 +25,7 @@ pub(super) struct Deploy {
     converge: Converge,
     #[command(flatten)]
     set_aside: SetAside,
-    /// With --gone: the node whose database goes on, if those of the survivors have diverged
+    /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
     #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
     survivor: Option<String>,
     /// Begin with the databases on stopped, copied disks of another cluster

@@ -15,8 +15,8 @@ Examples
   zkctl exec -o json -- cat /etc/machine-id
 
 Each host runs it once, as root where the inventory says become: sudo. The exit
-code is the greatest of all. Ctrl-C terminates zkctl; commands that have started
-on the hosts keep running.
+code is the highest of all hosts. Ctrl-C terminates zkctl; commands that have
+started on the hosts keep running.
 
 Several words are an executable and its arguments, which no shell interprets.
 A single word is a line for sh.")]

@@ -35,7 +35,7 @@ pub(super) struct Import {
     /// The client port of one of its servers, if a host has several ensembles
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// The login name on the hosts; that of your ssh configuration by default
+    /// The login name on the hosts; by default the user in your ssh configuration
     #[arg(long, value_parser = user)]
     user: Option<String>,
     /// Run commands on the hosts with sudo
@@ -105,7 +105,7 @@ fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
             if std::fs::read_to_string(file).is_ok_and(|known| known == text) {
                 return Ok(());
             }
-            Err(failed("it exists, and says something else")
+            Err(failed("it exists, and has different content")
                 .next("name another file with -i, or another ensemble with --name; `-i -` only shows it"))
         }
         Err(error) => Err(failed(&error.to_string())),

@@ -41,7 +41,7 @@ pub(super) struct Init {
     /// Three servers on this machine, without ssh; NAME is local by default
     #[arg(long, conflicts_with_all = ["hosts", "user", "sudo"])]
     local: bool,
-    /// The login name on the hosts; that of your ssh configuration by default
+    /// The login name on the hosts; by default the user in your ssh configuration
     #[arg(long, value_parser = user)]
     user: Option<String>,
     /// Run commands on the hosts with sudo
@@ -100,7 +100,7 @@ impl Run for Init {
         let text = match draft.text_with(&file, &options) {
             Ok(text) => text,
             Err(error) => {
-                let why = format!("nothing was written, because this would be wrong:\n{error}");
+                let why = format!("nothing was written, because the inventory would be invalid:\n{error}");
                 return refuse(exit::INVALID, &why);
             }
         };
@@ -225,8 +225,7 @@ fn draft(wanted: &Init, ask: bool, options: &mut DraftOptions) -> io::Result<Dra
         return Err(io::Error::other("the ensemble needs a name: zkctl init NAME --hosts HOST,HOST,HOST"));
     }
     if draft.hosts.is_empty() && !wanted.local && !ask {
-        let text =
-            "where shall it run? Give --hosts HOST,HOST,HOST, or --local for three servers on this machine";
+        let text = "the ensemble needs hosts. Give --hosts HOST,HOST,HOST, or --local for three servers on this machine";
         return Err(io::Error::other(text));
     }
     Ok(draft)
@@ -250,8 +249,8 @@ fn ask_for_the_rest(wanted: &Init, draft: &mut Draft) -> io::Result<()> {
         return Ok(());
     }
     if wanted.user.is_none() {
-        let input =
-            Input::<String>::new().with_prompt("Login name there (empty: as your ssh configuration says)");
+        let input = Input::<String>::new()
+            .with_prompt("Login name on the hosts (empty: as your ssh configuration says)");
         let input = input.allow_empty(true).validate_with(|text: &String| match text.trim() {
             "" => Ok(()),
             user => refuse_user(user),
@@ -259,11 +258,11 @@ fn ask_for_the_rest(wanted: &Init, draft: &mut Draft) -> io::Result<()> {
         draft.user = Some(answer(input.interact_text())?.trim().to_owned()).filter(|u| !u.is_empty());
     }
     if !wanted.sudo && draft.user.as_deref() != Some("root") {
-        let question = Confirm::new().with_prompt("Does it need sudo to become root?").default(false);
+        let question = Confirm::new().with_prompt("Does that user need sudo to become root?").default(false);
         draft.sudo = answer(question.wait_for_newline(true).interact())?;
     }
     if wanted.base.is_none() {
-        let input = Input::<String>::new().with_prompt("Directory there that holds everything");
+        let input = Input::<String>::new().with_prompt("Base directory on the hosts");
         let input = input.default("/data/server".into()).validate_with(|text: &String| refuse_path(text));
         draft.base = Some(answer(input.interact_text())?);
     }

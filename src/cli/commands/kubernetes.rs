@@ -65,7 +65,7 @@ pub(super) struct Values {
 pub(super) struct HookFlags {
     #[command(flatten)]
     values: Values,
-    /// Give up after so many seconds
+    /// Give up after this many seconds
     #[arg(long, value_name = "SECONDS")]
     timeout: u64,
 }

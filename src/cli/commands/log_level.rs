@@ -16,7 +16,7 @@ Examples
 
 It lasts until the server restarts. Servers start with level info.")]
 pub(super) struct LogLevel {
-    /// Write lines from this level on
+    /// The lowest level to log
     #[arg(value_parser = ["error", "warn", "info", "debug", "trace"])]
     level: String,
     #[command(flatten)]

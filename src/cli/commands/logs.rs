@@ -23,13 +23,14 @@ pub(super) struct Logs {
     /// Keep printing new lines
     #[arg(short, long)]
     follow: bool,
-    /// Nothing from before this: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC without a zone)
+    /// Show only lines since this time: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC without a
+    /// zone)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Only the lines about this session, such as those with its client's address
     #[arg(long, value_name = "SESSION", value_parser = session)]
     session: Option<i64>,
-    /// The last lines of each node; 50 by default, with --since or --session all
+    /// How many of the last lines to show for each node; 50 by default, or all lines with --since or --session
     #[arg(short = 'n', long, value_name = "COUNT")]
     lines: Option<usize>,
 }

@@ -171,7 +171,7 @@ impl Run for Remove {
     }
 }
 
-/// Give a node another host, with the same id
+/// Replace a node's host; the node keeps its id
 #[derive(Parser)]
 #[command(name = "replace")]
 #[command(after_help = "\
@@ -215,10 +215,10 @@ impl Run for Replace {
 /// The address and the ports of a node on a new host.
 #[derive(Args)]
 struct Endpoints {
-    /// Its address for the other servers, where it differs
+    /// The address at which the other servers reach the node, if it differs from the host
     #[arg(long, requires = "host")]
     address: Option<String>,
-    /// Its client port. Beside another node, free ports are chosen
+    /// The node's client port. On a host that already has a node, free ports are chosen by default
     #[arg(long, value_name = "PORT", requires = "host", value_parser = value_parser!(u16).range(1..))]
     client_port: Option<u16>,
     /// Its quorum port

@@ -26,13 +26,13 @@ can be removed, and new sessions get passwords that cannot be predicted.")]
 pub(super) struct Migrate {
     #[command(flatten)]
     nodes: Nodes,
-    /// The server that takes over
+    /// The server implementation to migrate to
     #[arg(long, value_name = "ENGINE", required_unless_present = "finish")]
     to: Option<EngineName>,
-    /// All run zkctl, and Apache ZooKeeper is not needed any more
+    /// Complete the migration, once all nodes run zkctl and Apache ZooKeeper is no longer needed
     #[arg(long, conflicts_with = "to")]
     finish: bool,
-    /// Migrate although the other server would not honour this setting. May be repeated
+    /// Migrate even if the server that takes over would not honour this setting. May be repeated
     #[arg(long, value_name = "KEY", value_delimiter = ',', conflicts_with = "finish")]
     accept_setting: Vec<String>,
     #[command(flatten)]

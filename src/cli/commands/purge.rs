@@ -14,16 +14,17 @@ Examples
   zkctl purge /data/server/zk1/data /data/server/zk1/txlog -n 3 --dry-run
 
 The newest COUNT intact snapshots stay, and every log that one of them needs.
-The server may be running; by itself it purges as autopurge.* in its zoo.cfg
-says. bin/zkCleanup.sh on the hosts takes the arguments of Apache ZooKeeper's.")]
+The server may be running. It also purges automatically, according to
+autopurge.* in its zoo.cfg. bin/zkCleanup.sh on the hosts takes the same
+arguments as Apache ZooKeeper's script.")]
 pub(super) struct Purge {
-    /// dataDir and dataLogDir, in any order; one where they are the same
+    /// dataDir and dataLogDir, in any order; only one directory if they are the same
     #[arg(value_name = "DIR", conflicts_with = "config", required_unless_present = "config", num_args = 1..=2)]
     directories: Vec<PathBuf>,
     /// Take the directories from this zoo.cfg
     #[arg(short, long, value_name = "CONFIG")]
     config: Option<PathBuf>,
-    /// How many of the newest snapshots stay, 3 at least
+    /// How many of the newest snapshots to keep; at least 3
     #[arg(short = 'n', long, value_name = "COUNT")]
     count: usize,
     /// Show what would be deleted, and delete nothing

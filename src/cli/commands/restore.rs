@@ -37,7 +37,8 @@ pub(super) struct Restore {
     /// Leave out what was written after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
-    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also seconds since 1970, or 1h30m for so long ago
+    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also seconds since
+    /// 1970, or a duration before now such as 1h30m
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     to_time: Option<Timestamp>,
     /// The cluster's name, instead of typing it
@@ -48,7 +49,7 @@ pub(super) struct Restore {
 }
 
 pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
-    Zxid::parse(text).ok_or_else(|| "write it as the servers do, such as 0x500000019".into())
+    Zxid::parse(text).ok_or_else(|| "write the zxid in hexadecimal, such as 0x500000019".into())
 }
 
 pub(super) fn local_time(text: &str) -> Result<Timestamp, String> {

@@ -26,9 +26,10 @@ Examples
   zkctl snapshot dump data/version-2/snapshot.100000035 /app --data
   zkctl snapshot diff zk1/snapshot.100000035 zk2/snapshot.100000035
 
-`take` asks running servers; any one of them has the whole tree. The others read
-files into memory, also those of Apache ZooKeeper and compressed ones. Of a backup
-they show the tree after its last txn. `diff` exits with 1 if the znodes differ.")]
+`take` asks running servers; any one of them has the whole tree. The other
+subcommands read files into memory, including compressed snapshots and Apache
+ZooKeeper's. For a backup they show the tree after its last txn.
+`diff` exits with 1 if the znodes differ.")]
 pub(super) enum Snapshot {
     /// Let running servers write a snapshot now, and show its path
     Take(Nodes),
@@ -52,7 +53,7 @@ pub(super) enum Snapshot {
         /// Begin here
         #[arg(default_value = "/")]
         path: String,
-        /// How many levels below it to show
+        /// How many levels below the path to show
         #[arg(short = 'n', long, default_value_t = 1)]
         depth: usize,
     },
@@ -110,7 +111,7 @@ pub(super) fn until(moment: Option<Moment>) -> Until {
 }
 
 fn parsed<'a>(file: &Path, bytes: &'a [u8]) -> Result<snapshot_file::Snapshot<'a>, u8> {
-    let failed = |e| format!("{} is not a whole snapshot: {e}", file.display());
+    let failed = |e| format!("{} is not a complete snapshot: {e}", file.display());
     read(bytes).map_err(|e| refuse(exit::FAILED, &failed(e)))
 }
 

@@ -68,7 +68,7 @@ to see that list. When all clients have new files, --finish drops the old CA.")]
         /// Drop the old CA
         #[arg(long)]
         finish: bool,
-        /// Finish although clients may need the old CA, or begin although its key is lost
+        /// Finish the rotation even if clients may still need the old CA, or begin it even if the old CA's key is lost
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -48,10 +48,10 @@ pub(super) struct Top {
     /// Exit after printing this many updates
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Count for so long each time: seconds, or a duration such as 1m
+    /// The interval between updates: seconds, or a duration such as 1m
     #[arg(short, long, value_name = "SECONDS", default_value = "2", value_parser = delay)]
     delay: Duration,
-    /// Sort the lists that have this column by it
+    /// Sort by this column, in every list that has it
     #[arg(short, long, value_name = "COLUMN", value_enum, default_value_t = Column::Requests)]
     sort: Column,
     /// Reverse the order
@@ -60,7 +60,7 @@ pub(super) struct Top {
     /// Show only this list, with all its rows
     #[arg(long, value_name = "LIST", value_enum)]
     only: Option<List>,
-    /// Group paths by their first N names; 0: by their share of the load
+    /// Group paths by their first N components; 0 groups them by their share of the load
     #[arg(long, value_name = "N", default_value_t = 0)]
     depth: usize,
     /// Ask the server whose control socket is in this directory

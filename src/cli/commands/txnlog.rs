@@ -27,9 +27,9 @@ Examples
   zkctl txnlog verify txlog/version-2/log.*
   zkctl txnlog repair txlog/version-2/log.100000001 --data-dir data
 
-A zkctl server with other voters repairs its log by itself. `repair` is for all
-others. It cuts the log after the last intact txn and keeps a copy of the file.
-What was acknowledged after that txn is missing.")]
+A zkctl server with other voters repairs its log by itself. `repair` is for any
+other server. It cuts the log after the last intact txn and keeps a copy of the
+file. Writes that were acknowledged after that txn are then missing.")]
 pub(super) enum TxnLog {
     /// Show every txn, or those that change a subtree
     Dump {

@@ -20,7 +20,8 @@ Servers of Apache ZooKeeper get the archive that the inventory names.")]
 pub(super) struct Upgrade {
     #[command(flatten)]
     nodes: Nodes,
-    /// The binary, release archive or directory of archives to use; by default the inventory's `binary`, else this one
+    /// The binary, release archive or directory of archives to use; by default the inventory's `binary`, or else the running
+    /// zkctl binary
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     #[command(flatten)]
@@ -35,7 +36,7 @@ impl Run for Upgrade {
     }
 }
 
-/// Give the servers the release that they had before
+/// Roll the servers back to their previous release
 #[derive(Parser)]
 #[command(name = "rollback")]
 #[command(after_help = "\

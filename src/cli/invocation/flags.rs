@@ -137,7 +137,8 @@ impl SetAside {
 pub(crate) struct Converge {
     #[command(flatten)]
     pub(crate) dry: DryRun,
-    /// The binary, release archive or directory of archives for nodes that have none yet; by default the inventory's `binary`, else this one
+    /// The binary, release archive or directory of archives for nodes that have none yet; by default the inventory's `binary`,
+    /// or else the running zkctl binary
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// Use the templates in this directory instead of the embedded ones
@@ -193,7 +194,7 @@ pub(crate) struct TlsFiles {
     /// Present the certificate in this file, which also holds its key
     #[arg(long, value_name = "FILE", requires = "ca")]
     cert: Option<String>,
-    /// A file with the password of both
+    /// A file with the password for the files of --ca and --cert
     #[arg(long, value_name = "FILE", requires = "ca")]
     cert_password: Option<String>,
 }

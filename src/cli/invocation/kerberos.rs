@@ -20,7 +20,7 @@ pub(super) struct Kerberos {
     /// Authenticate with Kerberos and this keytab instead
     #[arg(long, value_name = "FILE")]
     keytab: Option<PathBuf>,
-    /// Your Kerberos principal; by default the ticket cache's, or the keytab's first
+    /// Your Kerberos principal; by default the principal in the ticket cache, or the first one in the keytab
     #[arg(long, value_name = "NAME")]
     principal: Option<String>,
     /// The servers' Kerberos principal; by default the inventory's, or zookeeper/_HOST

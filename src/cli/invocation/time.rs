@@ -9,8 +9,8 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 use crate::cli::output::err;
 use zkctl_proto::text::as_meant;
 
-const TIME_FORMS: &str = "write 90s, 1h30m or 3d for so long ago, a time such as 2026-12-17T10:00:00Z or \
-                          \"2026-12-17 10:00\", or seconds since 1970";
+const TIME_FORMS: &str = "write 90s, 1h30m or 3d for a duration before now, a time such as 2026-12-17T10:00:00Z or \"2026-12-17 \
+     10:00\", or seconds since 1970";
 
 /// The instant that `text` names. `zone` is for a time without one, and a duration counts back from now.
 pub(crate) fn instant(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {

@@ -358,7 +358,7 @@ impl<'a> Load<'a> {
         let server = connection.server;
         let invalid = |reason| Err(BenchError::Protocol { server, reason });
         if let Some((got, wanted)) = out_of_order {
-            return invalid(format!("it answered xid {got} where {wanted:?} was asked"));
+            return invalid(format!("the server answered xid {got}, but {wanted:?} was expected"));
         }
         if let Some(err) = refused {
             return Err(BenchError::Lost { server, reason: err.to_string() });

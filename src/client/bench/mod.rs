@@ -161,7 +161,7 @@ pub enum BenchError {
         reason: String,
     },
     /// A connection was lost, so a watch event will not arrive.
-    #[error("{server}: a session waits for an event in vain: {reason}")]
+    #[error("{server}: a session lost its connection while waiting for a watch event: {reason}")]
     Lost { server: SocketAddr, reason: String },
     /// The caller has stopped the run before measuring began.
     #[error("interrupted before all sessions were open")]
@@ -202,7 +202,7 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
         ));
     }
     if options.pipeline == 0 {
-        return refuse("a pipeline of 0 requests asks nothing".into());
+        return refuse("a pipeline of 0 requests would send nothing; use 1 or more".into());
     }
     if options.value_bytes > VALUE_MAX {
         let got = options.value_bytes;
@@ -213,15 +213,13 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     }
     let mix = options.mix;
     if !mix.is_stream() && (options.pipeline > 1 || options.rate.is_some()) {
-        return refuse(format!("{} has neither a pipeline nor a rate", mix.name()));
+        return refuse(format!("the workload {} supports neither --pipeline nor --rate", mix.name()));
     }
     if mix == Mix::Idle && matches!(options.length, Length::Operations(_)) {
-        return refuse(
-            "idle sessions have no operations to count: say with -t how long they are to stay".into(),
-        );
+        return refuse("idle sessions have no operations to count: set the duration with -t".into());
     }
     if options.rate == Some(0) {
-        return refuse("a rate of 0 asks nothing".into());
+        return refuse("a rate of 0 would send no requests".into());
     }
     if options.servers.is_empty() && !options.null {
         return refuse("no server is named".into());

@@ -91,8 +91,7 @@ impl SetupSession {
                 }
                 Err(jute::Error::Short(_)) => match self.stream.read(&mut buffer) {
                     Ok(0) => {
-                        let reason =
-                            "the server closed the connection (it is not serving, or it has too many)";
+                        let reason = "the server closed the connection (it is not serving, or it has too many connections)";
                         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason));
                     }
                     Ok(n) => self.inbound.extend_from_slice(&buffer[..n]),

@@ -37,14 +37,14 @@ pub(super) const COMMANDS: &[Spec] = &[
     spec("delquota", "[-n|-b|-N|-B] path", "remove limits", "nbNB", "", (1, 1)),
     spec("du", "[-n depth] [-s] [path]", "count the znodes and bytes of each subtree", "s", "n", (0, 1)),
     spec("get", "[-s] [-w] [-b] [-x] path", "show a znode's data", "swbx", "", (1, 2)),
-    spec("getAcl", "[-s] path", "show who may do what with a znode", "s", "", (1, 1)),
-    spec("getAllChildrenNumber", "path", "count the znodes below one", "", "", (1, 1)),
+    spec("getAcl", "[-s] path", "show a znode's ACL", "s", "", (1, 1)),
+    spec("getAllChildrenNumber", "path", "count the znodes below a path", "", "", (1, 1)),
     spec("getEphemerals", "path", "list this session's ephemeral znodes", "", "", (0, 1)),
     spec("help", "[command]", "list the commands, or explain one", "", "", (0, 1)),
     spec("history", "", "list the last commands", "", "", (0, 0)),
     spec("listquota", "path", "show limits and what is used of them", "", "", (1, 1)),
     spec("ls", "[-s] [-w] [-R] path", "list a znode's children, or all below it", "swR", "", (1, 2)),
-    spec("printwatches", "on|off", "show watches when they fire, or do not", "", "", (0, 1)),
+    spec("printwatches", "on|off", "turn the printing of watch events on or off", "", "", (0, 1)),
     spec("quit", "", "leave", "", "", (0, 0)),
     spec(
         "reconfig",
@@ -64,15 +64,8 @@ pub(super) const COMMANDS: &[Spec] = &[
         (1, 1),
     ),
     spec("set", "path data [-s] [-v version] [-b]", "replace a znode's data", "sb", "v", (2, 3)),
-    spec(
-        "setAcl",
-        "[-s] [-v version] [-R] path acl",
-        "replace who may do what with a znode",
-        "sR",
-        "v",
-        (2, 2),
-    ),
-    spec("setquota", "-n|-b|-N|-B val path", "limit the znodes or bytes below one", "", "nbNB", (1, 1)),
+    spec("setAcl", "[-s] [-v version] [-R] path acl", "replace a znode's ACL", "sR", "v", (2, 2)),
+    spec("setquota", "-n|-b|-N|-B val path", "limit the znodes or bytes below a path", "", "nbNB", (1, 1)),
     spec("stat", "[-w] path", "show a znode's metadata", "w", "", (1, 2)),
     spec("sync", "path", "make the server catch up with the leader", "", "", (1, 1)),
     spec("version", "", "show this binary's version", "", "", (0, 0)),
@@ -98,16 +91,16 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
         "create" => &[
             ("-s", "add a number that no sibling has"),
             ("-e", "delete it when this session ends"),
-            ("-c", "container: deleted some time after its last child"),
-            ("-t ttl", "delete it after so many milliseconds without a change or children"),
+            ("-c", "container: deleted some time after its last child is deleted"),
+            ("-t ttl", "delete it after this many milliseconds without a change or children"),
             ("acl", "scheme:id:perms,... as in world:anyone:cdrwa"),
         ],
         "delete" => &[("-v version", "only if its data has this version")],
-        "deleteall" => &[("-b batch size", "so many in one transaction (1000)")],
+        "deleteall" => &[("-b batch size", "znodes to delete per transaction (1000)")],
         "delquota" => {
             &[("-n, -N", "soft and hard limit of znodes"), ("-b, -B", "soft and hard limit of bytes")]
         }
-        "du" => &[("-n depth", "so many levels below the path (1)"), ("-s", "skip unreadable znodes")],
+        "du" => &[("-n depth", "levels to show below the path (1)"), ("-s", "skip unreadable znodes")],
         "get" => &[
             ("-s", "show metadata too"),
             ("-w", "watch it"),
@@ -115,9 +108,11 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
             ("-x", "print a hex dump"),
         ],
         "getAcl" => &[("-s", "show metadata too")],
-        "ls" => {
-            &[("-s", "show metadata too"), ("-w", "watch the list"), ("-R", "all below it, a path a line")]
-        }
+        "ls" => &[
+            ("-s", "show metadata too"),
+            ("-w", "watch the list"),
+            ("-R", "list the whole subtree, one path per line"),
+        ],
         "reconfig" => &[
             ("-add list", "servers that join or get another role: server.4=zk4:2182:2183:observer;2181,..."),
             ("-remove list", "ids of servers that leave: 1,2"),
@@ -127,8 +122,8 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
             ("-s", "show metadata afterwards"),
         ],
         "removewatches" => &[
-            ("-c, -d", "those on children, on data"),
-            ("-p, -r", "persistent ones, recursive ones"),
+            ("-c, -d", "child watches, data watches"),
+            ("-p, -r", "persistent watches, recursive watches"),
             ("-a", "all of them (the default)"),
             ("-l", "also when no server can be reached"),
         ],
@@ -139,14 +134,14 @@ pub(super) fn options_of(name: &str) -> &'static [(&'static str, &'static str)] 
         ],
         "setAcl" => &[
             ("-s", "show metadata afterwards"),
-            ("-v version", "only if its list has this version"),
+            ("-v version", "only if its ACL has this version"),
             ("-R", "all below it as well"),
         ],
         "setquota" => &[
             ("-n, -N", "soft and hard limit of znodes; a hard one refuses writes"),
             ("-b, -B", "soft and hard limit of bytes"),
         ],
-        "stat" => &[("-w", "watch it, there or not")],
+        "stat" => &[("-w", "watch the znode, even if it does not exist")],
         _ => &[],
     }
 }

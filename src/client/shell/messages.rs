@@ -7,7 +7,7 @@ use zkctl_proto::container::advice;
 use zkctl_proto::wire::quota::Limit;
 use zkctl_proto::wire::reply::EventKind;
 
-const UNKNOWN_OUTCOME: &str = "the command may have been carried out or not";
+const UNKNOWN_OUTCOME: &str = "the command may or may not have been carried out";
 
 /// The path in error messages about a request.
 fn subject(request: &Request) -> &str {
@@ -47,10 +47,10 @@ pub(super) fn failure(error: &ClientError, request: &Request) -> Failure {
         }
         ClientError::TimedOut { ms, last } => {
             let what = format!("no server could be reached within {} s ({last})", ms.div_ceil(1000));
-            Failure::new(exit::PARTIAL, what).state("nothing was asked of any server")
+            Failure::new(exit::PARTIAL, what).state("no request was sent to any server")
         }
         ClientError::Refused(why) => {
-            Failure::new(exit::FAILED, why.clone()).state("nothing was asked of any server")
+            Failure::new(exit::FAILED, why.clone()).state("no request was sent to any server")
         }
         ClientError::Expired => Failure::new(exit::FAILED, keeper("Session expired", path)),
         ClientError::Closed => {
@@ -86,7 +86,7 @@ pub(super) fn crowded(servers: &[String]) -> Failure {
         servers.join(", ")
     );
     Failure::new(exit::PARTIAL, what)
-        .state("nothing was asked of any server")
+        .state("no request was sent to any server")
         .next("`ss -tnp` shows which programs here hold connections; stop one, or raise maxClientCnxns")
 }
 
@@ -101,7 +101,7 @@ pub(super) fn no_quorum(servers: &[String]) -> Failure {
         "`zkctl status` shows what is missing, and `zkctl start` starts what is stopped",
         "start the containers of the other servers; their logs show what is missing",
     );
-    Failure::new(exit::PARTIAL, what).state("nothing was asked of any server").next(format!(
+    Failure::new(exit::PARTIAL, what).state("no request was sent to any server").next(format!(
         "{fix}. With readonlymode.enabled=true on the servers, `zkctl shell --read-only` can still read"
     ))
 }
@@ -356,7 +356,7 @@ mod tests {
             [(ClientError::ConnectionLoss, true), (malformed, true), (ClientError::Expired, false)]
         {
             let state = failure(&error, &request).state.unwrap_or_default();
-            assert_eq!(state.contains("carried out or not"), is_unknown, "{error}");
+            assert_eq!(state.contains("may or may not have been carried out"), is_unknown, "{error}");
             assert_eq!(partly_done(&request, 1, &error).contains("possibly more"), is_unknown, "{error}");
         }
     }

@@ -29,7 +29,9 @@ impl NewMembers {
     /// What servers refuse these arguments for, without saying which it was.
     pub(super) fn rules(&self) -> &'static str {
         match self {
-            NewMembers::All(_) => "the list needs two voters or more, and with groups each of them in one",
+            NewMembers::All(_) => {
+                "the list needs two voters or more, and if groups are used, every voter must be in a group"
+            }
             NewMembers::Changes { joining: Some(text), .. } if !text.contains(';') => {
                 "a server that joins needs its client port at the end: server.4=HOST:2182:2183;2181"
             }

@@ -265,8 +265,8 @@ fn a_server_that_cannot_be_reached_is_named() {
     let port = harness::ports::free_port();
     let output = shell(&format!("127.0.0.1:{port}"), &["ls", "/"]);
     let wanted = format!(
-        "no server could be reached within 10 s (127.0.0.1:{port}: no server listens there)\n  state: nothing was \
-         asked of any server\n"
+        "no server could be reached within 10 s (127.0.0.1:{port}: no server listens there)\n  state: no request was \
+         sent to any server\n"
     );
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(4), wanted.as_str()));
 }

@@ -40,10 +40,10 @@ pub(super) enum Data {
         /// The subtree
         #[arg(default_value = "/")]
         source: Location,
-        /// How many levels below it to show
+        /// How many levels below the path to show
         #[arg(short = 'n', long, default_value_t = 1)]
         depth: usize,
-        /// The jute.maxbuffer of the clients; values and child lists from 75 % of it on are named
+        /// The jute.maxbuffer of the clients; values and child lists that reach 75 % of this limit are reported
         #[arg(long, value_name = "BYTES", value_parser = size, default_value_t = limits::JUTE_MAX_BUFFER as u64)]
         max_buffer: u64,
         #[command(flatten)]
@@ -84,12 +84,13 @@ pub(super) enum Data {
     },
     /// Copy a subtree between ensembles or paths, or from the past
     Copy {
-        /// The subtree; of a backup, snapshot or data directory, by default the one at the target's path
+        /// The subtree to copy. From a backup, snapshot or data directory, the subtree at the target's path is copied by
+        /// default
         source: Location,
         /// The znode that becomes its copy
         #[arg(value_parser = Location::target)]
         target: Location,
-        /// As --auth, for the target alone; --auth is then for the source
+        /// Like --auth, but only for the target; --auth then applies only to the source
         #[arg(long, value_name = "IDENTITY")]
         target_auth: Vec<String>,
         #[command(flatten)]
@@ -110,7 +111,7 @@ pub(super) enum Data {
         /// Show how values differ: text by line, others by size and hash
         #[arg(long)]
         values: bool,
-        /// As --auth, for the second subtree alone; --auth is then for the first
+        /// Like --auth, but only for the second subtree; --auth then applies only to the first
         #[arg(long, value_name = "IDENTITY")]
         second_auth: Vec<String>,
         #[command(flatten)]
@@ -120,7 +121,7 @@ pub(super) enum Data {
 
 #[derive(Args)]
 pub(super) struct Conditions {
-    /// The name fits this pattern, with * and ?
+    /// The name matches this pattern, with * and ?
     #[arg(long, value_name = "PATTERN", value_parser = name_pattern)]
     name: Option<String>,
     /// The value contains this text
@@ -191,7 +192,7 @@ pub(super) fn session(text: &str) -> Result<i64, String> {
         Some(hex) => u64::from_str_radix(hex, 16).ok().map(|id| id as i64),
         None => text.parse().ok(),
     };
-    id.ok_or_else(|| "write it as the servers do, such as 0x100004a2b3c0001".into())
+    id.ok_or_else(|| "write the session id in hexadecimal, such as 0x100004a2b3c0001".into())
 }
 
 impl Run for Data {

@@ -35,7 +35,8 @@ struct Select {
     /// Read the source as it was after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
-    /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also 1h30m for so long ago
+    /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time without a zone. A duration such as
+    /// 1h30m means that long ago
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     to_time: Option<Timestamp>,
     /// Read the source as it was before the last deletion of its path began
@@ -54,7 +55,7 @@ pub(super) struct Connect {
     /// Leave out subtrees that this client cannot read completely, instead of failing
     #[arg(long)]
     skip_unreadable: bool,
-    /// The most znodes a second to read or write; 0 for no limit
+    /// The maximum number of znodes to read or write per second; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = DEFAULT_RATE)]
     rate: u32,
 }
@@ -130,7 +131,7 @@ impl Select {
         }
         if self.is_past() && locations[0].names_servers() {
             return Err(usage(
-                "the past is read from the hosts' files, which --server and zk:// do not reach",
+                "earlier states are read from the hosts' files, which --server and zk:// do not reach",
             )
             .next("name the source as /path with an inventory, or name a backup or data directory"));
         }

@@ -23,7 +23,7 @@ pub(crate) struct WriteFlags {
     /// With --prune, allow the target / for a source that is not /: all other znodes of the ensemble are deleted
     #[arg(long, requires = "prune")]
     prune_root: bool,
-    /// With --prune, leave the subtrees alone that an export marks as unreadable
+    /// With --prune, keep the subtrees that an export marks as unreadable
     #[arg(long, requires = "prune")]
     keep_unreadable: bool,
     /// Create what is missing, and leave the values and ACLs of existing znodes

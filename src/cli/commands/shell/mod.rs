@@ -29,8 +29,8 @@ Without a command it is interactive, or reads commands from standard input.
 ZooKeeper's zkCli.sh. bin/zkCli.sh on the hosts also takes the same arguments.
 
 Exit code of a command: 0 done, 1 the servers refused it, 2 wrong usage, 4 no
-server could be reached or the connection was lost. Of standard input: the last
-command's.")]
+server could be reached or the connection was lost. With commands from standard
+input, the shell exits with the code of the last command.")]
 pub(super) struct Shell {
     /// The session timeout to ask for: milliseconds, or a duration such as 30s
     #[arg(short, long, value_name = "MS", value_parser = crate::cli::invocation::time::milliseconds)]

@@ -94,7 +94,7 @@ impl Session {
                 exit::FAILED,
                 "was not changed: it belongs to the servers, or the tree is at its memory limit",
             )
-            .next("`zkctl status` shows whether it is the limit"),
+            .next("`zkctl status` shows whether the tree is at its limit"),
             ErrorCode::OPERATIONTIMEOUT => {
                 failure(exit::FAILED, "was not changed, since the servers refuse writes")
                     .next("`zkctl status` shows whether disks are full")

@@ -123,7 +123,8 @@ pub(crate) struct Create {
     path: String,
     #[command(flatten)]
     source: ValueSource,
-    /// Create missing parents, empty and open to everyone. If the znode is to be such a one too, it may exist already
+    /// Create missing parents, empty and open to everyone. If the znode itself is to be empty and open too, it is not an error
+    /// that it exists
     #[arg(short, long)]
     parents: bool,
     /// Who may do what, as SCHEME:ID:PERMISSIONS with the letters cdrwa; by default everyone may do everything
@@ -132,7 +133,7 @@ pub(crate) struct Create {
     /// Append a number that no sibling has
     #[arg(long)]
     sequential: bool,
-    /// Let the servers delete it some time after its last child
+    /// Create a container znode, which the servers delete some time after its last child is deleted
     #[arg(long, conflicts_with_all = ["sequential", "ttl"])]
     container: bool,
     /// Let the servers delete it after this long without a change or children: seconds, or a duration such as 1h
