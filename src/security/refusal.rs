@@ -62,7 +62,8 @@ pub fn explain(error: &Error) -> String {
         }
         Error::InvalidCertificate(_) => "its certificate is not valid",
         Error::NoCertificatesPresented => {
-            "it has shown no certificate, and one is required. Java shows none if no trusted CA has signed its own"
+            "it has shown no certificate, and one is required. A Java client sends no certificate \
+             unless a CA that this server trusts has signed it"
         }
         Error::AlertReceived(alert) => return explain_alert(*alert),
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {

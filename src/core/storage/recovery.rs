@@ -181,9 +181,9 @@ impl Replay {
         if has_diverged && !self.mismatch_reported {
             self.mismatch_reported = true;
             self.notes.push(format!(
-                "{file}: the tree behind {} is not the one that its leader had. If a segment before this one is \
-                 missing, stop the server and bring it back, or move the whole data directory away and let the \
-                 server synchronize from the others",
+                "{file}: the tree after txn {} differs from the leader's tree. If a segment before this \
+                 one is missing, stop the server and restore that segment, or move the whole data \
+                 directory away and let the server synchronize from the others",
                 record.header.zxid
             ));
         }
@@ -607,7 +607,7 @@ fn check_end(
     }
     let Some(why) = end.damage.clone() else { return Ok(()) };
     if (is_rewritten || !is_own) && end.record_follows {
-        return corrupt(format!("{why}, and whole records follow"), end.offset);
+        return corrupt(format!("{why}, and intact records follow"), end.offset);
     }
     let is_before_mark = marks.durable.is_some_and(|m| first < m.segment);
     let may_be_torn = is_left_by_apache || is_newest && !is_before_mark && !marks.running;

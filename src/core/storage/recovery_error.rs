@@ -7,9 +7,10 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 pub enum RecoveryError {
     /// A part of the log that was durable is corrupt.
     #[error(
-        "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so this \
-         is not a torn tail; restore the file, or move the whole data directory away and let the server \
-         synchronize from the others. A server without others can keep what is before the corruption: zkctl txnlog repair"
+        "{file} is corrupt at offset {offset}: {why}. Everything up to offset {durable} was on disk, so \
+         this is not a torn tail; restore the file, or move the whole data directory away and let the \
+         server synchronize from the others. A server without peers can keep the txns before the \
+         corruption: zkctl txnlog repair"
     )]
     Corrupt {
         file: String,
@@ -74,8 +75,8 @@ pub enum RecoveryError {
     #[error("{file} does not hold an epoch but {text:?}; write the right number into it")]
     Epoch { file: String, text: String },
     #[error(
-        "acceptedEpoch holds {accepted} and currentEpoch {current}, though an epoch is accepted before it is \
-         entered; write the right numbers into them"
+        "acceptedEpoch holds {accepted} and currentEpoch {current}, but acceptedEpoch must not be less \
+         than currentEpoch; write the right numbers into both files"
     )]
     Epochs { accepted: Epoch, current: Epoch },
     /// `acceptedEpoch` is missing, though this server has written it before.
@@ -122,7 +123,7 @@ pub enum LogDirectory {
     #[error("the log directory (dataLogDir) was wiped, or is not the one that this database was used with")]
     Lost,
     /// The log directory was lost earlier, and the server has continued with another one.
-    #[error("the log directory (dataLogDir) is an older one of this database, which went on without it")]
+    #[error("the log directory (dataLogDir) is out of date: this database has since run without it")]
     Older,
     #[error("the log directory (dataLogDir) belongs to another database than the data directory (dataDir)")]
     Another,
@@ -137,12 +138,13 @@ impl LogDirectory {
     fn advice(self) -> &'static str {
         match self {
             LogDirectory::Lost | LogDirectory::Older => {
-                "mount or bring back the one that was used last. If it is lost, and no other server has the \
-                 database: remove zkctl.database from both; this server then knows nothing after its newest snapshot"
+                "mount or bring back the log directory that was used last. If it is lost, and no other \
+                 server has the database: remove zkctl.database from both directories; this server then \
+                 loses all txns after its newest snapshot"
             }
             LogDirectory::Another => {
-                "set dataDir and dataLogDir to two that belong together, or move both away and let the server \
-                 synchronize from the others"
+                "set dataDir and dataLogDir to two directories that belong together, or move both away \
+                 and let the server synchronize from the others"
             }
             LogDirectory::DataLost => {
                 "mount or bring back the data directory. If it is lost, move the log directory away as well and let \

@@ -49,8 +49,8 @@ pub(super) fn load_newest(
         if name.zxid < bound {
             damaged.push(name);
             why = format!(
-                "{name} is older than the database that a leader sent at {bound}, and nothing leads from one to the \
-                 other; if it is a backup brought back on purpose, remove {}",
+                "{name} is older than the database that a leader sent at {bound}, and no txn log \
+                 connects the two; if it is a backup brought back on purpose, remove {}",
                 names::RECEIVED
             );
             notes.push(why.clone());
@@ -140,7 +140,7 @@ pub(super) fn load(
     };
     // The tree in an Apache server's snapshot may be newer than the file name says, but never older.
     if let Some(last) = tail.last_zxid.filter(|last| *last < zxid.wire()) {
-        return Ok(Err(format!("it holds the tree of zxid {last:#x}, another snapshot's")));
+        return Ok(Err(format!("it holds the tree of zxid {last:#x}, which belongs to another snapshot")));
     }
     Ok(loader.finish(zxid).map_err(|e| e.to_string()).map(|(tree, alive)| {
         let is_confirmed = zxid == Zxid::ZERO || tail.digest == Some((zxid.wire(), tree.digest()));

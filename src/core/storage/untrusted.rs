@@ -38,10 +38,10 @@ pub(super) fn describe(reasons: &[u8]) -> String {
         reasons => reasons,
     };
     format!(
-        "this database is not trusted: {why}. The server does not vote with it and serves no clients until it has \
-         taken the database of a leader that the others elect. If they cannot, for want of a majority with \
-         trusted databases: bring back what is missing, or accept its loss; then remove {} from the data \
-         directory and start the server again",
+        "this database is not trusted: {why}. The server does not vote with it and serves no clients \
+         until it has taken the database of a leader that the others elect. If no leader can be elected \
+         because too few voters have a trusted database, restore the missing files or accept their \
+         loss; then remove {} from the data directory and start the server again",
         names::UNTRUSTED
     )
 }

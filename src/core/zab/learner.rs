@@ -36,7 +36,7 @@ const HANDED_OVER_RETRY_MS: [u64; 8] = [1, 1, 1, 1, 2, 5, 10, 20];
 /// How long an observer looks for an observer master before it joins the leader, in ticks.
 const MASTER_SEARCH_TICKS: u64 = 2;
 
-const DIVERGED: &str = "the leader has other txns than this server under the same zxids";
+const DIVERGED: &str = "the leader and this server have different txns with the same zxids";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {

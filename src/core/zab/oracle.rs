@@ -35,7 +35,7 @@ impl Zab {
         let is_alone = approves && is_other_gone && members.has_two_voters();
         if is_alone != was_alone {
             members.decide_alone(is_alone.then_some(self.shared.cfg.me));
-            let how = if is_alone { "without" } else { "no longer without" };
+            let how = if is_alone { "without" } else { "only together with" };
             out.push(Action::Note(format!("the oracle lets this server decide {how} the other voter")));
         }
     }

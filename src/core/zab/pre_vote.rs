@@ -46,7 +46,7 @@ pub(super) fn is_inquiry(message: &Message) -> bool {
 }
 
 fn close(link: LinkId, out: &mut Vec<Action>) {
-    out.push(Action::CloseLink { link, reason: "it only served to ask for the leader".into() });
+    out.push(Action::CloseLink { link, reason: "the connection was opened only to ask who leads".into() });
 }
 
 impl Zab {

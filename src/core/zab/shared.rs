@@ -94,7 +94,7 @@ impl DatabaseState {
         match self {
             DatabaseState::Trusted => "complete",
             DatabaseState::New => "new",
-            DatabaseState::Lost => "incomplete until a leader has sent its own",
+            DatabaseState::Lost => "incomplete until a leader has sent its database",
         }
     }
 }

@@ -152,7 +152,7 @@ fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
     } else if let Some(mark) = ["#", "//"].into_iter().find(follows_blank).filter(|_| !is_membership_key(key))
     {
         (
-            format!("{shown} is taken as {what}, `{mark}` and all"),
+            format!("{shown} is taken as {what}, including `{mark}` and the text after it"),
             "put the comment on a line of its own, if it is one",
         )
     } else if has_lost_backslash(written) {

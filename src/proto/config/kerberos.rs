@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn values_that_do_not_do_what_they_seem_to_are_reported() {
         for (line, warning) in [
-            ("kerberos.removeHostFromPrincipal=TRUE", "only `true` counts"),
+            ("kerberos.removeHostFromPrincipal=TRUE", "only `true` is recognized"),
             ("quorum.auth.kerberos.servicePrincipal=zk/_HOST@R", "write zk/_HOST"),
             ("quorum.auth.kerberos.servicePrincipal=zookeeper", "is not a service principal"),
             ("security.auth_to_local=RULE:[1:$1]/L", "`/L`"),

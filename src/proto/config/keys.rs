@@ -276,7 +276,7 @@ fn storage_property(c: &mut ServerConfig, s: &mut Setting<'_>) -> bool {
         }
         "snapshotSizeFactor" => match s.value.parse::<f64>() {
             Ok(factor) if factor <= 1.0 => c.snapshot_size_factor = Some(factor),
-            _ => s.refuse("a part of the tree's size, up to 1"),
+            _ => s.refuse("a fraction of the tree's size, up to 1"),
         },
         "snapshot.trust.empty" => s.bool(&mut c.trust_empty_snapshot),
         "datadir.autocreate" => s.bool(&mut c.datadir_autocreate),
@@ -448,8 +448,10 @@ impl Setting<'_> {
     /// Parses a switch that only one `word` flips. Warns of other values, unless they are a spelling of the `default`.
     pub(super) fn is_exactly(&mut self, word: &str, default: [&str; 2]) -> bool {
         if self.value != word && !default.iter().any(|same| same.eq_ignore_ascii_case(self.value)) {
-            let reason =
-                format!("`{}` has no effect: only `{word}` counts, as in Apache ZooKeeper", self.value);
+            let reason = format!(
+                "`{}` has no effect: only `{word}` is recognized, as in Apache ZooKeeper",
+                self.value
+            );
             let fix = format!("write `{word}` if you mean that, or remove the setting");
             self.warn_because(Cause::NotTheWord, &reason, Some(fix));
         }

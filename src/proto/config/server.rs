@@ -617,7 +617,7 @@ impl Draft {
         if !loopback.is_empty() && !others.is_empty() {
             for member in loopback {
                 let reason = format!(
-                    "`{}` is this machine only, while other members are elsewhere: they can never reach it",
+                    "`{}` is a loopback address, but other members are on other hosts: they can never reach it",
                     member.address().host
                 );
                 let fix = "write the address that the other hosts use";
@@ -650,8 +650,9 @@ impl Draft {
         }
         let sid_max = if self.config.emulate_353_ttl { 127 } else { 254 };
         if let Some(sid) = self.config.my_sid.filter(|sid| self.config.extended_types && sid.0 > sid_max) {
-            let reason =
-                format!("server id {sid} is above {sid_max}, where sessions could not be told from TTLs");
+            let reason = format!(
+                "server id {sid} is above {sid_max}, so its session ids could not be distinguished from TTLs"
+            );
             self.error("extendedTypesEnabled", reason, "give the server a smaller id, or leave the line out");
         }
         let Some(sid) = self.config.my_sid else {
@@ -744,7 +745,7 @@ impl Draft {
         } else if is_list_whole && voters == 1 && observers > 0 && self.config.standalone_enabled {
             self.error(
                 "server.N",
-                "observers beside a single voter need a quorum server",
+                "a single voter runs in standalone mode, which cannot have observers",
                 "add voters, or set standaloneEnabled=false on every server",
             );
         }
@@ -900,7 +901,7 @@ impl Draft {
                     .to_owned(),
                 "let one process write both files; it must remove the 1 on one host before it writes it on the other".to_owned(),
             ),
-            n => (format!("an oracle is asked only by two voters, and there are {n}"), format!("remove the line and {path}")),
+            n => (format!("an oracle is used only with exactly two voters, and there are {n}"), format!("remove the line and {path}")),
         };
         self.warnings.push(self.problem("oraclePath", reason, fix));
     }

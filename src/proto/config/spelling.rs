@@ -133,7 +133,7 @@ impl Finder<'_> {
             }
             (false, _) => format!("`{best}` is used, but Apache ZooKeeper reads this line as `{java}`"),
         };
-        Ok(Some(problem(reason).fix(format!("write {key}={}, which has one meaning", escaped(best)))))
+        Ok(Some(problem(reason).fix(format!("write {key}={}, which is unambiguous", escaped(best)))))
     }
 
     fn evidence(&self, path: &Path) -> Evidence {

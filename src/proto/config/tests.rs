@@ -56,7 +56,7 @@ fn one_voter_is_standalone_unless_told_otherwise() {
     let quorum = format!("{text}standaloneEnabled=false\ninitLimit=5\nsyncLimit=2\n");
     assert!(!good(&quorum, "1").0.is_standalone());
     let with_observer = format!("{text}server.2=i:1:2:observer\ninitLimit=5\nsyncLimit=2\n");
-    assert!(bad(&with_observer, "1")[0].contains("observers beside a single voter"));
+    assert!(bad(&with_observer, "1")[0].contains("standalone mode, which cannot have observers"));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_trailing_comment_is_refused_saying_so() {
         ]
     );
     let (_, warnings) = good(&ARTICLE.replace("/zk1/data", "/zk1/data # snapshots"), "1");
-    assert!(warnings[0].contains("`#` and all"), "{warnings:?}");
+    assert!(warnings[0].contains("including `#` and the text after it"), "{warnings:?}");
 }
 
 #[test]
@@ -178,7 +178,10 @@ fn a_whitelist_with_an_unknown_word_warns() {
 #[test]
 fn localhost_among_other_hosts_warns() {
     let (_, warnings) = good(&ARTICLE.replace("192.168.10.127", "localhost"), "1");
-    assert!(warnings[0].starts_with("zoo.cfg:8: server.2: `localhost` is this machine only"), "{warnings:?}");
+    assert!(
+        warnings[0].starts_with("zoo.cfg:8: server.2: `localhost` is a loopback address"),
+        "{warnings:?}"
+    );
 }
 
 #[test]

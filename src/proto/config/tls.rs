@@ -209,7 +209,7 @@ impl TlsSettings {
                     format!("zkctl.{prefix}crlFiles"),
                     "revocation is to be checked, and zkctl reads CRLs from files, not from distribution points",
                 )),
-                (false, false) => Some((format!("{prefix}crl"), "the CRL files count only if it is true")),
+                (false, false) => Some((format!("{prefix}crl"), "the CRL files are used only if this setting is true")),
                 _ => None,
             }
         })

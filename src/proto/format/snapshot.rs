@@ -38,7 +38,7 @@ pub enum SnapshotError {
     #[error("not a snapshot of version 2")]
     Header,
     /// A seal holds another checksum than that of the bytes before it.
-    #[error("checksum {found:#x} where the bytes give {computed:#x}")]
+    #[error("the stored checksum is {found:#x}, but the computed checksum is {computed:#x}")]
     Checksum { found: i64, computed: i64 },
     /// A record or a seal is malformed or cut short.
     #[error("{0}")]

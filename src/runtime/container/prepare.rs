@@ -95,7 +95,10 @@ pub fn prepare(run_dir: &Path, given: Option<&Path>) -> Result<Start, String> {
     let zoo_cfg = match config {
         Config::File(file) => {
             if given.is_none() {
-                let text = format!("{} exists, so its settings count and not the variables", file.display());
+                let text = format!(
+                    "{} exists, so its settings are used instead of the settings in environment variables",
+                    file.display()
+                );
                 log_line(Severity::Info, &text);
             }
             file
@@ -234,9 +237,11 @@ impl Start {
             let differ = format!("{name} is {wanted}, but {} held {stored}", file.display());
             if self.dialect == Dialect::Confluent {
                 write(&file, &format!("{wanted}\n"))?;
-                warn(&format!("{differ}; the variable counts. Check that this is the right volume"));
+                warn(&format!(
+                    "{differ}; the variable takes precedence. Check that this is the right volume"
+                ));
             } else {
-                warn(&format!("{differ}; the file counts. Check that this is the right volume"));
+                warn(&format!("{differ}; the file takes precedence. Check that this is the right volume"));
             }
         }
         Ok(())

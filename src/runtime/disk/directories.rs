@@ -66,7 +66,7 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
                     "move the file, or set both back to what they were"
                 };
                 return refuse(format!(
-                    "{} holds {name}, which belongs into {key}; dataDir is {} and dataLogDir is {}: {advice}",
+                    "{} holds {name}, which belongs in {key}; dataDir is {} and dataLogDir is {}: {advice}",
                     dir.display(),
                     config.data_dir,
                     config.data_log_dir

@@ -49,8 +49,8 @@ impl MemberFiles {
             }
             if to_config && let Err(e) = files.write(&list, is_first) {
                 logging::warn(&format!(
-                    "{} still names the old members: {e}. This server goes by the new ones; an Apache server in its place would \
-                     not",
+                    "{} still names the old members: {e}. This server uses the new members; an Apache \
+                     server in its place would not",
                     files.zoo_cfg.display()
                 ));
             }

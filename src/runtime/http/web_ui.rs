@@ -243,7 +243,8 @@ impl WebUi {
         if self.is_open && self.rules.admits(&[]) {
             return Ok(());
         }
-        let why = "These servers show znodes only to clients that have authenticated or have a certificate. `zkctl ui` can be one.";
+        let why = "These servers show znodes only to clients that have authenticated or have a certificate. \
+             `zkctl ui` can connect as such a client.";
         Err(Refusal::For("403 Forbidden", why.into()))
     }
 

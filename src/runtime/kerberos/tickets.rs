@@ -198,7 +198,7 @@ impl Tickets {
             (Err(error), _) => {
                 let left = self.initiator.as_ref().and_then(|initiator| initiator.remaining(&target));
                 let effect = left
-                    .map_or("this server cannot connect to that one until it has a ticket".into(), |left| {
+                    .map_or("this server cannot connect to that peer until it has a ticket".into(), |left| {
                         format!("the present ticket is valid for {} s", left.as_secs())
                     });
                 logging::warn(&format!(

@@ -139,7 +139,7 @@ impl Ports {
     /// Opens all election ports or none. Of several, those are left out whose names are not right yet.
     fn open_for_peers(&self, open: &mut Listeners) -> Result<(), Obstacle> {
         // The message names myid: with a wrong id in it, these are the ports of another server.
-        let what = format!("election port of server.{}, which myid says this is,", self.sid);
+        let what = format!("election port of server.{} (this server, according to myid)", self.sid);
         let obstacle = |place, error: &io::Error| Obstacle {
             failure: cannot_bind(&what, place, exit_code::PEER_PORT, error),
             is_worth_retrying: error.kind() != ErrorKind::PermissionDenied,

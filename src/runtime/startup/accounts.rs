@@ -135,7 +135,7 @@ fn of_clients(config: &ServerConfig, file: &str, jaas: &Jaas) -> Result<Option<A
                 format!("section {name} uses Kerberos, so its users with passwords cannot authenticate");
             logging::warn(
                 &Problem::in_file(file, reason)
-                    .fix("set zkctl.kerberos.allowDigest=true for both")
+                    .fix("set zkctl.kerberos.allowDigest=true to accept both Kerberos and passwords")
                     .to_string(),
             );
         }

@@ -230,7 +230,8 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
         let mode = fs::metadata(file).map_err(|e| refuse(&e.to_string()))?.mode();
         if mode & 0o077 != 0 {
             return Err(refuse(
-                "other users can read or write it; chmod 600 it, and make a new key if they did",
+                "other users can read or write it; chmod 600 it, and make a new key if another user may \
+                 have accessed it",
             ));
         }
         let bytes = File::open(file).and_then(|file| Kind::Secret.read_bytes(file));
@@ -297,9 +298,10 @@ fn members(config: &ServerConfig, recovered: &Recovered) -> Result<zab::Members>
     members.map_err(|zab::MembersDiffer { decided }| {
         let lines = decided.to_dynamic_text().replace('\n', "\n  ");
         let message = format!(
-            "zoo.cfg names other members than this ensemble has decided on by reconfig. With them this server could elect a \
-             second leader. Write the decided ones into zoo.cfg:\n  {lines}\nTo start with those of zoo.cfg on all \
-             servers instead, stop them all and remove version-2/zkctl.members in each dataDir"
+            "zoo.cfg names other members than this ensemble has decided on by reconfig. With the \
+             members in zoo.cfg, this server could elect a second leader. Write the ensemble's current \
+             members into zoo.cfg:\n  {lines}\nTo start with the members in zoo.cfg on all servers \
+             instead, stop them all and remove version-2/zkctl.members in each dataDir"
         );
         refuse(message)
     })

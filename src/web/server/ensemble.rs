@@ -181,7 +181,7 @@ impl Server {
     pub(super) async fn tell<T: DeserializeOwned>(&self, order: String) -> Result<T, String> {
         match self.ask(|node| Request::Order { node, order }).await? {
             Response::Ordered(text) => serde_json::from_str(&text).map_err(|e| e.to_string()),
-            _ => Err("the agent answered something else".into()),
+            _ => Err("the agent sent an unexpected reply".into()),
         }
     }
 
@@ -278,7 +278,7 @@ pub(super) async fn changes(State(site): Shared) -> Reply {
                 changes.retain(|change| known.contains(&change.path));
                 return Ok(Json(json!({ "node": name, "changes": changes })));
             }
-            Ok(_) => reasons.push(format!("{name}: the agent answered something else")),
+            Ok(_) => reasons.push(format!("{name}: the agent sent an unexpected reply")),
             Err(why) => reasons.push(format!("{name}: {why}")),
         }
         // The next request then begins with a server that answers.

@@ -183,7 +183,7 @@ pub(super) fn explain(error: &ClientError, path: &str) -> Refusal {
         ClientError::Path(why) => (StatusCode::BAD_REQUEST, why.clone()),
         ClientError::ConnectionLoss => (
             StatusCode::BAD_GATEWAY,
-            "The connection was lost before the answer came. A change may have been made or not.".into(),
+            "The connection was lost before the answer came. A change may or may not have been made.".into(),
         ),
         ClientError::TimedOut { last, .. } => {
             (StatusCode::BAD_GATEWAY, format!("No server can be reached: {last}"))

@@ -75,7 +75,10 @@ fn switches_without_effect_are_warned_of_and_stay() {
     for line in ["lint inv.yaml", "render inv.yaml", "deploy inv.yaml --dry-run"] {
         let said = project.expect(line, 0);
         for key in ["leaderServes", "forceSync"] {
-            assert!(said.contains(&format!("{key}: `false` has no effect: only `no` counts")), "{said}");
+            assert!(
+                said.contains(&format!("{key}: `false` has no effect: only `no` is recognized")),
+                "{said}"
+            );
             assert!(!line.starts_with("render") || said.contains(&format!("{key}=false")), "{said}");
         }
     }

@@ -120,7 +120,7 @@ fn lint_refuses_what_serve_refuses() {
         ("", Some(("data/myid", "zk1")), "`zk1` is not an id"),
         ("", Some(("data/myid/f", "")), "cannot read myid"),
         ("datadir.autocreate=false\n", None, "datadir.autocreate is false"),
-        ("dataLogDir=log\n", Some(("data/version-2/log.1", "")), "belongs into dataLogDir"),
+        ("dataLogDir=log\n", Some(("data/version-2/log.1", "")), "belongs in dataLogDir"),
         ("clientPortAddress=127.0.0.1 # local\n", None, "a comment cannot follow"),
     ] {
         let mut server = Server::new(fresh_dir("lint-serve"), free_port(), &format!("{COMMON}{lines}"));
@@ -187,7 +187,7 @@ fn render_warns_of_values_without_effect_and_keeps_them() {
     let text = project.expect("render", 0);
     for key in ["leaderServes", "forceSync"] {
         assert!(text.contains(&format!("\n{key}=false\n")), "{text}");
-        assert!(text.contains(&format!("{key}: `false` has no effect: only `no` counts")), "{text}");
+        assert!(text.contains(&format!("{key}: `false` has no effect: only `no` is recognized")), "{text}");
     }
 }
 

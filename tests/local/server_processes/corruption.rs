@@ -77,7 +77,7 @@ fn a_damaged_log_is_cut_and_the_loss_accepted() {
     let (code, said) = repair();
     assert!(code == Some(0) && said.contains("its last txn is 0x"), "{said}");
     assert_eq!(fs::read(server.database().join(format!("zkctl.damaged.{name}"))).unwrap(), before);
-    assert!(repair().1.contains("is whole: there is nothing to repair"));
+    assert!(repair().1.contains("is intact: there is nothing to repair"));
     let ended = server.start_and_fail();
     assert!(ended.refusal().contains("`zkctl txnlog repair` has cut it there"), "{}", ended.said);
     fs::remove_file(server.database().join("zkctl.untrusted")).unwrap();
@@ -215,7 +215,7 @@ fn a_damaged_length_in_another_server_s_log_is_not_a_torn_tail() {
         fs::write(&file, &bytes).unwrap();
         let ended = server.start_and_fail();
         assert_eq!(ended.code, Some(exit_code::DAMAGED.into()), "{}", ended.said);
-        assert!(ended.refusal().contains("whole records follow"), "{}", ended.said);
+        assert!(ended.refusal().contains("intact records follow"), "{}", ended.said);
         assert_eq!(fs::read(&file).unwrap().len(), before, "nothing is cut");
     }
 }

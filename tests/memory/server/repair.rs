@@ -805,7 +805,7 @@ fn a_log_directory_that_is_lost_is_noticed_and_so_is_its_return() {
         put(&mut disk, file, bytes);
     }
     let refused = recover(&mut disk, &OPTIONS).unwrap_err();
-    assert!(refused.to_string().contains("an older one of this database"), "{refused}");
+    assert!(refused.to_string().contains("out of date: this database has since run"), "{refused}");
     let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Lost, Zxid::ZERO));
     let kept = disk.list(Dir::Log).unwrap();
@@ -1043,7 +1043,7 @@ fn a_snapshot_of_another_zxid_is_damaged() {
     put(&mut disk, &FileRef::data(snapshot_name(z(1, 20))), &empty_tree_at(z(1, 10)));
     let found = recover(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.last, found.replayed.txns), (z(1, 30), 30), "the one before stands in");
-    assert!(found.notes[0].contains("another snapshot's"), "{:?}", found.notes);
+    assert!(found.notes[0].contains("belongs to another snapshot"), "{:?}", found.notes);
     // Apache's may hold more than its name says.
     let mut disk = ordinary();
     put(&mut disk, &FileRef::data(snapshot_name(z(1, 20))), &empty_tree_at(z(1, 22)));
@@ -1187,7 +1187,7 @@ fn an_epoch_that_is_missing_is_told() {
         let found = notes(&mut disk);
         assert_eq!(found.len(), 1, "{found:?}");
         // The simulator knows the note by these words (NoFalseAlarm).
-        let words = format!("log.300000001: the tree behind {behind} is not the one that its leader had");
+        let words = format!("log.300000001: the tree after txn {behind} differs from the leader's tree");
         assert!(found[0].starts_with(&words), "{found:?}");
     }
     // The first epoch, and one behind a snapshot of our own; not where an original's image, or one that it sent, may

@@ -130,7 +130,7 @@ fn a_failover_needs_neither_kdc_nor_dns_and_a_restart_waits_for_the_kdc() {
     let server = &mut site.ensemble.servers[killed];
     server.start();
     server.wait_for_log("KDC unreachable");
-    server.wait_for_log("this server cannot connect to that one until it has a ticket, and it keeps trying");
+    server.wait_for_log("this server cannot connect to that peer until it has a ticket, and it keeps trying");
     assert_eq!(server.mode(), None);
     site.kdc.restart();
     site.ensemble.wait_serving();

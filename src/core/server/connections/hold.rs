@@ -91,7 +91,11 @@ impl Connections {
             return self.end_hold(ctx, writes, "this server stops");
         }
         let Some(limit) = ctx.replica.zab().failover().hold_limit() else {
-            return self.end_hold(ctx, writes, "they cannot wait for the next leader");
+            return self.end_hold(
+                ctx,
+                writes,
+                "their connections cannot be kept open until there is a new leader",
+            );
         };
         if before == Service::Down {
             // Another election has begun. A hold that has ended does not begin again.
@@ -127,7 +131,7 @@ impl Connections {
         assert!(next_end > now, "a hold that is over has ended");
         hold.next_end = next_end;
         for conn in over {
-            self.close_because(ctx, conn, "its timeout does not let it wait for a leader any longer");
+            self.close_because(ctx, conn, "its session timeout is too short to wait any longer for a leader");
         }
     }
 

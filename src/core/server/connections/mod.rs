@@ -319,9 +319,8 @@ impl Connections {
                         client.timeout_ms
                     )
                 }),
-                None => {
-                    self.debug(ctx, conn, |_| "closed its connection: nothing has come for too long".into())
-                }
+                None => self
+                    .debug(ctx, conn, |_| "closed its connection: nothing was received for too long".into()),
             }
             self.close(ctx, conn);
         }

@@ -36,13 +36,20 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let exceeded = "the unsent output of all clients exceeds zkctl.clientOutputMb";
         match self {
-            Cause::Stalled(time) => write!(f, "{exceeded}, and it has read nothing for {} ms", time.as_millis()),
-            Cause::Largest => write!(f, "{exceeded}, and it has the most"),
-            Cause::IgnoresEvents(time) => write!(f, "it has not read its watch events for {} s", time.as_secs()),
+            Cause::Stalled(time) => {
+                write!(f, "{exceeded}, and it has read nothing for {} ms", time.as_millis())
+            }
+            Cause::Largest => write!(f, "{exceeded}, and this client has the most unsent output"),
+            Cause::IgnoresEvents(time) => {
+                write!(f, "it has not read its watch events for {} s", time.as_secs())
+            }
             Cause::OneTurn => f.write_str(
-                "the answers and watch events made at once exceed zkctl.clientOutputMb, and it is among the largest",
+                "the answers and watch events produced at one time exceed zkctl.clientOutputMb, and \
+                 this client's share is among the largest",
             ),
-            Cause::OldValues => write!(f, "{exceeded}, and the most had to be saved for its answer"),
+            Cause::OldValues => {
+                write!(f, "{exceeded}, and this client's answer keeps the most old znode values in memory")
+            }
         }
     }
 }

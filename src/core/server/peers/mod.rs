@@ -268,7 +268,7 @@ impl Peers {
 
 /// What a server has said in a notification, and why that does not count if so.
 fn vote_text(zab: &Zab, sid: Sid, n: &Notification) -> String {
-    let ignored = zab.why_ignored(sid, n).map(|why| format!("; that does not count: {why}"));
+    let ignored = zab.why_ignored(sid, n).map(|why| format!("; the vote is ignored: {why}"));
     format!(
         "server {sid} is {} and votes for server {} with zxid {:#x} in round {}{}",
         n.state.text(),

@@ -159,7 +159,8 @@ impl Peers {
         let left = part.and_then(|part| {
             ctx.replica.drive(|zab, _| zab.on_log_found(link, part.next.common, part.next.last_shared));
             let read = part.txns.iter().map(|txn| txn.bytes.len() as u64).sum();
-            let left = search.left.checked_sub(read).ok_or("the tree is smaller, or the log too long")?;
+            let left =
+                search.left.checked_sub(read).ok_or("a snapshot is smaller, or the log is too long")?;
             Ok((left, part.next))
         });
         let is_usable = match left {

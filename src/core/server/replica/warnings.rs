@@ -10,8 +10,8 @@ impl Replica {
     pub(crate) fn warn_kept_out(&mut self, now: Now, sid: Sid, out: &mut Vec<Action>) {
         if let Some(more) = self.kept_out_warning.admit(now.mono) {
             let text = format!(
-                "a server with id {sid} is kept out: another server has taken over its id since; stop the old one on its host, \
-                 and keep it from starting again{}",
+                "a server with id {sid} is kept out: another server has taken over its id; stop the old \
+                 server on its host, and keep it from starting again{}",
                 not_logged(more)
             );
             out.push(Action::Log(Level::Warn, text));

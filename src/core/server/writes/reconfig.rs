@@ -165,7 +165,8 @@ impl WritePath {
             ReconfigRequest { joining: None, leaving: None, members: Some(members), from_version: -1 };
         let config = next_members(zab, &request, 1, zxid).map_err(|error| match error {
             ErrorCode::NEWCONFIGNOQUORUM => {
-                "too few of the new voters have joined the leader for a majority of them".to_owned()
+                "too few of the new voters have joined the leader to form a majority of the new voters"
+                    .to_owned()
             }
             error => format!("{error:?}: this member list cannot replace the current one"),
         })?;

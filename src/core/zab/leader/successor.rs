@@ -12,7 +12,7 @@ use zkctl_proto::time::Millis;
 /// How long a leader holds writes back until its successor has everything, in milliseconds.
 const CATCH_UP_MS: u64 = 2000;
 
-const LOST_VOTE: &str = "a reconfig has taken this leader's vote";
+const LOST_VOTE: &str = "a reconfig has removed this leader from the voters";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Successor {

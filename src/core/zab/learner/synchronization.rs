@@ -165,7 +165,10 @@ impl Learner {
         ctx.decide_reconfig(self.committed);
         let members = &ctx.shared.members;
         if members.has_reconfig() && !members.quorum().is_voter(self.leader) {
-            return NextRole::looking(format!("a reconfig has taken the vote of leader {}", self.leader));
+            return NextRole::looking(format!(
+                "a reconfig has removed leader {} from the voters",
+                self.leader
+            ));
         }
         if let looking @ NextRole::Looking(_) = self.review_vote(ctx) {
             return looking;

@@ -51,7 +51,7 @@ impl Learners {
         // voter, two majorities could have no common member.
         let known = ctx.shared.cfg.joined.get(&info.sid);
         if known.zip(info.joined).is_some_and(|(known, theirs)| theirs < *known) {
-            self.drop(ctx, link, format!("another server has taken over id {} since", info.sid));
+            self.drop(ctx, link, format!("another server has taken over id {}", info.sid));
             ctx.out.push(Action::KeptOut(info.sid));
             return false;
         }

@@ -10,7 +10,7 @@ use zkctl_core::storage::{FileRef, read_all};
 pub(crate) fn check(sid: u64, damaged: bool, disk: &mut SimDisk, notes: &[String]) -> Check {
     // A mark without words stands while a leader's snapshot replaces the database.
     let reasons = read_all(disk, &FileRef::data("zkctl.untrusted")).ok().flatten().unwrap_or_default();
-    let missing = notes.iter().find(|note| note.contains("is not the one that its leader had"));
+    let missing = notes.iter().find(|note| note.contains("differs from the leader's tree"));
     if let Some(note) = missing.filter(|_| !damaged) {
         return Err(format!("NoFalseAlarm: {sid} believes that something is missing: {note}"));
     }
