@@ -198,8 +198,8 @@ impl Driver for Apache {
         match names.iter().find(|name| INCOMPLETE.iter().any(|mark| name.starts_with(mark))) {
             None => Ok(()),
             Some(mark) => Err(format!(
-                "{}/version-2/{mark} says that this database is not whole, and Apache's server would vote with it; let zkctl's server \
-             run until it serves, then try again",
+                "{}/version-2/{mark} says that this database is incomplete, and Apache's server would \
+                 vote with it; let zkctl's server run until it serves, then try again",
                 node.data
             )),
         }

@@ -32,7 +32,7 @@ pub(super) fn check(top: &At<'_>, ensemble: &Ensemble) {
     }
     directories(ensemble, &node_place);
     for (i, other) in repeated(ensemble, |n| format!("{}:{}", n.address, n.quorum_port)) {
-        let help = Some("another address, or other ports on the same one".into());
+        let help = Some("use another address, or other ports on the same address".into());
         node_place(i, "address").problem(format!("{other} is also an earlier node's quorum address"), help);
     }
     ports(ensemble, &node_place);
@@ -165,7 +165,7 @@ fn loopback<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
     }
     for (i, node) in ensemble.nodes.iter().enumerate().filter(|(_, n)| is_loopback(&n.address)) {
         place(i, "address").problem(
-            format!("`{}` is this machine only, while other nodes are elsewhere", node.address),
+            format!("`{}` is a loopback address, but other nodes are on other hosts", node.address),
             Some("write the address that the other hosts use".into()),
         );
     }
@@ -195,7 +195,7 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
         {
             place(i, "config").problem(
                 format!("with reconfigEnabled, Apache's server writes into the directory of zoo.cfg, and `{user}` may not"),
-                Some("leave service.user out, or reconfigEnabled".into()),
+                Some("remove either service.user or reconfigEnabled".into()),
             );
         }
     }
@@ -222,7 +222,10 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
             at.problem("one voter alone cannot have observers", Some(help.into()));
         }
         1 => {}
-        2 => at.warning("two voters tolerate no failure", Some("three tolerate one".into())),
+        2 => at.warning(
+            "two voters tolerate no failure",
+            Some("use three voters, which tolerate one failure".into()),
+        ),
         n if n % 2 == 0 => {
             let message = format!("{n} voters tolerate no more failures than {}", n - 1);
             at.warning(message, Some("an odd number of voters is better".into()));

@@ -65,7 +65,7 @@ pub(crate) fn second_ensemble(directory: &Path, ensemble: &Ensemble) -> Option<F
     } else {
         let file = file.display();
         let fix = advice!(
-            "`{}` takes the data along; if the old ensemble is gone, remove {file}",
+            "`{}` moves the data to the new nodes; if the old ensemble is gone, remove {file}",
             zkctl!("move", "NEW.yaml", "--from", "OLD.yaml")
         );
         ("the inventory has none of these nodes: an empty ensemble would begin beside them", fix)

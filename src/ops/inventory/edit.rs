@@ -26,7 +26,7 @@ pub enum EditError {
     #[error("{file} is written in a way that cannot be edited safely; change it by hand: {by_hand}")]
     Unplaced { file: String, by_hand: String },
     /// The edited inventory would be invalid. Positions refer to the edited text.
-    #[error("{file} was not changed, since it would be wrong then:\n{}", .problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
+    #[error("{file} was not changed, since the result would be invalid:\n{}", .problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Wrong { file: String, problems: Vec<InventoryProblem> },
 }
 

@@ -292,7 +292,7 @@ fn refuse_lines(config: &At<'_>, node: &Node, lines: &Lines) {
         is_reserved || lines.contains_key(*key) || key.starts_with(OF_JAAS)
     };
     for (key, at) in node.config.keys().filter(is_ours).filter_map(|key| Some((key, config.get(key)?))) {
-        let help = "say it with `kerberos`; to keep a JAAS file of your own, leave `kerberos` out";
+        let help = "configure this with `kerberos`; to keep a JAAS file of your own, leave `kerberos` out";
         at.key_problem(format!("`{key}` is decided by `kerberos`"), Some(help.into()));
     }
 }

@@ -103,7 +103,7 @@ pub(super) const NODE_APACHE: &[&str] = &["java", "heap"];
 
 /// Describes what `is_name` accepts, for messages.
 pub(super) const NAME_FORM: &str =
-    "letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most 63";
+    "letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most 63 characters";
 
 /// Parses an inventory. `file` is its name in messages, and relative paths are resolved against `base`.
 pub fn parse(file: &str, text: &str, base: &Path) -> Parsed {
@@ -281,7 +281,7 @@ fn read_nodes(list: &At<'_>, shared: &Shared<'_>) -> Option<Vec<Node>> {
 
 /// Accepts `USER:PASSWORD`, as for `addauth digest`, or a reference to a secret.
 fn is_auth(at: &At<'_>, text: &str) -> bool {
-    let help = "write USER:PASSWORD, or where that is: `file:PATH`, `env:NAME` or `cmd:COMMAND`";
+    let help = "write USER:PASSWORD, or a reference to it: `file:PATH`, `env:NAME` or `cmd:COMMAND`";
     require(at, text.contains(':'), "this names no user".into(), help)
 }
 
@@ -331,7 +331,9 @@ fn read_name(at: &At<'_>, of_cluster: bool, is_deployed: impl Fn(&str) -> bool) 
     let typed = at.text()?;
     if let Some(earlier) = at.value.resolved().filter(|earlier| is_name(earlier)) {
         if !is_name(&typed) || is_deployed(earlier) {
-            let message = format!("`{typed}` stays the name `{earlier}`, as an earlier zkctl read it");
+            let message = format!(
+                "`{typed}` is read as the name `{earlier}`, because an earlier zkctl read it that way"
+            );
             at.warning(message, Some(format!("write \"{earlier}\"")));
             return Some(earlier.to_owned());
         }
@@ -378,7 +380,7 @@ fn read_address(at: &At<'_>, ports: &str) -> Option<String> {
     let (what, help) = match Destination::parse(&text) {
         Some(Destination { port: Some(_), .. }) => (
             "has a port",
-            format!("write the address alone, and the port as {ports}; that of ssh is `ssh.port`"),
+            format!("write the address alone, and the port as {ports}; the ssh port is `ssh.port`"),
         ),
         Some(Destination { user: Some(_), .. }) => {
             ("has a user", "write that in `host`, or as `ssh.user`".into())
@@ -432,7 +434,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
     let [client_port, quorum_port, election_port] = read_ports(Some(at), shared.ports);
     if let Some(host) = at.get("host").filter(|_| ssh.port == Some(client_port)) {
         let message = format!("ssh would connect to port {client_port}, which is the port for clients");
-        host.warning(message, Some("a port in `host` is that of ssh".into()));
+        host.warning(message, Some("a port in `host` is the ssh port".into()));
     }
     let mut config = shared.config.clone();
     read_monitoring(Some(at), &mut config);

@@ -87,7 +87,7 @@ impl PathContext<'_> {
         if meant.as_ref() != Some(&before) && is_in_use(Path::new(&own(&before))) {
             // Commands such as `status` and `stop` must still find the servers there.
             let keep = format!("./{}", earlier.unwrap_or(&typed));
-            let message = format!("`{typed}` stays {before}, where an earlier zkctl has put files");
+            let message = format!("`{typed}` still refers to {before}, where an earlier zkctl has put files");
             at.warning(
                 message,
                 Some(format!("write `{keep}` to keep that; `zkctl check` says how to move them")),

@@ -32,7 +32,10 @@ pub(super) fn read_config(at: &At<'_>, connection: Connection, into: &mut BTreeM
         let own_word = RESERVED.iter().find(|(reserved, _)| *reserved == key).map(|(_, word)| *word);
         let own_word = own_word.or_else(|| key.starts_with("server.").then_some("the list of nodes"));
         if let Some(word) = own_word {
-            value.key_problem(format!("`{key}` is written by zkctl"), Some(format!("say it with `{word}`")));
+            value.key_problem(
+                format!("`{key}` is written by zkctl"),
+                Some(format!("configure this with `{word}`")),
+            );
             continue;
         }
         if key == MERGE_KEY {

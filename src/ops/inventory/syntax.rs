@@ -94,7 +94,11 @@ fn of_value(text: &str, at: usize, message: &str) -> Option<Cause> {
     }
     if says("while parsing a quoted scalar") {
         let help = "write it twice, or use single quotes";
-        return Some(cause(at, "a backslash in double quotes starts an escape, and this is none", help));
+        return Some(cause(
+            at,
+            "a backslash in double quotes starts an escape, and this escape is not valid",
+            help,
+        ));
     }
     if says("while scanning a quoted scalar") {
         return Some(cause(begun, "this quote is never closed", "add the closing quote"));

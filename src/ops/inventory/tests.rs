@@ -142,7 +142,7 @@ fn what_is_used_twice_is_refused() {
         ),
         (
             "- {name: c, id: 3, host: h3, address: 127.0.0.1}",
-            "inv.yaml:5:39: `127.0.0.1` is this machine only",
+            "inv.yaml:5:39: `127.0.0.1` is a loopback address",
         ),
         ("- {name: c, id: 3, host: h3, id: 4}", "inv.yaml:5:30: `id` appears twice, first in line 5"),
         ("- {name: c, id: 3, host: h3, config: {dataDir: /x}}", "`dataDir` is written by zkctl"),

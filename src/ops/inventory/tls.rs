@@ -125,7 +125,7 @@ fn said(top: &At<'_>, cluster: &str, base: &Path) -> Option<Tls> {
 fn refuse_lines(config: &At<'_>) {
     let known = KEY_STORES.into_iter().chain(TRUST_STORES).chain(SWITCHES);
     for (key, at) in known.filter_map(|key| Some((key, config.get(key)?))) {
-        let help = "say it with `tls`, or leave `tls` out";
+        let help = "configure this with `tls`, or leave `tls` out";
         at.key_problem(format!("`{key}` is written by zkctl"), Some(help.into()));
     }
 }

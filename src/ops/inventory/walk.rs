@@ -162,7 +162,7 @@ impl<'a> At<'a> {
                     Some("write a colon and a space after the key".into()),
                 );
             } else {
-                let free = if is_top { "; one that only holds an anchor starts with `x-`" } else { "" };
+                let free = if is_top { "; a key that only holds an anchor starts with `x-`" } else { "" };
                 let help = nearest(name, known.iter().copied())
                     .map(|k| format!("did you mean `{k}`?"))
                     .unwrap_or_else(|| format!("known keys: {}{free}", known.join(", ")));

@@ -98,7 +98,7 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
         let state = if vitals.is_empty { "it has no database" } else { "its database is incomplete" };
         let fix = "start the voters that are down; if their data is lost too, see docs/operating/disaster-recovery.md";
         notes.push(Finding::warning(
-            format!("{state}, so it does not vote until it has that of a leader"),
+            format!("{state}, so it does not vote until it has received a leader's database"),
             fix,
         ));
     }

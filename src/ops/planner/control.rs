@@ -253,7 +253,7 @@ fn not_as_deployed(wanted: &Control, view: &NodeView) -> Option<Finding> {
     }
     refuse(
         "unit, user, logs or ports in the inventory are not what was deployed",
-        advice!("run `{}`, which restarts what must be", zkctl!("deploy")),
+        advice!("run `{}`, which restarts the servers that need it", zkctl!("deploy")),
     )
 }
 
@@ -301,7 +301,7 @@ fn writes_stop(names: &[String], up: u32, needed: Option<u32>) -> String {
     let left = if up == 1 { "1 voter is".to_owned() } else { format!("{up} voters are") };
     let why = match needed {
         Some(needed) => format!("and a majority is {needed}"),
-        None => "which are no quorum by the groups and weights".to_owned(),
+        None => "which are not a quorum by the groups and weights".to_owned(),
     };
     format!("writes stop without {}: {left} left, {why}", names.join(", "))
 }

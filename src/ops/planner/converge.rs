@@ -166,7 +166,7 @@ impl<'a> Draft<'a> {
     /// `--keep-old` needs servers that can reconfig.
     fn check_keep_old(&mut self) {
         if self.goal.allowed.keep_old && !self.seen.change.live {
-            let what = "to serve on without a vote, servers need release 0.2.0 or later";
+            let what = "to keep serving without a vote, servers need release 0.2.0 or later";
             let fix = "upgrade them first, or leave out --keep-old";
             self.verdict.refuse(exit::PREFLIGHT, [Finding::error(what, fix)]);
         }
@@ -266,8 +266,8 @@ impl<'a> Draft<'a> {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
             let what =
-                "the other voters are no majority without the members of --forget, which may still run";
-            let fix = "start those, or use --gone if they are permanently lost";
+                "the other voters are not a majority without the members of --forget, which may still run";
+            let fix = "start those members, or use --gone if they are permanently lost";
             self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
         }
     }

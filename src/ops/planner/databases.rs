@@ -91,8 +91,8 @@ pub(crate) fn shortage(
     let lost = list.voters().map(|voter| voter.sid).filter(is_lost);
     let deploy = attempt.command().args(lost.flat_map(|sid| ["--gone".to_owned(), sid.to_string()]));
     let fix = advice!(
-        "{}. If those databases are permanently lost, `{}` goes on with that of {survivors}, without the writes that only the \
-         others had",
+        "{}. If those databases are permanently lost, `{}` continues with the database of {survivors}, \
+         without the writes that only the others had",
         mount,
         deploy
     );
@@ -129,8 +129,11 @@ fn is_unused(view: &NodeView) -> bool {
 pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
     let Storage { data, txlog, .. } = view.storage()?;
     if view.is_running() && data.awaits_log && txlog.database.is_some() {
-        let fix = advice!("`{}` lets it use them", zkctl!("restart", view.node.name));
-        return Some(Finding::warning("it has started without its txn logs, which are back", fix));
+        let fix = advice!("`{}` makes the server use those logs", zkctl!("restart", view.node.name));
+        return Some(Finding::warning(
+            "it has started without its txn logs, which are now available again",
+            fix,
+        ));
     }
     if !matches!(view.service(), Service::As(_)) {
         let lack = Lack::of(view).filter(|lack| lack.is_loss())?;
@@ -147,7 +150,8 @@ pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
         .0;
     let what = format!("its files in {gone} are gone, and process {} serves from memory", process.pid);
     let fix = advice!(
-        "mount the disk again, or restart the server while others serve that have their files. If none has, first save the znodes with `{}`",
+        "mount the disk again, or restart the server while other servers with intact files are serving. \
+         If no server has its files, first save the znodes with `{}`",
         zkctl!("data", "export", "/", "--to", "FILE")
     );
     is_as_configured.then(|| Finding::warning(what, fix))

@@ -77,7 +77,7 @@ fn has_something_left(view: &NodeView, data: bool) -> bool {
 fn what_is_removed(view: &NodeView, data: bool) -> String {
     let (place, dir, database) = (view.place(), &view.node.paths.dir, view.database_dirs());
     if data {
-        format!("{place}: {dir} is removed, and the database in {database}")
+        format!("{place}: {dir} is removed, and so is the database in {database}")
     } else {
         format!("{place}: {dir} is removed, except for the database in {database}")
     }

@@ -98,7 +98,7 @@ pub(super) fn of(
     why.extend(view.old_unit_problem().map(|finding| finding.what));
     why.extend(why_new.filter(|_| facts.certificate.is_some()).map(str::to_owned));
     if need == Need::Files && other_release {
-        why.push("bin leads to another release".into());
+        why.push("bin points to another release".into());
     }
     let release = release.filter(|_| other_release).map(str::to_owned);
     let replaces = facts.release.clone().filter(|_| other_release);
@@ -110,7 +110,7 @@ pub(super) fn of(
 pub(super) fn of_kept(view: &NodeView, cluster_file: &str) -> Option<NodePlan> {
     let facts = view.facts.as_ref().ok().filter(|facts| facts.zoo_cfg.is_some())?;
     let is_old = !has_cluster_file(facts, cluster_file);
-    let why = vec!["other nodes make up the cluster".to_owned()];
+    let why = vec!["the cluster's list of nodes changes".to_owned()];
     is_old.then(|| NodePlan {
         node: view.node.name.clone(),
         need: Need::Files,

@@ -219,7 +219,7 @@ fn unlisted(goal: &Goal, sid: Sid, member: &Member, views: &[NodeView], refuse: 
                 zkctl!("remove", name, "--gone")
             ),
         ),
-        None => ("no host says how to reach it".into(), by_hand.into()),
+        None => ("no host has a record of how to reach it".into(), by_hand.into()),
     };
     let what = format!(
         "server {sid} ({}) is a member of the ensemble and not in the inventory, and it cannot be stopped from here: {why}",
@@ -240,9 +240,10 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
     let name = &node.name;
     if old != new && here {
         let what = format!(
-            "its address would change from {old} to {new}. Its data is on this host, so only the way to it changes"
+            "its address would change from {old} to {new}. Its data is on this host, so only the \
+             address changes, and no data moves"
         );
-        refuse(Finding::error(what, advice!("if that is meant, {}", Advice::allow_move(name))).on(name));
+        refuse(Finding::error(what, advice!("if that is intended, {}", Advice::allow_move(name))).on(name));
     } else if old != new && (!goal.allowed.gone.is_empty() || !views.iter().any(NodeView::has_data)) {
         // `replace` needs a leader, and would advise this recovery again.
         let again = zkctl!("deploy", "--allow-move", name)

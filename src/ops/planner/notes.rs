@@ -26,8 +26,8 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
     if end.model.configured() != 0 && !end.is_complete() {
         let voters: Vec<&str> = goal.ensemble.voters().map(|node| node.name.as_str()).collect();
         plan.later.push(format!(
-            "the voters become {} when all of them can be reached and serve: one that is away may return with the old member \
-             list",
+            "the voters become {} when all of them can be reached and serve: an unreachable voter may \
+             return with the old member list",
             voters.join(", ")
         ));
     }
@@ -112,7 +112,9 @@ fn stranded_clients(goal: &Goal, views: &[NodeView], plan: &mut Plan) {
     }
     if !goal.ensemble.leaving.is_empty() && !old.is_empty() {
         plan.notes.push(
-            "clients must know the new addresses before the old servers stop; with --keep-old these go on serving".into(),
+            "clients must know the new addresses before the old servers stop; with --keep-old the old \
+             servers keep serving"
+                .into(),
         );
     }
 }
@@ -149,8 +151,9 @@ fn shut_out(views: &[NodeView]) -> Option<String> {
 pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &MemberList, plan: &mut Plan) {
     if let Some((a, b)) = split(views) {
         plan.notes.push(format!(
-            "{a} and {b} count by different member lists, and each could have a majority without the other's: make this \
-             change now, and do not start other servers before"
+            "{a} and {b} count votes by different member lists, and each could have a majority \
+             independently of the other: make this change now, and do not start other servers until it \
+             is complete"
         ));
     }
     if plan.may_lose_writes {
@@ -162,8 +165,8 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
     let is_away = |sid: &&Sid| !views.iter().any(|view| view.node.sid == **sid && view.facts.is_ok());
     if plan.may_lose_writes && goal.allowed.gone.iter().any(|sid| is_away(&sid)) {
         plan.notes.push(
-            "if the lost hosts come back, their servers form a second ensemble that takes writes: keep them switched off until \
-             they are reinstalled"
+            "if the lost hosts come back, their servers form a second ensemble that takes writes: keep \
+             them powered off until they are reinstalled"
                 .into(),
         );
     }
@@ -191,8 +194,8 @@ pub(super) fn add_consequences(goal: &Goal, views: &[NodeView], members: &Member
         plan.notes.push("no writes are served now, so these nodes are started at once".into());
     } else if plan.steps.iter().any(|step| together(step) && step.writes != Effect::None) {
         plan.notes.push(
-            "no order of single restarts keeps a majority that agrees on its members and where they are, so these nodes are \
-             restarted at once"
+            "no rolling restart would keep a majority that agrees on the members and their addresses, \
+             so these nodes are restarted at once"
                 .into(),
         );
     }

@@ -26,7 +26,7 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
         return out;
     }
     if loses_writes {
-        let what = "a majority of the voters is permanently lost, and Apache's servers change their members by a majority only";
+        let what = "a majority of the voters is permanently lost, and Apache's servers need a majority to change their members";
         let fix = "stop the servers that are left. In each zoo.cfg, write a `server.N` line for each of them in the place of \
                    `dynamicConfigFile`. Then start them";
         return vec![Finding::error(what, fix)];
@@ -34,15 +34,17 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
     out.extend(super::admission::obstacles(views));
     out.extend(views.iter().filter(|view| view.facts.is_ok()).filter_map(ignores_reconfigs));
     if goal.ensemble.reconfig_auth.is_none() && !views.iter().all(skips_acl) {
-        let what = "Apache's servers let only some clients change their members, and the inventory names none of these";
-        let fix = "write `reconfig_auth: \"file:PATH\"` into it. The file holds `super:PASSWORD`, and \
-                   `DigestAuthenticationProvider.superDigest` in `config:` the digest of that";
+        let what = "Apache's servers let only authorized clients change their members, and the inventory has no \
+             credentials for that";
+        let fix = "write `reconfig_auth: \"file:PATH\"` into the inventory. The file holds `super:PASSWORD`, and \
+             `DigestAuthenticationProvider.superDigest` in `config:` holds the digest of those credentials";
         out.push(Finding::error(what, fix));
     }
     let is_alone = |node: &Node| says(node, "standaloneEnabled", "false");
     if wanted.voters().count() < 2 && !goal.ensemble.nodes.iter().all(is_alone) {
-        let what = "Apache's servers do not go down to one voter while they run";
-        let fix = advice!("keep two, or let zkctl run them first: `{}`", zkctl!("migrate", "--to", "zkctl"));
+        let what = "Apache's servers cannot be reduced to one voter while they run";
+        let fix =
+            advice!("keep two voters, or migrate to zkctl first: `{}`", zkctl!("migrate", "--to", "zkctl"));
         out.push(Finding::error(what, fix));
     }
     out
@@ -108,7 +110,7 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Findin
     let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
     let any = views.iter().any(decided);
     views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
-        let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed theirs while they ran";
+        let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed their member list by reconfig";
         let migrate = zkctl!("migrate", "--to", "zkctl");
         let fix = advice!("let one kind of server run all nodes before the members change: `{}`", migrate);
         Finding::error(what, fix).on(&view.node.name)

@@ -162,7 +162,7 @@ impl Renderer {
             };
             if is_ours && !config.unused.is_empty() {
                 let keys = config.unused.join(", ");
-                out.push(format!("config: without effect, since zkctl does not have what they tune: {keys}"));
+                out.push(format!("config: these settings have no effect, since zkctl does not have the features that they tune: {keys}"));
             }
             // A warning without a key concerns the members, which the inventory's validation has checked.
             let warnings = warnings.into_iter().filter(|warning| warning.key.is_some());
@@ -527,8 +527,7 @@ mod tests {
     #[test]
     fn settings_without_effect_are_named_once() {
         let ensemble = ensemble(&PROD.replace("\nconfig:", "\nconfig:\n  commitLogCount: 7\n  netty.x: 1"));
-        let expected =
-            "config: without effect, since zkctl does not have what they tune: commitLogCount, netty.x";
+        let expected = "config: these settings have no effect, since zkctl does not have the features that they tune: commitLogCount, netty.x";
         assert_eq!(Renderer::new(None).unwrap().warnings(&ensemble), [expected]);
     }
 

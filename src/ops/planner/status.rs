@@ -82,8 +82,8 @@ fn diagnose_with(ensemble: &Ensemble, views: &[NodeView], is_useful: impl Fn(&Ad
             health = Health::Degraded;
         }
         summary = advice!(
-            "{}\nDANGER: {a} and {b} count by different member lists, and each could have a majority without the \
-             other's; `{}` gives all the same list",
+            "{}\nDANGER: {a} and {b} count votes by different member lists, and each could have a \
+             majority independently of the other; `{}` gives all servers the same list",
             summary,
             zkctl!("deploy")
         );
@@ -274,8 +274,8 @@ fn problems(ensemble: &Ensemble, view: &NodeView, live: Option<&MemberList>) -> 
     }
     if facts.unit_alone {
         out.push(Finding::warning(
-            "systemd starts it, but no server stays",
-            advice!("`{}` shows why, `{}` ends it", zkctl!("logs"), zkctl!("stop")),
+            "systemd keeps starting the server, but it does not stay up",
+            advice!("`{}` shows why, and `{}` stops the attempts", zkctl!("logs"), zkctl!("stop")),
         ));
     }
     if let Some(dir) = view.unit_elsewhere() {
@@ -342,7 +342,7 @@ fn no_quorum(nodes: &[Row], up: usize, list: &MemberList, is_quorum: bool, unask
     };
     let needed = match &list.groups {
         None => format!("{} are needed", list.majority()),
-        Some(_) => "which are no quorum by their groups and weights".to_owned(),
+        Some(_) => "which are not a quorum by their groups and weights".to_owned(),
     };
     advice!("NO QUORUM: {up} of {voters} voters serve, {needed}; no write is acknowledged{unasked}{}", start)
 }
@@ -420,7 +420,7 @@ fn deviations(
         let (is, role) = (mode.text(), view.node.role);
         out.push(Finding::warning(
             format!("it is {is}, the inventory says {role}"),
-            advice!("`{}` makes it so", zkctl!("deploy")),
+            advice!("`{}` applies the inventory", zkctl!("deploy")),
         ));
     } else if view.members().is_some_and(|list| !list.is_same_but_for_clients(&ensemble.members())) {
         out.push(Finding::warning(
@@ -666,7 +666,7 @@ mod tests {
         views.iter_mut().for_each(|view| view.facts.as_mut().unwrap().session = None);
         views[0].facts.as_mut().unwrap().answer = Answer::NotServing;
         let summary = status(&ensemble, &views).summary;
-        assert!(summary.contains("2 of 3 voters serve, which are no quorum by their groups"), "{summary}");
+        assert!(summary.contains("2 of 3 voters serve, which are not a quorum by their groups"), "{summary}");
     }
 
     #[test]

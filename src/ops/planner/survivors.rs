@@ -47,8 +47,7 @@ pub(super) fn choose<'a>(
     let refuse = |cause: String| {
         let lines: String = describe(histories, views).iter().map(|line| format!("\n  {line}")).collect();
         let deploy = zkctl!("deploy").args(flags).args(["--survivor", "NODE"]);
-        let fix =
-            advice!("Choose the database that goes on: `{}`. The writes that it lacks are lost", deploy);
+        let fix = advice!("Choose the database to keep: `{}`. The writes that it lacks are lost", deploy);
         Box::new(Finding::error(format!("{cause}:{lines}\n"), fix))
     };
     if let Some(name) = named {
@@ -70,7 +69,7 @@ pub(super) fn choose<'a>(
     if !newest.in_inventory {
         let name = &newest.node.name;
         return Err(refuse(format!(
-            "{name} has the newest data, and can go on only if it is added to the inventory"
+            "{name} has the newest data, and its database can be used only if the node is added to the inventory"
         )));
     }
     Ok(newest)

@@ -169,8 +169,10 @@ impl<'a> Handling<'a> {
         }
         let units = found.failed.join(" ");
         let what = format!("{units} was restarted with its server, and has failed");
-        let fix =
-            format!("run `systemctl start {units}` there; if it is to stay down, `stop` and `reset-failed`");
+        let fix = format!(
+            "run `systemctl start {units}` there; to leave it stopped, run `systemctl stop` and \
+                 `systemctl reset-failed` for it"
+        );
         let finding = Finding::error(what, fix).on(&self.view.node.name);
         let any = |is: fn(&Step) -> bool| plan.steps.iter().any(is);
         let restarts = any(|step| step.stops() || step.restarts()) && any(Step::starts);

@@ -65,8 +65,10 @@ impl Strength {
 fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
     let title = step.title();
     if step.writes > agreed.worst() && !matches!(step.action, Action::Stop) {
-        let what =
-            format!("{title} would stop writes now, and the plan did not say so: a voter has gone since");
+        let what = format!(
+            "{title} would stop writes now, and the plan did not say so: a voter has become unavailable \
+                 since the plan was made"
+        );
         return Failure::new(exit::QUORUM, what).advise(advice!(
             "`{}` shows which one; bring it back first, then run this again",
             zkctl!("status")

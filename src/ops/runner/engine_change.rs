@@ -37,7 +37,8 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
         let unknown = |why: &str| {
             let what =
                 format!("whether its server admits clients that do not authenticate is not known: {why}");
-            let fix = "run the command again when it answers. To ask it, its host needs bash, and for TLS an openssl that it accepts";
+            let fix = "run the command again when the server answers. This check needs bash on the host, and for \
+                 TLS an openssl whose connections the server accepts";
             Finding::error(what, fix).on(&view.node.name)
         };
         let obstacle = match seen.as_ref().map(|before| before.would_open(&view.node)) {
@@ -70,7 +71,9 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
                 "its AdminServer and JMX may listen on all addresses, unless its settings say otherwise"
                     .into(),
             ],
-            Err(why) => vec![format!("what others will see differently is not known: {why}")],
+            Err(why) => {
+                vec![format!("the changes that clients and monitoring will see are not known: {why}")]
+            }
         };
         let finding = |line| Finding::warning(format!("with {title}, {line}"), "").on(&view.node.name);
         out.warn(lines.into_iter().map(finding));
@@ -174,7 +177,9 @@ async fn compare(
         }
         let found = now
             .map(|now| expected.differences(&now))
-            .unwrap_or_else(|why| vec![format!("what others see could not be compared: {why}")])
+            .unwrap_or_else(|why| {
+                vec![format!("what clients and monitoring see could not be compared: {why}")]
+            })
             .join("; ");
         if found.is_empty() || *before == Surface::default() {
             return Ok(());

@@ -95,5 +95,5 @@ pub(super) fn hosts_answer(agreed: &Plan, views: &[NodeView]) -> Result<(), Fail
         return Ok(());
     }
     let failure = Failure::new(exit::PARTIAL, silent.join("\n"));
-    Err(failure.state("what was to be done there may not be done").next(AGAIN))
+    Err(failure.state("the steps on those nodes may be incomplete").next(AGAIN))
 }

@@ -27,7 +27,7 @@ pub(super) async fn take(
     let locks = locks.map_err(|(node, error)| match error {
         LockError::Taken(who) => {
             Failure::new(exit::LOCKED, format!("another command is operating {node}: {who}"))
-                .next("wait until that is done; the lock goes with the process that holds it")
+                .next("wait until that command has finished; the lock is released when its process exits")
         }
         LockError::Failed(why) => {
             let mut failure = Failure::new(exit::FAILED, format!("{node}: its lock could not be taken"));

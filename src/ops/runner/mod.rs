@@ -148,5 +148,5 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
 /// A failure for the changes that the plan had to postpone, such as those on unreachable hosts.
 pub fn left_over(plan: &view::Plan) -> Option<Failure> {
     let failure = Failure::new(exit::PARTIAL, plan.later.join("\n"));
-    (!plan.later.is_empty()).then(|| failure.next("run the same command again when that has changed"))
+    (!plan.later.is_empty()).then(|| failure.next("run the same command again when these nodes answer"))
 }

@@ -473,10 +473,10 @@ fn snapshots_and_logs_are_shown_compared_and_checked() {
         "{txns}"
     );
     for (arguments, why) in [
-        (["snapshot", "summary", log.as_str()].as_slice(), "not a whole snapshot"),
+        (["snapshot", "summary", log.as_str()].as_slice(), "not a complete snapshot"),
         (&["snapshot", "dump", &new, "/no"], "has no znode /no"),
         (&["txnlog", "verify", &new], "is not a log file"),
-        (&["txnlog", "repair", &log], "is whole: there is nothing to repair; nothing was changed"),
+        (&["txnlog", "repair", &log], "is intact: there is nothing to repair; nothing was changed"),
     ] {
         let refused = project.run_args(arguments);
         assert!(code(&refused) == 1 && stderr(&refused).contains(why), "{}", stderr(&refused));

@@ -32,7 +32,7 @@ fn a_paused_follower_hides_no_other_server() {
         ("check", 0, &["does not answer"]),
         ("backup --to backups", 0, &["zk1: its server runs, and does not answer"]),
         ("audit", 0, &["deploy"]),
-        ("shell ls /", 0, &["[zookeeper]", "no prompt service from"]),
+        ("shell ls /", 0, &["[zookeeper]", "did not answer in time or did not serve"]),
     ];
     std::thread::scope(|scope| {
         for (line, code, texts) in commands {

@@ -46,7 +46,7 @@ fn one_ensemble_is_known_under_any_name(s: &Setup) {
         "copy ZK/m/a PROXY/m --prune -y",
         Cut { after: 1, counted: Counted::Writes, signal: None },
         4,
-        "that is unknown",
+        "which could not be determined",
     );
     assert_eq!(s.tree("/m"), before);
     s.create(&["/m/a/a"]);

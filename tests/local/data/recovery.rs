@@ -208,7 +208,11 @@ fn a_paused_server_is_passed_over_and_another_ensemble_is_told_apart() {
     );
     freeze(ensembles[0].servers[0].pid());
     let said = project.expect(&format!("data find zk://{a},{b}/m"), 0);
-    assert!(said.starts_with("/m\n/m/1\n") && said.contains(&format!("from {a}; using {b}")), "{said}");
+    assert!(
+        said.starts_with("/m\n/m/1\n")
+            && said.contains(&format!("note: {a} did not answer in time or did not serve; using {b}")),
+        "{said}"
+    );
 }
 
 /// A server that got a snapshot from its leader has no log of the txns before it.

@@ -298,8 +298,9 @@ fn sequence_counters_are_raised(s: &Setup) {
     let items: Vec<String> = (0..9).map(|_| next("/queue")).collect();
     items[..7].iter().for_each(|item| s.delete(item));
     s.create(&["/queue/at-1798282800"]);
-    s.data("copy ZK/queue ZK/queue-2 -y", 0)
-        .says("/queue-2 would collide with its children: it gives 3 next, and they reach 8");
+    s.data("copy ZK/queue ZK/queue-2 -y", 0).says(
+        "/queue-2 would collide with its children: the next number is 3, and the children's numbers reach 8",
+    );
     s.data("copy ZK/queue ZK/queue-2 -y --advance-counters", 0)
         .says("advance /queue-2 (sequence counter to 10)");
     s.data("copy ZK/queue ZK/queue-2 --advance-counters", 0).says("nothing to do");

@@ -96,7 +96,7 @@ fn a_leader_that_leaves_clients_to_the_others_is_healthy() {
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, text.replace("nodes:", "config: { leaderServes: no }\nnodes:")).unwrap();
     let said = project.expect("deploy --yes -i inventories/local.yaml", 0);
-    assert!(said.contains("leader; it leaves clients to the others"), "{said}");
+    assert!(said.contains("leader; only the other servers serve clients"), "{said}");
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");
     assert!(project.expect("restart --yes", 0).contains("healthy: 3 of 3 voters serve"));
     project.expect("shell create /a", 0);

@@ -249,7 +249,7 @@ fn a_ca_is_rotated_whose_key_is_lost_or_in_a_secret_store() {
     let next = read(&project, "inventories/local-next-authority.pem");
     project.write("secret", &(read(&project, "secret") + &next));
     says(&project, "tls rotate --yes", 0, "[2/2] reissue");
-    says(&project, "tls rotate --finish --yes", 0, "remove all before the line");
+    says(&project, "tls rotate --finish --yes", 0, "remove everything before the line");
     says(&project, "deploy --dry-run", 0, "nothing to change");
     project.expect("shell ls /", 0);
 }

@@ -147,7 +147,7 @@ fn extract(archive: impl Read, to: Option<&Path>) -> Result<Manifest, ArchiveErr
             }
         };
         if found != expected {
-            return Err(ArchiveError::Damaged(format!("{path} has another checksum than it had")));
+            return Err(ArchiveError::Damaged(format!("{path} does not match its recorded checksum")));
         }
     }
     // The checksum of the compressed file is at its end.

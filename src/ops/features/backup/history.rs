@@ -44,7 +44,7 @@ pub enum Moment {
 pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
     let Some(Moment::Zxid(zxid)) = moment else { return None };
     let text = format!(
-        "the logs have no txn {zxid}, and the last one before it is {last}. If it has existed, a log is missing"
+        "the logs have no txn {zxid}, and the last one before it is {last}. If that txn ever existed, a log is missing"
     );
     (zxid != last && zxid.counter() > 0).then_some(text)
 }
@@ -135,7 +135,7 @@ pub(super) fn aside_name(dir: &Path) -> Option<&str> {
 }
 
 pub(crate) fn only_one_moment(name: &str) -> Failure {
-    let what = format!("{name} holds only one moment; earlier ones need txn logs");
+    let what = format!("{name} holds only one point in time; earlier points need txn logs");
     Failure::new(exit::USAGE, what).next("name a backup or a data directory")
 }
 
@@ -481,7 +481,8 @@ pub(crate) async fn of_ensemble(
     moment: Moment,
     rebuild: Rebuild,
 ) -> Result<(String, Rebuilt), Failure> {
-    let next = Advice::from("choose a moment that a host keeps, or name a backup as the source");
+    let next =
+        Advice::from("choose a point in time that a host's txn logs cover, or name a backup as the source");
     of_any_node(context, "that moment", next, async |history, newest| {
         of_node(history, (moment, newest), rebuild).await
     })

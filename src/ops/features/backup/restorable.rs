@@ -65,7 +65,7 @@ pub async fn open_with_warnings<D: Send + 'static>(
     } else if log_dir.is_some() {
         return Err(Failure::new(
             exit::USAGE,
-            format!("--log-dir is for a data directory, and {name} is none"),
+            format!("--log-dir is for a data directory, and {name} is not a data directory"),
         ));
     } else {
         let ((kind, input), dir) =
@@ -101,8 +101,9 @@ pub async fn open_with_warnings<D: Send + 'static>(
     let rebuilt = history.rebuild(moment, rebuild).await.map_err(failed)?;
     if rebuilt.contents.digest == Digest::Differs && history.has_logs_from_elsewhere {
         let what = "its txn logs do not give the tree that their digests describe, so they may be another ensemble's";
-        let next = "name its own dataLogDir with --log-dir. If that is the one, the server had diverged: prefer another server's \
-                    files, or copy the logs beside the snapshots to restore them as they are";
+        let next = "name that server's own dataLogDir with --log-dir. If you already did, the server had diverged: \
+             prefer another server's files, or copy the logs beside the snapshots to restore them as they \
+             are";
         return Err(failed(what.into()).next(next));
     }
     let taken = backup.as_ref().map(|manifest| manifest.taken.as_str());
@@ -129,7 +130,8 @@ fn stage_file(file: &Path, mut input: impl Read, stage: &Path) -> Result<(), Str
 /// Makes a snapshot the only file of the stage's database. Without `zxid` it is named for the last one in it: its file may have
 /// been renamed, and Apache's hold changes that are later than their names.
 fn stage_snapshot(bytes: Vec<u8>, zxid: Option<Zxid>, stage: &Path) -> Result<(), String> {
-    let snapshot = snapshot_file::read(&bytes).map_err(|why| format!("it is not a whole snapshot: {why}"))?;
+    let snapshot =
+        snapshot_file::read(&bytes).map_err(|why| format!("it is not a complete snapshot: {why}"))?;
     let mut last = snapshot.tail.last_zxid.unwrap_or(0);
     for znode in snapshot.znodes.values() {
         if znode.acl_id != OPEN_ACL_ID && !snapshot.acls.contains_key(&znode.acl_id) {

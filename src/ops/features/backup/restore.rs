@@ -80,7 +80,7 @@ fn notes(manifest: &Manifest, name: Option<&str>) -> Vec<String> {
         );
     }
     if name.is_some() && contents.digest == Digest::Differs {
-        notes.push("its znodes are not those that the leader had; compare them with another server's".into());
+        notes.push("the znodes in this backup differ from the leader's; compare them with a backup of another server".into());
     }
     notes.push(
         "all sessions end, and clients open new ones. The present databases stay on their hosts".into(),

@@ -79,7 +79,7 @@ fn source<'a>(cluster: &str, node: Option<&str>, views: &'a [NodeView]) -> Resul
                 let what =
                     format!("too few servers could be asked for the newest data\n{}", unasked.join("\n"));
                 return Failure::new(exit::PARTIAL, what)
-                    .advise(advice!("`{}` says what is in the way", zkctl!("check")));
+                    .advise(advice!("`{}` shows the cause", zkctl!("check")));
             }
             let next = advice!(
                 "`{}` shows each server's state; `{}` reads the files of one that is down",
@@ -180,7 +180,7 @@ async fn add_history(
 /// Older files must not change what a server, or `restore`, makes of the backup.
 pub(super) async fn reads_the_same(stage: &Path, read: Read, contents: &Contents) -> Result<(), String> {
     let is_same = read_back(stage, read).await? == *contents;
-    is_same.then_some(()).ok_or("with them it reads as another database".into())
+    is_same.then_some(()).ok_or("with those files, the backup would restore a different database".into())
 }
 
 pub(super) fn no_history(why: &str) -> Failure {
@@ -190,7 +190,7 @@ pub(super) fn no_history(why: &str) -> Failure {
 
 fn differs(node: &Node, contents: &Contents) -> String {
     format!(
-        "the znodes of {} are not those that the leader had at zxid {}. Compare with a backup of another node",
+        "the znodes of {} differ from the leader's at zxid {}. Compare with a backup of another node",
         node.name, contents.last_zxid
     )
 }

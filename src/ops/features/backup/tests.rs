@@ -93,7 +93,7 @@ fn no_database_is_replaced_while_a_server_may_run() {
         run_here(command)
     });
     let failure = restored(&world).unwrap_err();
-    assert!(failure.what.contains("its host does not say how it is"), "{failure}");
+    assert!(failure.what.contains("its host did not report its state"), "{failure}");
     assert_eq!(startable(&world), BTreeSet::from([false]));
 }
 

@@ -143,7 +143,8 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
     let refuse = |why: String| {
         let file = for_node(cert, &node.name, &base(ensemble));
         invalid(format!("tls: the certificate of {} in {}: {why}", node.name, file.display())).next(format!(
-            "make one that the CA in `ca` has signed, and that names {}; servers with another one could not find each other",
+            "issue a certificate that the CA in `ca` has signed, and that names {}; servers with any \
+             other certificate could not connect to each other",
             node.address
         ))
     };
@@ -170,7 +171,8 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
         return Ok(());
     }
     let what = format!(
-        "tls: {} does not trust the CA of the new certificates, or they do not trust its own",
+        "tls: {} does not trust the CA of the new certificates, or the new `ca` file does not cover its \
+         current certificate",
         view.node.name
     );
     Err(invalid(what).next(
@@ -287,7 +289,7 @@ fn check_client_name(name: &str) -> Result<(), Failure> {
 fn own_place<'a>(ensemble: &'a Ensemble, otherwise: &str) -> Result<&'a str, Failure> {
     let next = match ensemble.tls.as_ref().map(|tls| &tls.certificates) {
         Some(Certificates::Made { authority }) => return Ok(authority),
-        Some(_) => format!("its certificates come from you: {otherwise}"),
+        Some(_) => format!("this cluster uses certificates that you provide: {otherwise}"),
         None => "write `tls: auto` into the inventory, and deploy".to_owned(),
     };
     let what = format!("cluster {} has no certificate authority of its own", ensemble.name);
@@ -295,7 +297,7 @@ fn own_place<'a>(ensemble: &'a Ensemble, otherwise: &str) -> Result<&'a str, Fai
 }
 
 fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failure> {
-    let place = own_place(ensemble, "make the client's with the same CA")?;
+    let place = own_place(ensemble, "issue the client's certificate with the same CA")?;
     for_client(&Keyring::read(ensemble, place)?.ok_or_else(|| no_authority(ensemble, place))?, name)
 }
 

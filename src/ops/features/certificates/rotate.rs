@@ -146,7 +146,7 @@ impl Operation for Rotating<'_> {
             if options.force {
                 plan.notes.extend(clients);
             }
-            let note = "a client that lacks the new files cannot connect after this, also one that is not connected now";
+            let note = "a client that lacks the new files cannot connect after this, even if it is not connected now";
             plan.notes.push(note.into());
         } else if plan.is_empty() {
             plan.notes.push("no CA rotation is under way".into());
@@ -222,8 +222,8 @@ impl<'a> Rotation<'a> {
             stages.extend(Stage::on(CertificatePurpose::TrustBothAuthorities, lacking));
             stages.extend(Stage::on(CertificatePurpose::Reissue, reissued));
         }
-        let note = "not all clients would accept the new CA on the old one's word, so the servers get their new certificates \
-                    with --finish";
+        let note = "not all clients would accept the new CA when it is cross-signed by the old CA, so the servers \
+             get their new certificates with --finish";
         let share = |file: &PathBuf| {
             format!("{} has changed: back it up, and give it to the other operators", file.display())
         };
@@ -332,7 +332,7 @@ impl<'a> Rotation<'a> {
             stages.push(Stage::RemoveAuthority(AuthorityFile { path, text: keyring.newest_text.clone() }));
         }
         let kept = (keyring.previous.is_some() && file.is_none())
-            .then(|| format!("remove all before the line `{NEXT_AUTHORITY}` from `{}`", self.place));
+            .then(|| format!("remove everything before the line `{NEXT_AUTHORITY}` from `{}`", self.place));
         Ok(Rotating {
             rollout: Rollout::new(self.job, survey, stages, true),
             new: new.to_owned(),

@@ -167,7 +167,7 @@ impl Conditions {
                 out.blocks_start(
                     node,
                     what,
-                    format!("give it to `{user}`, or set paths.{role} to a directory of its own"),
+                    format!("make `{user}` its owner, or set paths.{role} to a directory of its own"),
                 );
             }
         }

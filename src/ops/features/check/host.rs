@@ -33,12 +33,17 @@ pub(super) fn judge(out: &mut Findings<'_>, here: &CheckedHost, report: &HostRep
         let seconds = report.clock_ms.abs() as f64 / 1000.0;
         let direction = if report.clock_ms > 0 { "ahead of" } else { "behind" };
         let what = format!("its clock is {seconds:.1} s {direction} this machine's");
-        out.add(Severity::Warning, &nodes, what, "synchronise both, as with `timedatectl set-ntp true`");
+        out.add(
+            Severity::Warning,
+            &nodes,
+            what,
+            "synchronise both clocks, as with `timedatectl set-ntp true`",
+        );
     }
     programs(out, here, report);
     if report.finished < SCRIPT_COUNT {
         let what = "it did not answer all questions in time, so some things were not checked";
-        let fix = "look whether `df` hangs there: a disk or a network file system may not answer";
+        let fix = "check whether `df` hangs there: a disk or a network file system may not answer";
         out.add(Severity::Warning, &nodes, what.into(), fix);
     }
     for node in &here.nodes {
@@ -202,7 +207,7 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
         let what = "systemd ends the server when its user logs out: the user does not linger";
         // With polkit or as root, `deploy` enables lingering itself.
         if report.no_polkit && view.host.uid != 0 {
-            let what = format!("{what}, and may not change that");
+            let what = format!("{what}, and is not permitted to enable lingering");
             out.blocks_files(node, what, fix);
         } else if view.is_deployed() {
             out.add(Severity::Warning, name, what.to_owned(), fix);

@@ -17,8 +17,9 @@ const CLOCK_SKEW_S: i64 = 300;
 /// How many of a keytab's principals a message lists.
 const PRINCIPALS_SHOWN: usize = 5;
 const SYNCHRONIZE: &str = "synchronise the clocks, as with `timedatectl set-ntp true`";
-const BOTH_READ: &str = "Apache ZooKeeper uses Java's reading, and zkctl the library: write `include` lines first, then `[section]` in \
-    lower case at the start of its line, each realm once, and `key = value` without quotes";
+const BOTH_READ: &str = "Apache ZooKeeper parses this file with Java, and zkctl with MIT's library. So that both agree, write \
+     `include` lines first, then `[section]` in lower case at the start of its line, each realm once, and \
+     `key = value` without quotes";
 
 pub(super) fn judge(
     out: &mut Findings<'_>,
@@ -157,7 +158,7 @@ fn kdc(out: &mut Findings<'_>, node: &Node, login: &Login) {
     } else if says(&["Preauthentication failed", "Password incorrect", "no suitable keys", "integrity check"])
     {
         let what = format!("the KDC refuses the key of {principal} in {path}");
-        (what, "export the keytab again; each `ktadd` outdates the earlier ones")
+        (what, "export the keytab again; each `ktadd` invalidates earlier keytabs")
     } else if says(&["Cannot contact any KDC", "Cannot find KDC", "Cannot resolve network address"]) {
         if !login.initiates {
             return;
@@ -204,7 +205,9 @@ fn host_name(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, login
     if report.canonicalizes && login.initiates {
         out.blocks_start(node, format!("{what}: the servers would refuse each other"), fix);
     } else if login.serves_clients {
-        let what = format!("{what}: clients that resolve names alike ask for {name}/{canonical}, and fail");
+        let what = format!(
+            "{what}: clients that resolve names in the same way ask for {name}/{canonical}, and fail"
+        );
         add(out, Severity::Warning, node, what, fix);
     }
 }

@@ -178,7 +178,7 @@ fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Troubl
         Trouble::Slow(reason) => {
             let reason = reason.strip_prefix(&format!("{}: ", node.host)).unwrap_or(reason);
             let what = format!("it answers, but too slowly to be checked: {reason}");
-            let fix = format!("look what keeps it busy, as with `{ssh} uptime`, and check again");
+            let fix = format!("find out what keeps the host busy, as with `{ssh} uptime`, and check again");
             out.add(Severity::Unreachable, &here.names(), what, fix);
         }
         Trouble::NoCommands(said) if node.ssh.become_root == Become::Sudo => {

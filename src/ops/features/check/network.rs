@@ -110,7 +110,7 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
         (false, true) => "that is the host itself",
         (false, false) => "its host does not have that address",
     };
-    let what = format!("`{address}`, the address of {name}, means {first} there: {why}");
+    let what = format!("`{address}`, the address of {name}, resolves to {first} there: {why}");
     let fix = format!(
         "in /etc/hosts there or in DNS, give `{address}` the address that other hosts use{}{}",
         address_hint(&theirs),

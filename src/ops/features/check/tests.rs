@@ -128,18 +128,18 @@ const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
     (
         "name zk3 10.0.0.3 ",
         "name zk3 127.0.1.1 ",
-        "Error zk2: `three`, the address of zk3, means 127.0.1.1 there: that is the host itself | in /etc/hosts there",
+        "Error zk2: `three`, the address of zk3, resolves to 127.0.1.1 there: that is the host itself | in /etc/hosts there",
     ),
     ("name zk3 10.0.0.3 ", "name zk3 127.0.1.1 10.0.0.3 ", ""),
     (
         "name zk3 10.0.0.3 ",
         "name zk3 10.0.0.7 ",
-        "Error zk2: `three`, the address of zk3, means 10.0.0.7 there: its host does not have that address",
+        "Error zk2: `three`, the address of zk3, resolves to 10.0.0.7 there: its host does not have that address",
     ),
     (
         "name zk2 fe80::2%eth0 10.0.0.2 ",
         "name zk2 127.0.1.1 10.0.0.2 ",
-        "Error zk2: `two`, the address of zk2, means 127.0.1.1 there: the other servers could not reach its server | in \
+        "Error zk2: `two`, the address of zk2, resolves to 127.0.1.1 there: the other servers could not reach its server | in \
          /etc/hosts there or in DNS, give `two` the address that other hosts use (it has 10.0.0.2)",
     ),
     (

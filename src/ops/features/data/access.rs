@@ -83,7 +83,7 @@ pub async fn put_responsive_first(
         if at > 0 {
             let name = |part: &[_]| ServerList { servers: part.to_vec(), chroot: String::new() };
             let (passed, used) = (name(&servers[..at]), name(&servers[at..=at]));
-            note(format!("note: no prompt service from {passed}; using {used}"));
+            note(format!("note: {passed} did not answer in time or did not serve; using {used}"));
         }
         servers.rotate_left(at);
         break;
@@ -175,7 +175,7 @@ pub(super) enum IdentityNeed {
 }
 
 fn no_identity(why: String) -> Failure {
-    Failure::new(exit::FAILED, format!("writing below closed ACLs needs an identity: {why}"))
+    Failure::new(exit::FAILED, format!("writing below znodes with restrictive ACLs needs an identity: {why}"))
         .state("nothing was changed")
         .next("pass one with --auth")
 }

@@ -147,7 +147,7 @@ impl Reading<'_> {
         let read = move || snapshot_file::read(&bytes).map_err(|e| e.to_string())?.subtree(&path, detail);
         let znodes = in_background(move || Ok(read())).await?;
         let znodes = znodes
-            .map_err(|why| Failure::new(exit::FAILED, format!("{name} is not a whole snapshot: {why}")))?;
+            .map_err(|why| Failure::new(exit::FAILED, format!("{name} is not a complete snapshot: {why}")))?;
         Ok(self.source(name, top, Input::Database(znodes.into_iter())))
     }
 

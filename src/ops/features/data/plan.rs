@@ -462,7 +462,10 @@ impl Planner {
             );
             self.checks.add(
                 "unsaved subtrees",
-                Finding::warning(what, "an identity with READ and ADMIN there would save it"),
+                Finding::warning(
+                    what,
+                    "to include it in the undo file, pass an identity with READ and ADMIN there",
+                ),
             );
         }
         let pruned = Some((found.stat, found.data.as_ref().filter(|_| self.extra.shows_values).cloned()));
@@ -597,7 +600,8 @@ impl Planner {
             self.plan.spool.push((Phase::Copy, Stage::Advance, OpCode::Multi), path, steps)?;
         } else if let Some(highest) = frame.highest.filter(|highest| *highest >= counter) {
             let what = format!(
-                "the sequence counter of {path} would collide with its children: it gives {counter} next, and they reach {highest}"
+                "the sequence counter of {path} would collide with its children: the next number is \
+                 {counter}, and the children's numbers reach {highest}"
             );
             self.checks.add("sequence counters", Finding::warning(what, "--advance-counters raises it"));
         } else {
@@ -610,8 +614,13 @@ impl Planner {
     fn explain(&mut self, source: &Source, rate: u32) {
         if self.options.advances_counters && source.is_export() {
             let what = "an export has no sequence counters, so they are raised only above its children; a drained queue starts at 0";
-            self.checks
-                .add("exports", Finding::warning(what, "a backup, the past and running servers have them"));
+            self.checks.add(
+                "exports",
+                Finding::warning(
+                    what,
+                    "to keep the counters, copy from a backup, an earlier point in time or running servers",
+                ),
+            );
         }
         if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
             let what = format!(

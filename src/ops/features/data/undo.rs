@@ -21,7 +21,8 @@ use crate::base::finding::Finding;
 use crate::runner::event::{Event, Reporter};
 use crate::runner::job::Context;
 
-const ADVICE: &str = "XDG_STATE_HOME names another directory for it, and --no-undo does without";
+const ADVICE: &str =
+    "set XDG_STATE_HOME to save the undo file in another directory, or pass --no-undo to save none";
 
 /// An export that has no name until the operator has agreed.
 pub struct Undo {
@@ -95,7 +96,10 @@ impl Undo {
             let what = format!(
                 "the undo file lacks {count} that this client cannot read completely, such as {first}"
             );
-            plan.add(Finding::warning(what, "an identity with READ and ADMIN there would save all"));
+            plan.add(Finding::warning(
+                what,
+                "to save all znodes, pass an identity with READ and ADMIN there",
+            ));
         }
         Ok(Some(Undo { pending, file, is_partial: !target.skipped.is_empty() }))
     }

@@ -42,7 +42,7 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
             "{name} is not gone: {witness} reaches port {port} of {address}, though ssh does not reach {host}"
         );
         let next =
-            format!("switch {host} off, or stop the server there and disable its unit; then run this again");
+            format!("power {host} off, or stop the server there and disable its unit; then run this again");
         return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
     }
     let has_tried = |dial: &Dial| match &dial.reach {

@@ -312,7 +312,7 @@ impl Operation for Converge<'_> {
         } else if plan.may_lose_writes {
             Question::typed(format!("Cluster {cluster} may lose acknowledged writes."), cluster)
         } else if plan.stranded_clients > 0 {
-            let text = format!("{question}\nClient connections that this ends: {}.", plan.stranded_clients);
+            let text = format!("{question}\nClient connections that this closes: {}.", plan.stranded_clients);
             Question::typed(text, cluster)
         } else {
             Question::plain(question)

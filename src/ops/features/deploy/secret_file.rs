@@ -27,7 +27,10 @@ impl SecretFile {
     /// Fails if the file exists with another content.
     pub(crate) fn new(path: PathBuf, secret: String, title: &'static str) -> Result<SecretFile, Failure> {
         if path.exists() && !fs::read_to_string(&path).is_ok_and(|text| text == format!("{secret}\n")) {
-            let what = format!("{} is to hold {title}, and exists with another content", path.display());
+            let what = format!(
+                "{} is needed for {title}, but already exists with different content",
+                path.display()
+            );
             return Err(Failure::new(exit::FAILED, what).state("nothing was changed").next("move it away"));
         }
         Ok(SecretFile { path, secret, title })

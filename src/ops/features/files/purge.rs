@@ -25,7 +25,7 @@ pub enum PurgeError {
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
     /// Two directories hold files with the same name. Only one of them can belong to the database.
-    #[error("{} and {} have the same name; which of them counts cannot be known", one.display(), other.display())]
+    #[error("{} and {} have the same name; zkctl cannot tell which of them is valid", one.display(), other.display())]
     Twice { one: PathBuf, other: PathBuf },
 }
 

@@ -69,7 +69,7 @@ impl Removal {
         let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another moment";
         let Deletion { first, earlier_delete, .. } = self.deletion;
         let writes = (self.writes > 0).then(|| {
-            format!("other sessions wrote to the subtree during the deletion, in {} of the txns; that does not come back", self.writes)
+            format!("other sessions wrote to the subtree during the deletion, in {} of the txns; those writes are not recovered", self.writes)
         });
         let earlier = earlier_delete.filter(|time| first.time - time <= ATTEMPT_MS).map(|time| {
             format!(

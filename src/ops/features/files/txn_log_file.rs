@@ -52,7 +52,7 @@ pub enum RepairError {
     Io { path: PathBuf, error: io::Error },
     #[error("{0} is not a log file: {1}")]
     NoLog(String, Error),
-    #[error("{0} is whole: there is nothing to repair")]
+    #[error("{0} is intact: there is nothing to repair")]
     Whole(String),
     #[error("a server uses {0}; stop it first")]
     InUse(String),

@@ -143,8 +143,12 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
         _ => {}
     }
     if process.changed > process.started + CLOCK_SKEW_S {
-        let what = "zoo.cfg was changed after the server had started, and holds only from its next start on";
-        out.push(Finding::error(what, advice!("see that it is right, then `{}`", zkctl!("restart"))));
+        let what =
+            "zoo.cfg was changed after the server had started, and takes effect only at the next start";
+        out.push(Finding::error(
+            what,
+            advice!("check that the file is correct, then run `{}`", zkctl!("restart")),
+        ));
     }
     if server.answer == Answer::NotServing {
         out.push(Finding::error(
@@ -159,7 +163,7 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
     }
     if process.user == "root" {
         let fix = if keeps_own_unit {
-            "give its files to a user of their own, and let its unit run it as that one".into()
+            "make a dedicated user the owner of the server's files, and set that user in its unit".into()
         } else {
             advice!("add `service: {{ user: NAME }}` to the inventory, then `{}`", zkctl!("deploy"))
         };
@@ -175,14 +179,14 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
     if let Some(heap) = process.heap_mb().filter(|heap| files.snapshot_bytes * HEAP_PER_SNAPSHOT > heap << 20)
     {
         let what =
-            format!("a heap of {heap} MB is little for a snapshot of {} MB", files.snapshot_bytes >> 20);
+            format!("a heap of {heap} MB is small for a snapshot of {} MB", files.snapshot_bytes >> 20);
         out.push(Finding::error(what, advice!("raise -Xmx in conf/java.env, then `{}`", zkctl!("restart"))));
     }
     if process.is_apache()
         && let Some(version) = version(server)
         && release_numbers(version).is_some_and(|release| release < MAINTAINED)
     {
-        let what = format!("Apache ZooKeeper {version} gets no corrections any more");
+        let what = format!("Apache ZooKeeper {version} no longer gets fixes");
         out.push(Finding::warning(
             what,
             advice!("install a later release in its place, then `{}`", zkctl!("restart")),
@@ -208,7 +212,7 @@ fn unequal(imported: &Imported) -> Vec<Finding> {
         out.extend(own.filter(|(_, own)| *own != usual).map(|(name, own)| tell(&own, &usual).on(name)));
     };
     compare(&|server| member_lines(&server.config.members), &|own, usual| {
-        let what = format!("its member list is {own}; most have {usual}");
+        let what = format!("its member list is {own}; most servers have {usual}");
         Finding::error(what, advice!("`{}` gives all servers the inventory's list", zkctl!("deploy")))
     });
     let times = |server: &Server| {
@@ -219,7 +223,7 @@ fn unequal(imported: &Imported) -> Vec<Finding> {
         )
     };
     compare(&times, &|own, usual| {
-        let what = format!("it has {own}; most have {usual}");
+        let what = format!("it has {own}; most servers have {usual}");
         Finding::warning(what, advice!("make them the same in the inventory, then `{}`", zkctl!("deploy")))
     });
     out
@@ -235,7 +239,7 @@ fn of_all(imported: &Imported) -> Vec<Finding> {
             zkctl!("add"; "NAME", "--host", "HOST"),
             zkctl!("remove"; "NODE")
         );
-        out.push(Finding::error("all servers are on one host: the service stops with it", fix));
+        out.push(Finding::error("all servers are on one host: the service stops if that host fails", fix));
     }
     for engine in Engine::ALL.into_iter().rev() {
         let alike = imported.servers().filter(|(_, server)| server.process.engine() == engine);
@@ -295,10 +299,15 @@ mod tests {
                 "syncLimit=9\n",
                 Warning,
                 "b",
-                "syncLimit=9; most have tickTime=2000, initLimit=10, syncLimit=5",
+                "syncLimit=9; most servers have tickTime=2000, initLimit=10, syncLimit=5",
             ),
-            ("server.3=10.0.0.8:2182:2183\n", Error, "b", "3=10.0.0.8:participant; most have 1=10.0.0.1"),
-            ("server.1=localhost:2182:2183\n", Warning, "b", "`localhost` is this machine only"),
+            (
+                "server.3=10.0.0.8:2182:2183\n",
+                Error,
+                "b",
+                "3=10.0.0.8:participant; most servers have 1=10.0.0.1",
+            ),
+            ("server.1=localhost:2182:2183\n", Warning, "b", "`localhost` is a loopback address"),
             ("peerType=observer\n", Warning, "b", "peerType observer; the server line wins"),
             ("server.2=10.0.0.2:2182:2183\n", Warning, "b", "the last one wins"),
         ];
@@ -319,7 +328,7 @@ mod tests {
             (|s| s.process.max_files = Some(256), "only 256 files"),
             (|s| s.answer = Answer::None, "nothing answers on port 2181"),
             (|s| s.answer = Answer::NotServing, "has no leader"),
-            (|s| s.files.snapshot_bytes = 400 << 20, "1000 MB is little for a snapshot of 400 MB"),
+            (|s| s.files.snapshot_bytes = 400 << 20, "1000 MB is small for a snapshot of 400 MB"),
             (|s| s.files.places[0].free_bytes = Some(5 << 20), "only 5 MB are free in /data/server/zk2/data"),
             (|s| s.files.places[1].device = "1".into(), "on the same disk"),
             (|s| s.files.places[0].path = "/tmp/zookeeper".into(), "a reboot may empty"),
@@ -346,6 +355,6 @@ mod tests {
         srvr.version = "3.7.0-e3704b3".into();
         let all = found_for(old);
         let said = |what: &str| all.iter().any(|(_, _, said)| said.contains(what));
-        assert!(said("3.7.0 gets no corrections") && said("different releases: 3.7.0, 3.9.4"), "{all:#?}");
+        assert!(said("3.7.0 no longer gets fixes") && said("different releases: 3.7.0, 3.9.4"), "{all:#?}");
     }
 }

@@ -95,7 +95,7 @@ pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     let data = draft.data_dir().ok_or_else(|| format!("{path} does not say where its data are"))?.to_owned();
     if !data.starts_with('/') {
         return Err(format!(
-            "the working directory of process {pid}, in which its dataDir begins, {unreadable}"
+            "the working directory of process {pid}, to which its dataDir is relative, {unreadable}"
         ));
     }
     Ok(Wanted {

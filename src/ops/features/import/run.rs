@@ -132,7 +132,7 @@ async fn ask(fleet: &Fleet, target: &Target) -> Result<Seen, String> {
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if output.is_ok() { Ok(text) } else { Err(format!("{host}: {}", output.complaint())) }
     };
-    let cut_short = || format!("{host}: its answer is not whole; try again");
+    let cut_short = || format!("{host}: its answer is incomplete; try again");
     let said = answer(fleet.run_on(target, servers()).await?)?;
     let mut report = read_servers(&said).ok_or_else(cut_short)?;
     let processes = std::mem::take(&mut report.processes);
@@ -170,7 +170,7 @@ fn nothing_found(asked: &[Asked], options: &ImportOptions) -> Failure {
             lines.push(format!("{host}: none of its {found} servers has client port {port}"));
         } else if report.hidden && seen.servers.is_empty() {
             lines.push(format!(
-                "{host}: something has port 2181, and {} may not see what it is",
+                "{host}: a process listens on port 2181, and {} may not see which process it is",
                 report.login
             ));
             next = Some("run it again with --sudo, or with --user and the user of the server");

@@ -212,7 +212,7 @@ fn ask<T>(
     let request = request(NodeSpec::of(&ensemble, &node));
     async move {
         let response = fleet.ask(&ensemble, &node, &request, within).await?;
-        answer(response).ok_or_else(|| "the agent answered something else".into())
+        answer(response).ok_or_else(|| "the agent sent an unexpected reply".into())
     }
 }
 

@@ -135,7 +135,7 @@ fn written_apart(cluster: &dyn Cluster, pods: &Pods) -> Result<Vec<usize>, Halt>
     // The missing voters would start later, without a comparison.
     if !list.is_quorum(|sid| release.replicas_for(sid) <= pods.len()) {
         let fix = format!("run `{}`", release.scale_back(&list));
-        return Err(Halt::wait("the StatefulSet has the pods of no majority of the voters", fix));
+        return Err(Halt::wait("the StatefulSet has too few pods for a majority of the voters", fix));
     }
     let mut ends = Vec::new();
     for (ordinal, pod) in pods.iter().flatten().enumerate() {

@@ -85,7 +85,7 @@ pub(super) trait Cluster: Sync {
     fn pods(&self, count: usize) -> Pods {
         let status = |ordinal| {
             let answer = self.ask(ordinal, &PodRequest::Status, None)?;
-            serde_json::from_str(&answer).map_err(|_| "its status is not that of zkctl".to_owned())
+            serde_json::from_str(&answer).map_err(|_| "its status is not in zkctl's format".to_owned())
         };
         thread::scope(|scope| {
             let asked: Vec<_> = (0..count).map(|ordinal| scope.spawn(move || status(ordinal))).collect();

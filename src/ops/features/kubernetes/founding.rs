@@ -134,7 +134,7 @@ pub(super) fn beginning(
         (true, None) => Ok((Origin::Empty, None)),
         (true, Some(_)) => Err(Halt::wait(
             "takeOverFrom is set, but all volumes are empty",
-            "check fullnameOverride and persistence.claimName, or unset it",
+            "check fullnameOverride and persistence.claimName, or unset takeOverFrom",
         )),
         _ if !contents.contains(&Content::Foreign { has_log: true }) => Err(Halt::wait(
             "the volumes hold snapshots but no transaction log",
@@ -167,7 +167,7 @@ impl Founding<'_> {
         }
         replace_outdated(cluster, &pods)?;
         if pods.iter().flatten().any(PodStatus::is_foreign) && self.restore.is_some() {
-            let fix = "delete their claims, also those of the log, or unset it";
+            let fix = "delete the data and log claims of these volumes, or unset restoreFrom";
             return Err(Halt::wait("restoreFrom is set, but the volumes are not empty", fix));
         }
         let (origin, takeover) = beginning(cluster, &pods, self.choice.as_deref()).map_err(Halt::patient)?;

@@ -55,7 +55,7 @@ pub fn scale(
     let cluster = Kubernetes::of_this_pod(release).map_err(|why| Failure::new(exit::FAILED, why))?;
     let mut scaling = Scaling::of_this_pod(hook, replicas, generation);
     repeat(timeout, log, || scaling.step(&cluster)).map_err(|mut failure| {
-        failure.next.get_or_insert_with(|| "mend the cause and run the same helm command again".into());
+        failure.next.get_or_insert_with(|| "fix the cause and run the same helm command again".into());
         if hook == Hook::Shrink { failure.state("no pod was removed") } else { failure }
     })
 }

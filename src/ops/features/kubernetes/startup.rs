@@ -211,9 +211,10 @@ fn advice(release: &Release, status: &PodStatus) -> Option<String> {
              `restoreFrom` for a backup. On a first install, `{job}` says what is missing"
         ),
         Content::Foreign { .. } => format!(
-            "the volume holds a database that this chart did not make, so this pod waits; `{job}` says for what. If the \
-             ensemble serves without it, this may be the newest data: take a backup here. After you delete this pod's claims and \
-             the pod, it gets the leader's"
+            "the volume holds a database that this chart did not make, so this pod waits; `{job}` shows \
+             what it waits for. If the ensemble serves without this pod, the volume may hold the newest \
+             data: take a backup here. After you delete this pod's claims and the pod, the new pod gets \
+             the leader's database"
         ),
         Content::Member if status.is_held => format!(
             "this server waits until the volumes of all pods are compared, as after each install; `{job}` says what is missing. \

@@ -30,7 +30,7 @@ pub(super) fn ask<T: DeserializeOwned>(
     request: &PodRequest,
 ) -> Result<Result<T, String>, String> {
     let answer = cluster.ask(ordinal, request, None).and_then(|answer| {
-        serde_json::from_str(&answer).map_err(|_| "its answer is not that of zkctl".to_owned())
+        serde_json::from_str(&answer).map_err(|_| "its answer is not in zkctl's format".to_owned())
     });
     answer.map_err(|why| format!("{} could not be asked: {why}", cluster.release().pod(ordinal)))
 }
@@ -116,9 +116,9 @@ fn doubt(
         let pod = cluster.release().pod(ordinal);
         let unknown =
             |why: &str| Ok(Some(format!("the histories of {name} and {pod} cannot be compared: {why}")));
-        let Ok(end) = end else { return unknown("one cannot be read") };
+        let Ok(end) = end else { return unknown("one of them cannot be read") };
         let Some(last) = logged_end(end) else {
-            return unknown(&format!("that of {pod} ends with a snapshot"));
+            return unknown(&format!("the history of {pod} ends with a snapshot"));
         };
         let zxid = Zxid(last.zxid);
         match ask::<Option<TxnMark>>(cluster, newest, &PodRequest::TxnUpTo(last.zxid))? {

@@ -106,7 +106,7 @@ fn left_behind(
         let target = &targets[&rolled_back().find(|other| has(view, other, |it| &it.release))?.node.name];
         let what = format!("it stays on release {release}, because it has never had another");
         let fix = advice!(
-            "`{}` with the binary of {target} changes that",
+            "`{}` with the binary of {target} installs that release",
             zkctl!("upgrade", name, "--binary", "FILE")
         );
         Some(Finding::warning(what, fix).on(name).to_string())
@@ -182,7 +182,7 @@ async fn change(
         }
         let unknown: Vec<String> = named().filter_map(NodeView::why_unknown).collect();
         if releases.is_empty() && !unknown.is_empty() {
-            let next = "run the same command again when that has changed";
+            let next = "run the same command again when these nodes answer";
             return Err(Failure::new(exit::PARTIAL, unknown.join("\n"))
                 .state("nothing was changed")
                 .next(next));

@@ -383,16 +383,15 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     };
     if left.is_empty() {
         let failure = Failure::new(exit::PARTIAL, format!("no host can be reached, so {so}"));
-        return failure
-            .state("nothing was changed")
-            .advise(advice!("`{}` says what is in the way", zkctl!("check")));
+        return failure.state("nothing was changed").advise(advice!("`{}` shows the cause", zkctl!("check")));
     }
     let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);
     let left = names(&left);
     let what = format!("no write is acknowledged without {}, so {so}", names(&gone));
     let next = advice!(
-        "bring one of them back. If they are permanently lost, let {left} go on alone, without what only the others had \
-         acknowledged: take the others out of the inventory and run `{}`; then add new nodes",
+        "bring one of them back. If they are permanently lost, let {left} continue alone, which loses \
+         the writes that only the lost nodes had: remove the lost nodes from the inventory and run \
+         `{}`; then add new nodes",
         zkctl!("deploy").args(flags)
     );
     Failure::new(exit::QUORUM, what).state("nothing was changed").advise(next)

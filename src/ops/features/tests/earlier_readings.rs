@@ -62,7 +62,7 @@ fn a_deployed_name_stays() {
     world.run(&Invocation::Deploy).unwrap();
     world.write(&named("2024.10"));
     assert!(world.run(&Invocation::Deploy).unwrap().plan.is_empty());
-    assert!(world.told().contains("`2024.10` stays the name `2024.1`"));
+    assert!(world.told().contains("`2024.10` is read as the name `2024.1`"));
     // In another checkout, only the hosts know.
     std::fs::remove_dir_all(world.place.join(".zkctl")).unwrap();
     world.refuses(&Invocation::Deploy, "to keep that, write `cluster: \"2024.1\"`");

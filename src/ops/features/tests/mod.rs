@@ -754,7 +754,7 @@ fn a_deploy_that_stops_old_servers_says_how_many_clients_they_have() {
     world.run(&Invocation::Deploy).unwrap();
     let told = world.told();
     assert!(told.contains("clients are still connected to servers that stop: zk1 has 3. "), "{told}");
-    assert!(told.contains("Client connections that this ends: 3."), "{told}");
+    assert!(told.contains("Client connections that this closes: 3."), "{told}");
     assert_eq!(world.shown(), "zk4/3 zk5/3 zk6/3");
 }
 
@@ -766,7 +766,7 @@ fn weights_decide_which_servers_may_stop_join_and_leave() {
     world.write(&inventory("zk1 zk2 zk3", config));
     deployed(&world);
     let failure = world.run(&Invocation::Control(Verb::Stop, &["zk1"])).unwrap_err();
-    let what = "writes stop without zk1: 2 voters are left, which are no quorum by the groups and weights";
+    let what = "writes stop without zk1: 2 voters are left, which are not a quorum by the groups and weights";
     assert!(failure.what.starts_with(what), "{failure}");
     world.run(&Invocation::Control(Verb::Stop, &["zk2", "zk3"])).unwrap();
     world.run(&Invocation::Control(Verb::Start, &[])).unwrap();
@@ -814,7 +814,7 @@ fn a_host_that_answers_nothing_is_not_called_unreachable() {
     let of_zk2: Vec<_> = found.iter().filter(|finding| finding.nodes == ["zk2"]).collect();
     assert!(of_zk2.len() == 1 && of_zk2[0].what.contains("too slowly to be checked"), "{found:#?}");
     let failure = world.run(&Invocation::Control(Verb::Restart, &["zk2"])).unwrap_err();
-    assert_eq!(failure.what, "zk2: its host does not say how it is: nothing came back");
+    assert_eq!(failure.what, "zk2: its host did not report its state: nothing came back");
 }
 
 /// A new node must not get the ports of the host's other node.

@@ -91,13 +91,13 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     };
     let four = "zk1 zk2 zk3 zk4";
     let said = refused(&RECONFIG.replace("reconfig_auth: 'super:x'\n", ""), four);
-    assert!(said.contains("write `reconfig_auth: \"file:PATH\"` into it"), "{said}");
+    assert!(said.contains("write `reconfig_auth: \"file:PATH\"` into the inventory"), "{said}");
     let said = refused(&RECONFIG.replace("super:x", "super:wrong"), four);
     assert!(said.contains("Apache's servers do not let their members be changed"), "{said}");
     let said = refused(&RECONFIG.replace("{ reconfigEnabled: true }", "{ snapCount: 500 }"), four);
     assert!(said.contains("the inventory does not have `reconfigEnabled: true` for it"), "{said}");
     let said = refused(RECONFIG, "zk1");
-    assert!(said.contains("do not go down to one voter"), "{said}");
+    assert!(said.contains("cannot be reduced to one voter"), "{said}");
     // No quorum is left to commit a reconfig.
     let processes = ["zk1", "zk2"].map(|name| (name, world.hosts.node(name).unwrap().process));
     world.lose(1..=2);

@@ -62,7 +62,7 @@ impl NodeAgent {
     async fn text(&self, request: impl FnOnce(NodeSpec) -> Request) -> Result<String, String> {
         match self.ask(request).await? {
             Response::Ordered(text) | Response::Word(text) => Ok(text),
-            _ => Err("the agent answered something else".into()),
+            _ => Err("the agent sent an unexpected reply".into()),
         }
     }
 }
@@ -241,7 +241,10 @@ impl Top {
             let (load, listed) = answer.unwrap_or_else(|why| (NodeLoad::failed(&server.name, why), None));
             server.listed = listed;
             loads.push(match was_late[at] && load.source.is_ok() && load.report.ms == 0 {
-                true => NodeLoad::failed(&server.name, "it has answered late, and counts from now on".into()),
+                true => NodeLoad::failed(
+                    &server.name,
+                    "it answered late, so its requests are counted only from now on".into(),
+                ),
                 false => load,
             });
         }

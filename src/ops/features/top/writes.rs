@@ -29,7 +29,7 @@ async fn read(remotes: &[&NodeAgent], count: usize) -> Result<Vec<Change>, Strin
     for remote in remotes {
         match remote.ask(|node| Request::Changes { node, count }).await {
             Ok(Response::Changes(changes)) => return Ok(changes),
-            Ok(_) => why = "the agent answered something else".into(),
+            Ok(_) => why = "the agent sent an unexpected reply".into(),
             Err(error) => why = error,
         }
     }

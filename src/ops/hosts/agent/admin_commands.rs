@@ -55,7 +55,7 @@ pub(crate) async fn give_in(dir: &Path, order: &str) -> Result<String, String> {
         Err(_) => Err(format!("{} gave no answer within {} s", dir.join(SOCKET).display(), within.as_secs())),
         Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => Err("the server does not run".into()),
         Ok(Err(e)) => Err(format!("{}: {e}", dir.join(SOCKET).display())),
-        Ok(Ok(outcome)) => outcome.unwrap_or_else(|| Err("the server ended before it had answered".into())),
+        Ok(Ok(outcome)) => outcome.unwrap_or_else(|| Err("the server exited before it had answered".into())),
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) async fn reconfigure(node: &NodeSpec, members: String) -> Result<Stri
     let begun = Instant::now();
     while !is_noted() {
         if begun.elapsed() > REPLY_TIMEOUT {
-            return Err(format!("{said}, but {} does not name them", node.state_file()));
+            return Err(format!("{said}, but {} does not list the new members", node.state_file()));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

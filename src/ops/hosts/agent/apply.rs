@@ -64,7 +64,7 @@ pub(super) fn apply(wanted: &ApplyRequest) -> Done<Vec<String>> {
         let path = format!("{}/version-2/{UNTRUSTED}", node.data);
         let why = "this server had its id before, and another one has had it since\n";
         write(&path, why, 0o640, owner)?;
-        changed.push(format!("wrote {path}, since the data there is from before its id was elsewhere"));
+        changed.push(format!("wrote {path}, since the data there is out of date: another server has used this id in the meantime"));
     }
     for spec in &wanted.files {
         if let Some(database) = spec.path.strip_suffix(&format!("/{OWNER}")) {
@@ -201,7 +201,7 @@ fn directory(
 ) -> Done<()> {
     if Path::new(path).is_dir() {
         if owner::open_up(path, needed)? {
-            changed.push(format!("opened {path} to the server"));
+            changed.push(format!("gave the server access to {path}"));
         }
         return Ok(());
     }
@@ -347,7 +347,8 @@ pub(super) fn retire(node: &NodeSpec) -> Done<Vec<String>> {
             let renamed = durable::rename(&file, &to);
             if renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem) {
                 return Err(format!(
-                    "{file} is on a disk that has become read-only; switch the host off, and it counts as gone"
+                    "{file} is on a disk that has become read-only; power the host off; zkctl then \
+                     treats it as permanently lost"
                 ));
             }
             at(&file, "renaming", renamed)?;
@@ -387,7 +388,7 @@ pub(super) fn destroy(node: &NodeSpec, data: bool) -> Done<Vec<String>> {
         let left = owner::remove_files(Path::new(&dir), with_apache_logs)?;
         match left {
             0 => changed.push(format!("removed {dir}")),
-            _ => changed.push(format!("removed what is zkctl's in {dir}; {left} other files stay")),
+            _ => changed.push(format!("removed zkctl's files in {dir}; {left} other files stay")),
         }
     }
     // This fails for a directory that holds other files.

@@ -268,7 +268,7 @@ async fn wait_for_exit(server: Identity) -> Result<(), String> {
             signal(server, Signal::KILL)?;
         }
         if begun.elapsed() > STOP * 2 {
-            return Err(format!("process {} does not end, not even when killed", server.pid));
+            return Err(format!("process {} does not exit, even after SIGKILL", server.pid));
         }
         tokio::time::sleep(POLL).await;
     }

@@ -88,7 +88,7 @@ fn explained(error: &ClientError) -> String {
         ClientError::Server(ErrorCode::RECONFIGDISABLED) => "the leader lacks reconfigEnabled=true",
         ClientError::Server(ErrorCode::RECONFIGINPROGRESS) => "another change is under way; try again",
         ClientError::Server(ErrorCode::NEWCONFIGNOQUORUM) => {
-            "too few of the new voters have the leader's data for a majority of them"
+            "too few of the new voters have the leader's data to form a majority of the new voters"
         }
         _ => return error.to_string(),
     };

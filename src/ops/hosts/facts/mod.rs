@@ -67,8 +67,11 @@ impl Unreachable {
 
 impl fmt::Display for Unreachable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what =
-            if self.is_connected { "its host does not say how it is" } else { "its host cannot be reached" };
+        let what = if self.is_connected {
+            "its host did not report its state"
+        } else {
+            "its host cannot be reached"
+        };
         write!(f, "{what}: {}", self.reason)
     }
 }

@@ -77,7 +77,7 @@ fn problems(nodes: &[Node], said: &[u8]) -> Vec<Finding> {
             ("unreadable", None) => ("may not be read by its server", "change its permissions".into()),
             ("open", _) if *key == KEY_FILE && node.engine.profile().reads_zkctl_settings => (
                 "can be read or written by other users, so its server would refuse it",
-                "give it to the server's user, and `chmod 600` it".into(),
+                "make the server's user its owner, and `chmod 600` it".into(),
             ),
             _ => return None,
         };

@@ -55,7 +55,7 @@ impl Agents {
 
     fn host(&self, target: &Target) -> Result<HostFacts, String> {
         let hosts = locked(&self.hosts);
-        hosts.get(target).cloned().unwrap_or_else(|| Err("its host has not said what runs there".into()))
+        hosts.get(target).cloned().unwrap_or_else(|| Err("its host has not reported what runs there".into()))
     }
 }
 
@@ -104,7 +104,9 @@ impl Fleet {
             let host = self.agents.host(&target).unwrap_or_default();
             let program = binaries::agent_for(ensemble, &own, &host).map_err(|unfit| unfit.to_string())?;
             if let Some(client) = self.transport.ssh_client() {
-                client.terminal.note(&format!("copying zkctl to {}, where it is asked", target.name()));
+                client
+                    .terminal
+                    .note(&format!("copying zkctl to {}, to run the request there", target.name()));
             }
             let copied = self.upload(ensemble, node, &program).await;
             copied.map_err(|why| format!("zkctl could not be copied to its host: {why}"))?;

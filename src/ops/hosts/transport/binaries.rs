@@ -172,7 +172,10 @@ fn fits(ensemble: &Ensemble, program: &Program, host: &HostFacts) -> Result<(), 
     let is_linux = |is_this_machine: bool| cfg!(target_os = "linux") || !is_this_machine;
     let (what, fix) = match (is_linux(ensemble.connection == Connection::Local), is_linux(program.is_own)) {
         (true, false) => (format!("needs a binary for Linux, which {name} is not"), other_binary()),
-        (false, true) => (format!("does not run Linux, which {name} is for"), "name no other binary".into()),
+        (false, true) => (
+            format!("does not run Linux, which {name} is for"),
+            "use the running zkctl binary: leave out --binary, and `binary` in the inventory".into(),
+        ),
         _ if arch != program.arch => {
             (format!("has the architecture {arch}, and {name} is for {}", program.arch), other_binary())
         }

@@ -114,7 +114,7 @@ pub(super) fn of(
         warnings.push("`ansible_become_method` is not sudo, the only one that zkctl has; log in as root, or pass --sudo".into());
     }
     if PASSWORDS.iter().any(|name| vars.contains_key(*name)) {
-        warnings.push("passwords were not copied: zkctl asks at a terminal, and `ssh.become_password` names where sudo's is".into());
+        warnings.push("passwords were not copied: zkctl asks at a terminal, and `ssh.become_password` can refer to the sudo password".into());
     }
     let key = key.and_then(|key| {
         let path = local(project, &key);

@@ -193,7 +193,8 @@ pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
         return vec![Finding::error(what, "let the ssh user read that file, or use sudo")];
     }
     let Hidden { portable, unsupported } = hidden(settings, zoo_cfg, config);
-    let fix = "let Apache's servers run; or, to do without it, give its key to `zkctl migrate` with --accept-setting";
+    let fix = "keep running Apache ZooKeeper; or, to migrate without this setting, give its key to `zkctl \
+         migrate` with --accept-setting";
     let refusal = |what| Finding::error(format!("Apache's server was started with {what}"), fix);
     let mut out: Vec<_> = unsupported.into_iter().map(refusal).collect();
     if !portable.is_empty() {

@@ -256,7 +256,7 @@ fn a_host_is_what_ssh_takes() {
         ("a b@h", "is not a valid host"),
         ("h:2182:2183", "is not an address for the other servers"),
         ("h:22\n    ssh: {port: 24}", "`ssh.port` disagree"),
-        ("h\n    address: h:2182", "`quorum_port` or `election_port`; that of ssh is `ssh.port`"),
+        ("h\n    address: h:2182", "`quorum_port` or `election_port`; the ssh port is `ssh.port`"),
         ("h\n    address: root@h", "has a user"),
         ("h\n    bind: 0.0.0.0:2181", "the port as `client_port`"),
     ] {

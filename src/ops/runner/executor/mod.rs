@@ -33,8 +33,8 @@ const ELECT: Duration = Duration::from_secs(20);
 /// Timeout of a request that starts, stops or configures a server.
 const CONTROL: Duration = Duration::from_secs(100);
 
-pub(crate) const AGAIN: &str = "run the same command again; it goes on from here";
-const FIX_AND_REPEAT: &str = "mend the cause and run the same command again; it goes on from here";
+pub(crate) const AGAIN: &str = "run the same command again; it resumes at this step";
+const FIX_AND_REPEAT: &str = "fix the cause and run the same command again; it resumes at this step";
 
 /// The connections, files and binaries with which steps are executed.
 #[derive(Clone)]
@@ -165,5 +165,5 @@ fn rewrites_zoo_cfg(view: &NodeView) -> bool {
 }
 
 fn unexpected(response: &Response) -> String {
-    format!("the agent answered something else: {}", serde_json::to_string(response).unwrap_or_default())
+    format!("the agent sent an unexpected reply: {}", serde_json::to_string(response).unwrap_or_default())
 }

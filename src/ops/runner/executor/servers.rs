@@ -158,7 +158,7 @@ impl Executor {
                 }
                 Awaited { session_ms: Some(ms), .. } => Ok(format!("a write was acknowledged in {ms} ms")),
                 Awaited { reason: None, answer: Answer::Serving(srvr), .. } => {
-                    Ok(format!("{}; it leaves clients to the others", srvr.mode.text()))
+                    Ok(format!("{}; only the other servers serve clients", srvr.mode.text()))
                 }
                 Awaited { reason: Some(reason), .. } if reason == FULL_DISKS => {
                     Err(self.failure_on(node, "it refuses writes", reason))
@@ -191,7 +191,7 @@ impl Executor {
                 let what =
                     format!("after {after}, the others acknowledged no write for {} s", ELECT.as_secs());
                 return Err(Failure::new(exit::FAILED, what)
-                    .advise(advice!("`{}` shows how they are", zkctl!("status"))));
+                    .advise(advice!("`{}` shows each server's state", zkctl!("status"))));
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

@@ -92,7 +92,8 @@ fn describe(rereading: &Rereading) -> Finding {
             });
             Finding::error(
                 format!(
-                    "an earlier zkctl took `paths.{key}` for another place than is typed, and the node's files are in {earlier}"
+                    "an earlier zkctl resolved `paths.{key}` to a different directory than the \
+                     inventory names, and the node's files are in {earlier}"
                 ),
                 advice!("to keep that, write `{key}: {keep}`{}", take.unwrap_or_default()),
             )

@@ -60,7 +60,7 @@ fn a_check_names_the_host_and_the_fix_before_the_first_deploy() {
         ),
         (
             "zk2",
-            "`two`, the address of zk2, means 127.0.1.1 there",
+            "`two`, the address of zk2, resolves to 127.0.1.1 there",
             "| in /etc/hosts there or in DNS, give `two` the",
         ),
         (

@@ -223,7 +223,11 @@ const VARIANTS: &[Variant] = &[
         steps: &[
             Host("echo '192.168.10.127 two' >/run/hosts && mount --bind /run/hosts /etc/hosts"),
             Peer("echo '127.0.1.1 two' >/run/hosts && mount --bind /run/hosts /etc/hosts"),
-            Run(REFUSED, 8, &["`two`, the address of zk2, means 127.0.1.1 there", "quorumListenOnAllIPs"]),
+            Run(
+                REFUSED,
+                8,
+                &["`two`, the address of zk2, resolves to 127.0.1.1 there", "quorumListenOnAllIPs"],
+            ),
             Run("echo 'config: { quorumListenOnAllIPs: true }' >>inventories/one.yaml", 0, &[]),
             READY,
             Run("zkctl deploy --yes", 0, &["healthy: 2 of 2 voters serve", "!127.0.1.1"]),
