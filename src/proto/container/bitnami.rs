@@ -4,6 +4,8 @@ use super::{Lines, Variables};
 
 type Table = &'static [(&'static str, &'static str, &'static str)];
 
+pub(super) const DEFAULT_WHITELIST: &str = "srvr, mntr";
+
 /// Variable, key and default.
 const SETTINGS: Table = &[
     ("ZOO_DATA_LOG_DIR", "dataLogDir", ""),
@@ -18,7 +20,7 @@ const SETTINGS: Table = &[
     ("ZOO_MAX_SESSION_TIMEOUT", "maxSessionTimeout", "40000"),
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval", "0"),
     ("ZOO_AUTOPURGE_RETAIN_COUNT", "autopurge.snapRetainCount", "3"),
-    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist", "srvr, mntr"),
+    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist", DEFAULT_WHITELIST),
     ("ZOO_ADMIN_SERVER_ADDRESS", "admin.serverAddress", ""),
     ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort", "8080"),
     ("ZOO_PEER_TYPE", "peerType", ""),

@@ -448,3 +448,62 @@ fn a_custom_command_may_edit_the_configuration_or_set_other_variables() {
         assert_eq!(Vec::from_iter(later.names()), ["ZKCTL_DEFAULTS", "ZOO_INIT_LIMIT"]);
     }
 }
+
+/// A container that can start in each dialect.
+const ANY_DIALECT: &str = "ZOOKEEPER_CLIENT_PORT=2181|ALLOW_ANONYMOUS_LOGIN=yes";
+
+/// The whitelist that the server gets: the one in zoo.cfg, or else the one in the last flag.
+fn whitelist_of(container: &Container) -> Option<String> {
+    let Choice { dialect, variables, config, .. } = container.decide(None).unwrap();
+    let script = container.files.get(Path::new("/conf/java.env")).cloned().unwrap_or_default();
+    let flags = [dialect.default_flags(&variables), dialect.jvm_flags(&variables), script];
+    let mut settings = reading::defines(&flags.join(" "), container);
+    settings.extend(match config {
+        Config::File(file) => reading::entries(&container.files[&file]),
+        Config::Generated(generated) => reading::entries(&generated.zoo_cfg),
+    });
+    settings.remove("4lw.commands.whitelist").map(|words| words.replace(' ', ""))
+}
+
+#[test]
+fn a_whitelist_takes_effect_in_any_dialect() {
+    for items in [
+        "ZOO_4LW_COMMANDS_WHITELIST=ruok, conf",
+        "ZOO_4LW_COMMANDS_WHITELIST_FILE=/words|/words<ruok,conf\n",
+        "ZOOKEEPER_4LW_COMMANDS_WHITELIST=ruok, conf",
+        "ZOOKEEPER_4LW_COMMANDS_WHITELIST_FILE=/words|/words<ruok,conf\n",
+        "ZOO_CFG_4lw_commands_whitelist=ruok,conf",
+        "ZOO_CFG_EXTRA=snapCount=9 4lw.commands.whitelist=ruok,conf tickTime=9",
+        "JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok,conf -Xmx1g",
+        "SERVER_JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok,conf",
+        "KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=ruok,conf",
+        "JAVA_TOOL_OPTIONS=-Dzookeeper.4lw.commands.whitelist=ruok,conf",
+    ] {
+        for dialect in Dialect::ALL {
+            let container = Container::default().with(ANY_DIALECT).with(items).as_dialect(dialect);
+            let words = whitelist_of(&container).unwrap_or_default();
+            assert_eq!(words.trim_start_matches("srvr,mntr,"), "ruok,conf", "{dialect:?}: {items}");
+            let warnings = container.decide(None).unwrap().variables.without_effect(dialect);
+            let denial = format!("{} has no effect:", items.split_once('=').unwrap().0);
+            assert!(!warnings.iter().any(|warning| warning.starts_with(&denial)), "{warnings:?}");
+        }
+    }
+}
+
+#[test]
+fn a_whitelist_of_another_dialect_replaces_none_that_the_dialect_reads() {
+    let stray =
+        Container::default().with(ANY_DIALECT).with("KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=dump");
+    for (dialect, items, expected) in [
+        (Official, "ZOO_4LW_COMMANDS_WHITELIST=ruok", Some("ruok")),
+        (Official, "JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok", Some("ruok")),
+        (Official, "/conf/java.env<JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok", Some("ruok")),
+        (Official, "/conf/zoo.cfg<dataDir=/data", None),
+        (Confluent, "ZOO_4LW_COMMANDS_WHITELIST=*", Some("dump")),
+        (Bitnami, "ZOO_4LW_COMMANDS_WHITELIST=ruok", Some("ruok")),
+        (Bitnami, "ZOOKEEPER_4LW_COMMANDS_WHITELIST=ruok", Some("srvr,mntr,dump,ruok")),
+    ] {
+        let container = stray.with(items).as_dialect(dialect);
+        assert_eq!(whitelist_of(&container).as_deref(), expected, "{dialect:?}: {items}");
+    }
+}

@@ -16,6 +16,7 @@ mod reading;
 mod tests;
 mod typos;
 mod variables;
+mod whitelist;
 
 pub use choice::{Choice, choose, decide};
 pub use mounts::{Mounts, Storage};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::{Dialect, Generated, Variables};
+use super::{Dialect, Generated, Variables, whitelist};
 use crate::config::{Properties, my_id_from_text};
 use crate::ids::Sid;
 
@@ -150,9 +150,21 @@ impl Reading {
         let mut variables = all.clone();
         let checked = variables.read_files(dialect, |file| files.secret(file));
         let checked = checked.and_then(|()| dialect.check(&variables));
-        let generated = dialect.generate(&variables);
         let usual = dialect.config_file(&variables);
         let file = given.unwrap_or(&usual);
+        let script =
+            |dir: &Path| SCRIPTS.iter().filter_map(|name| files.text(&dir.join(name))).collect::<Vec<_>>();
+        let scripts =
+            [file, &usual].into_iter().filter_map(Path::parent).filter(|_| dialect != Dialect::Confluent);
+        let scripts = scripts.map(|dir| (dir, script(dir))).find(|(_, texts)| !texts.is_empty());
+
+        let mut settings = defines(&dialect.jvm_flags(&variables), files);
+        for text in scripts.iter().flat_map(|(_, texts)| texts).flatten() {
+            settings.extend(defines(text, files));
+        }
+        whitelist::adopt(dialect, &mut variables, &settings, files);
+
+        let generated = dialect.generate(&variables);
         let text = files.text(file);
         let (author, made_of) = author(text.as_ref());
         let is_current = generated.as_ref().is_ok_and(|generated| Some(&*generated.checksum()) == made_of);
@@ -167,16 +179,6 @@ impl Reading {
                 Author::Command => is_current,
                 Author::Zkctl | Author::User => given.is_some() || dialect != Dialect::Confluent,
             };
-        let script =
-            |dir: &Path| SCRIPTS.iter().filter_map(|name| files.text(&dir.join(name))).collect::<Vec<_>>();
-        let scripts =
-            [file, &usual].into_iter().filter_map(Path::parent).filter(|_| dialect != Dialect::Confluent);
-        let scripts = scripts.map(|dir| (dir, script(dir))).find(|(_, texts)| !texts.is_empty());
-
-        let mut settings = defines(&dialect.jvm_flags(&variables), files);
-        for text in scripts.iter().flat_map(|(_, texts)| texts).flatten() {
-            settings.extend(defines(text, files));
-        }
         match (&text, &generated) {
             (Some(Ok(text)), _) if is_read => settings.extend(entries(text)),
             (_, Ok(generated)) if !is_read => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Dialect, bitnami, official};
+use super::{Dialect, bitnami, official, whitelist};
 use crate::config::nearest;
 
 /// The variables that every dialect has.
@@ -25,7 +25,11 @@ const PREFIXES: [&str; 4] = ["ZOO_", "ZOOKEEPER_", "ZKCTL_", "ALLOW_ANON"];
 
 /// The variables that have a value. It has no `Debug`: some are passwords.
 #[derive(Clone)]
-pub struct Variables(BTreeMap<String, String>);
+pub struct Variables {
+    values: BTreeMap<String, String>,
+    /// The variables whose whitelist was copied into the dialect's own variable.
+    whitelist_sources: Vec<String>,
+}
 
 /// Whether Kubernetes has made this variable for a service. One named `zookeeper-client` gives `ZOOKEEPER_CLIENT_PORT=tcp://…`.
 fn is_service_link(name: &str, value: &str) -> bool {
@@ -60,19 +64,24 @@ impl Variables {
         all.retain(|name, value| {
             !value.trim().is_empty() && !is_service_link(name, value) && !defaults.contains(&(name, value))
         });
-        Variables(all)
+        Variables { values: all, whitelist_sources: Vec::new() }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.values.get(name).map(String::as_str)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+        self.values.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.values.keys().map(String::as_str)
+    }
+
+    pub(super) fn set_whitelist(&mut self, name: &str, words: String, sources: Vec<String>) {
+        self.values.insert(name.into(), words);
+        self.whitelist_sources = sources;
     }
 
     /// Gives each variable `NAME` of the dialect the text of the file that `NAME_FILE` names, without the last line end.
@@ -85,15 +94,15 @@ impl Variables {
         read: impl Fn(&str) -> Result<String, String>,
     ) -> Result<(), String> {
         for name in dialect.names() {
-            let Some(file) = self.0.remove(&format!("{name}_FILE")) else { continue };
+            let Some(file) = self.values.remove(&format!("{name}_FILE")) else { continue };
             let text = read(&file).map_err(|why| {
                 format!(
                     "{name}_FILE: cannot read {file}: {why}; mount the secret there, or set {name} instead"
                 )
             })?;
             match text.trim_end_matches(['\r', '\n']) {
-                "" => self.0.remove(name),
-                value => self.0.insert(name.clone(), value.into()),
+                "" => self.values.remove(name),
+                value => self.values.insert(name.clone(), value.into()),
             };
         }
         Ok(())
@@ -106,8 +115,11 @@ impl Variables {
             PREFIXES.iter().any(|start| name.starts_with(start))
                 || ["KAFKA_OPTS", "JVMFLAGS", "SERVER_JVMFLAGS"].contains(name)
         };
+        let is_adopted = |name: &str| self.whitelist_sources.iter().any(|source| source == name);
         let warn = |name: &str| {
-            let mut text = format!("{name} has no effect: the {} image has no such variable", dialect.name());
+            let exception = if is_adopted(name) { ", except for its whitelist" } else { "" };
+            let mut text =
+                format!("{name} has no effect{exception}: the {} image has no such variable", dialect.name());
             if let Some(near) = nearest(name, known.iter().map(String::as_str).chain(OWN)) {
                 text += &format!("; did you mean {near}?");
             }
@@ -120,6 +132,7 @@ impl Variables {
         self.names()
             .filter(is_ours)
             .filter(|name| !OWN.contains(name) && !dialect.reads(name))
+            .filter(|name| !(is_adopted(name) && whitelist::is_whitelist(name)))
             .map(warn)
             .collect()
     }

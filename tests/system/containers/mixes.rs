@@ -188,3 +188,21 @@ fn the_volumes_of_an_earlier_image_open_whole_and_never_join_by_a_guess() {
         assert_recorded_znodes(&podman, dialect);
     }
 }
+
+#[test]
+#[ignore = "builds the image: make soak-containers"]
+fn a_health_check_passes_with_the_whitelist_of_another_dialect() {
+    let podman = Podman::start("whitelist");
+    for (dialect, options) in [
+        ("confluent", "-e ZOO_4LW_COMMANDS_WHITELIST=ruok -e ZOOKEEPER_CLIENT_PORT=2181"),
+        ("official", "-e ZOOKEEPER_4LW_COMMANDS_WHITELIST=ruok"),
+        ("bitnami", "-e KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=ruok -e ALLOW_ANONYMOUS_LOGIN=yes"),
+    ] {
+        for command in [&[][..], &["bash", "-c", "exec zkServer.sh start-foreground"]] {
+            let log = serve(&podman, options, command);
+            assert!(log.contains(&format!("dialect: {dialect}")), "{log}");
+            podman.exec("zk", "echo ruok | nc -w 30 localhost 2181").says("imok");
+            podman.exec("zk", "echo dump | nc -w 30 localhost 2181").says("not in the whitelist");
+        }
+    }
+}
