@@ -17,6 +17,7 @@ hooks: true
 # global.imageRegistry replaces the registry in `repository`, and global.imagePullSecrets are added.
 image:
   repository: localhost/zkctl
+  # Empty means the chart's version. Any other tag stays through `helm upgrade --reuse-values`.
   tag: latest
   pullPolicy: IfNotPresent
 imagePullSecrets: []

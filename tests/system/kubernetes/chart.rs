@@ -217,3 +217,9 @@ fn another_chart_can_depend_on_it_under_an_alias() {
     rendered.says("servers: solr-zookeeper.default.svc.cluster.local:2181").says("replicas: 5");
     assert!(!rendered.stdout.contains("runAsUser") && !rendered.stdout.contains("fsGroup:"));
 }
+
+#[test]
+fn an_empty_tag_means_the_version_of_the_chart() {
+    let objects = render("image.tag=,backup.enabled=true");
+    assert_eq!(values_of(&objects, "image"), [format!("'localhost/zkctl:{}'", env!("CARGO_PKG_VERSION"))]);
+}

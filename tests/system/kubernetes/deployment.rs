@@ -224,3 +224,37 @@ fn an_upgrade_from_the_first_release_of_the_chart_keeps_all_data() {
     install(&cluster, "replicas=3");
     is_whole(&cluster, 3, &writer);
 }
+
+#[test]
+#[ignore = "needs Kubernetes: make soak-kubernetes"]
+fn an_upgrade_with_reused_values_takes_the_new_image_unless_a_tag_is_carried_over() {
+    let cluster = Cluster::start("versions", None);
+    let packager = root().join("packaging/chart");
+    for version in ["8.0.0", "9.0.0"] {
+        must(packager.to_str().unwrap(), &[version, "localhost/zkctl", cluster.dir.to_str().unwrap()]);
+    }
+    // No image has these tags, so no pod starts.
+    let check = |arguments: &str, tag: &str, advised_tag: Option<&str>| {
+        let notes = cluster
+            .run(&format!("helm {arguments} --no-hooks --set fullnameOverride=zk,image.pullPolicy=Never"));
+        let image =
+            cluster.run("kubectl get statefulset zk -o jsonpath={.spec.template.spec.containers[0].image}");
+        assert_eq!(image.stdout, format!("localhost/zkctl:{tag}"));
+        notes.says(&format!("The image is localhost/zkctl:{tag}."));
+        assert_eq!(notes.stdout.split_once("--set image.tag=").map(|(_, rest)| rest.trim()), advised_tag);
+    };
+    let upgrade = "upgrade zk zkctl-9.0.0.tgz --reuse-values";
+    check("install zk zkctl-8.0.0.tgz", "8.0.0", None);
+    check(upgrade, "9.0.0", None);
+    for (old, advised, new) in
+        [("8.0.0", "\"\"", "9.0.0"), ("8.0.0-minimal", "9.0.0-minimal", "9.0.0-minimal")]
+    {
+        check(&format!("upgrade zk zkctl-8.0.0.tgz --set image.tag={old}"), old, None);
+        check(upgrade, old, Some(advised));
+        check(&format!("{upgrade} --set image.tag={advised}"), new, None);
+    }
+    // Like the chart of release 0.3.0, the one in the source has a tag among its defaults.
+    check(&format!("upgrade zk {} --reset-values", chart().display()), "latest", Some("\"\""));
+    check(upgrade, "latest", Some("\"\""));
+    check(&format!("{upgrade} --set image.tag=\"\""), "9.0.0", None);
+}

@@ -47,7 +47,7 @@ labels:
 {{- with (.Values.global).imageRegistry -}}
   {{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") -}}
 {{- end -}}
-{{ $repository }}:{{ .Values.image.tag }}
+{{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{/*
