@@ -35,6 +35,7 @@ pgo:
 image: dist
 	set -e; for binary in target/dist/build/*-unknown-linux-gnu/dist/zkctl; do \
 		arch=$$(echo "$$binary" | sed 's|.*/\([^/-]*\)-unknown.*|\1|; s/x86_64/amd64/; s/aarch64/arm64/'); \
+		packaging/image-base --update "$$arch" >/dev/null; \
 		packaging/image "$$binary" "localhost/zkctl:$$arch" "target/dist/zkctl-image-$$arch.tar.gz"; \
 		[ "$$arch" != "$$(dpkg --print-architecture)" ] || podman tag "localhost/zkctl:$$arch" localhost/zkctl:latest; \
 	done
