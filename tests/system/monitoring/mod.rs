@@ -4,3 +4,4 @@ mod alerts;
 mod four_letter_words;
 pub(crate) mod http;
 mod namespace_metrics;
+mod prometheus;

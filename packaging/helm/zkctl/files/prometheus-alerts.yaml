@@ -9,7 +9,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer. `zkctl status` shows why, `zkctl start` starts what is stopped."
       - alert: ZooKeeperNoLeader
-        expr: absent(learners{job="zookeeper-@CLUSTER@"})
+        # A standalone server needs no leader. Unlike a read-only member, it has no quorum size and has never been in an election.
+        expr: absent(learners{job="zookeeper-@CLUSTER@"}) unless on (job) (uptime{job="zookeeper-@CLUSTER@"} unless quorum_size{job="zookeeper-@CLUSTER@"} and looking_count{job="zookeeper-@CLUSTER@"} == 0)
         for: 1m
         labels: { severity: critical }
         annotations:
