@@ -52,6 +52,8 @@ jobs:
           # Some parts build earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/setup
+      # A part may rely on what `make test` installs, such as python3-venv.
+      - run: tests/install-deps
       - if: startsWith(matrix.part, 'libfuzzer')
         run: rustup toolchain install nightly --profile minimal && cargo install --locked cargo-fuzz
       # Kubernetes needs cgroups v1, and GitHub's machines have v2.
