@@ -9,6 +9,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failing test shows what happened")]
 
 mod apache;
+mod applications;
 mod clients;
 mod containers;
 mod kerberos;

@@ -21,7 +21,7 @@ const FLAGS: &str =
     "-Djute.maxbuffer=4194304 -Dzookeeper.DigestAuthenticationProvider.superDigest=super:c2VjcmV0";
 
 /// Three servers, each with its zoo.cfg and myid, started by Apache's script; and an inventory that names them.
-pub(super) fn manual_ensemble(name: &str) -> Project {
+pub(crate) fn manual_ensemble(name: &str) -> Project {
     manual_ensemble_with(name, SMALL)
 }
 

@@ -1,7 +1,7 @@
 //! The operator's commands: on this machine without SSH, on `hosts` with sshd, and on hosts that boot `systemd`.
 
 mod ansible;
-mod apache_adoption;
+pub(crate) mod apache_adoption;
 mod apache_install;
 mod apache_protections;
 mod apache_reconfig;
