@@ -64,7 +64,7 @@ impl Continuity {
         }
         // A leader with full disks has refused the earlier write, and the refusal is lost. Now it would be applied out of order.
         if mutant!(client.has_overtaken_write, OvertakenWriteResubmitted => false) {
-            return Some("a later write was decided before its unanswered one");
+            return Some("one of its writes is unanswered, and a later write has already been decided");
         }
         None
     }

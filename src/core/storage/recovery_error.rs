@@ -123,7 +123,9 @@ pub enum LogDirectory {
     #[error("the log directory (dataLogDir) was wiped, or is not the one that this database was used with")]
     Lost,
     /// The log directory was lost earlier, and the server has continued with another one.
-    #[error("the log directory (dataLogDir) is out of date: this database has since run without it")]
+    #[error(
+        "the log directory (dataLogDir) is out of date: this database was last used with a different log directory"
+    )]
     Older,
     #[error("the log directory (dataLogDir) belongs to another database than the data directory (dataDir)")]
     Another,

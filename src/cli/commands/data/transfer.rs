@@ -20,7 +20,7 @@ pub(crate) struct WriteFlags {
     /// Delete the znodes below the target that the source does not have
     #[arg(long, conflicts_with = "skip_unreadable")]
     prune: bool,
-    /// With --prune, allow the target / for a source that is not /: all other znodes of the ensemble are deleted
+    /// Allow --prune when the target is / and the source is a subtree. This deletes all other znodes of the target ensemble
     #[arg(long, requires = "prune")]
     prune_root: bool,
     /// With --prune, keep the subtrees that an export marks as unreadable

@@ -89,7 +89,8 @@ fn common_trust(job: &Job<'_>, survey: &Survey, keyring: Option<&Keyring>) -> Re
     survey.check(&job.ensemble.name)?;
     if let Some(view) = survey.views.iter().find(|view| !view.in_inventory) {
         let what = format!("{} is a member, and the inventory does not name it", view.node.name);
-        return Err(refuse(exit::PREFLIGHT, what).next("use the current inventory, or deploy this one first"));
+        return Err(refuse(exit::PREFLIGHT, what)
+            .next("use the current inventory, which names every member, or deploy this inventory first"));
     }
     let fit = |all: &Consensus| survey.servers.iter().all(|server| all.fits(&server.trust));
     let common = Consensus::of(&survey.views, keyring, unix_seconds()).filter(fit);

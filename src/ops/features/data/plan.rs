@@ -235,9 +235,13 @@ pub async fn plan_deletion(
                 "{} is an ephemeral of an open session, and no undo brings it back",
                 target.path(&found)
             );
-            planner
-                .checks
-                .add("ephemerals", Finding::warning(what, "stop its client first, if that still needs it"));
+            planner.checks.add(
+                "ephemerals",
+                Finding::warning(
+                    what,
+                    "if the client that owns this znode still relies on it, stop the client first",
+                ),
+            );
         }
         planner.prune(&mut target, &found).map_err(|failure| {
             failure.state("nothing was changed").next("pass an identity with --auth, --user or --cert")

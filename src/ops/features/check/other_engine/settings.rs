@@ -77,7 +77,7 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
     let may_be_3_10 = release.is_none() || is_from_3_10(release);
     let why = |key: &str, value: &str| match key {
         _ if key.starts_with("authProvider.") && is_warned_of(key, value, Cause::AbsentFeature) => {
-            Some("zkctl does not load Java classes, so this provider would neither admit nor refuse a client")
+            Some("zkctl does not load Java classes, so this authentication provider would have no effect")
         }
         "ssl.authProvider" if value != "x509" => {
             Some("zkctl does not load Java classes, so it would admit every certificate of a trusted CA")
