@@ -18,8 +18,11 @@ use zkctl_proto::zxid::{Epoch, Zxid};
 
 /// The shadow gives up instead of costing the leaders one more snapshot.
 pub const SNAPSHOTS_MAX: u64 = 3;
-/// The link is reset when txns have arrived this late for this long.
+/// The link is reset when txns have arrived this late for `LATE_MAX_MS`. A single late one may come from a pause of the leader.
 const LAG_MAX_MS: u64 = 5000;
+const LATE_MAX_MS: u64 = 1000;
+/// A snapshot gets one more millisecond for so many bytes. The leader's queue thus stays in proportion to its tree.
+const SNAPSHOT_BYTES_PER_MS: u64 = 10_000;
 /// The link is reset when the handshake or a snapshot makes no progress for this long.
 pub const STALL_MAX_MS: u64 = 5000;
 /// The same at other times. An idle leader sends only a ping in every half tick.
@@ -34,6 +37,8 @@ pub struct Counts {
     /// Successful txns that carried no digest.
     pub without_digest: u64,
     pub snapshots: u64,
+    /// For how long the copy was complete and a leader was heard.
+    pub followed_ms: u64,
     /// How much later the last txn arrived than the fastest one of this link. It needs no common clock with the leader.
     pub lag_ms: u64,
     pub highest_lag_ms: u64,
@@ -62,7 +67,8 @@ enum Phase {
 /// What is known about the present link. Times are milliseconds of the caller's clock.
 struct Link {
     phase: Phase,
-    opened: u64,
+    admitted: u64,
+    received_bytes: u64,
     progressed: u64,
     inbound: Vec<u8>,
     /// An observer gets proposals only while it catches up, each directly before its commit.
@@ -77,7 +83,8 @@ impl Link {
     fn new(now: u64) -> Link {
         Link {
             phase: Phase::Joining,
-            opened: now,
+            admitted: now,
+            received_bytes: 0,
             progressed: now,
             inbound: Vec::new(),
             proposal: None,
@@ -106,7 +113,7 @@ fn unreadable(why: impl std::fmt::Display) -> LinkEnd {
 }
 
 impl Shadow {
-    /// `snapshot_ms` bounds the transfer of a snapshot, during which the leader queues every txn.
+    /// `snapshot_ms` bounds the transfer of a small snapshot, during which the leader queues every txn.
     pub fn new(sid: Sid, seed: u64, snapshot_ms: u64) -> Shadow {
         Shadow {
             sid,
@@ -206,13 +213,22 @@ impl Shadow {
         self.link.inbound = inbound;
         let is_loading = matches!(self.link.phase, Phase::Loading(..));
         if used > 0 || (is_loading && !bytes.is_empty()) {
+            if matches!(self.link.phase, Phase::Following) {
+                self.counts.followed_ms += now - self.link.progressed;
+            }
             self.link.progressed = now;
         }
-        if is_loading && now - self.link.opened > self.snapshot_ms {
+        self.link.received_bytes += bytes.len() as u64;
+        let taken_ms = now - self.link.admitted;
+        if is_loading
+            && !bytes.is_empty()
+            && taken_ms > self.snapshot_ms.saturating_add(self.link.received_bytes / SNAPSHOT_BYTES_PER_MS)
+        {
             return Err(LinkEnd::Final(format!(
-                "the snapshot took more than {} s, during which the leader queued every transaction; run the shadow nearer to \
-                 the leader, or raise --snapshot-timeout",
-                self.snapshot_ms / 1000
+                "the snapshot arrives too slowly ({} MB in {} s), and the leader queues every transaction meanwhile. Run the shadow \
+                 nearer to the leader. Raise --snapshot-timeout only if the leader's free heap can hold the writes of that time",
+                self.link.received_bytes >> 20,
+                taken_ms / 1000
             )));
         }
         let limit = if is_loading || !self.is_admitted() { STALL_MAX_MS } else { SILENCE_MAX_MS };
@@ -270,7 +286,7 @@ impl Shadow {
                 self.counts.snapshots += u64::from(self.wants_snapshot);
                 let last = (!self.wants_snapshot).then(|| self.tree.last_zxid());
                 Message::AckEpoch { last, current_epoch: None }.encode(out);
-                self.link.phase = Admitted;
+                (self.link.phase, self.link.admitted) = (Admitted, now);
             }
             (Admitted, Message::Snap { zxid, .. }) => {
                 if !self.wants_snapshot {
@@ -364,7 +380,7 @@ impl Shadow {
         counts.highest_lag_ms = counts.highest_lag_ms.max(counts.lag_ms);
         if counts.lag_ms <= LAG_MAX_MS {
             link.late_since = None;
-        } else if now - *link.late_since.get_or_insert(now) > LAG_MAX_MS {
+        } else if now - *link.late_since.get_or_insert(now) > LATE_MAX_MS {
             return Err(LinkEnd::Retry(format!("the shadow has fallen {} s behind", counts.lag_ms / 1000)));
         }
         Ok(())
@@ -426,11 +442,27 @@ mod tests {
     }
 
     #[test]
+    fn a_snapshot_gets_more_time_only_while_it_arrives_fast() {
+        for (bytes_per_s, end) in [(240_000, Some(6)), (12_000_000, None)] {
+            let (mut shadow, mut head) = (Shadow::new(Sid(9), 0, 5000), Vec::new());
+            Message::LeaderInfo { epoch: Epoch(1), zkctl: false }.encode(&mut head);
+            Message::Snap { zxid: Zxid::ZERO, lists: Bytes::new() }.encode(&mut head);
+            // No sessions, no ACLs, and a root with a long value.
+            [0, 0, 0, 100 << 20].into_iter().for_each(|number| zkctl_proto::jute::put_i32(&mut head, number));
+            shadow.on_bytes(0, &head, &mut Vec::new()).unwrap();
+            let is_ended = |second: &u64| {
+                shadow.on_bytes(second * 1000, &vec![0; bytes_per_s], &mut Vec::new()).is_err()
+            };
+            assert_eq!((1..8).find(is_ended), end);
+        }
+    }
+
+    #[test]
     fn a_slow_shadow_leaves_and_gives_up_after_three_snapshots() {
         let mut shadow = Shadow::new(Sid(9), 0, 1000);
         for round in 1..=3 {
             join(&mut shadow);
-            assert_eq!(follow(&mut shadow, 2000), Some(10));
+            assert_eq!(follow(&mut shadow, 2000), Some(8));
             assert_eq!(shadow.on_disconnected(false).is_err(), round == 3);
         }
     }

@@ -12,7 +12,7 @@ use crate::hosts::agent::{Mode, answer_to_srvr};
 use crate::hosts::facts::ANSWER;
 use crate::runner::job::Context;
 use zkctl_client::four_letter_word;
-use zkctl_proto::config::{HostPort, Member, MemberList, is_loopback};
+use zkctl_proto::config::{Draft, HostPort, Member, MemberList, MyId, escaped, is_loopback, names_members};
 
 /// What a znode takes in a snapshot beside its path and data.
 const ZNODE_BYTES: u64 = 76;
@@ -77,13 +77,29 @@ pub async fn examine(
     let of_nodes = inventory.iter().flat_map(|ensemble| &ensemble.nodes).map(|node| &node.config);
     let settings: Vec<_> = of_nodes.chain(&zoo_cfg).collect();
     let differences = settings.iter().flat_map(|settings| on_zkctl(settings, release_numbers(&srvr.version)));
-    let obstacles = differences.map(|difference| format!("{}: {}", difference.key, difference.why)).collect();
+    let differences = differences.map(|difference| format!("{}: {}", difference.key, difference.why));
+    let obstacles = differences.chain(settings.iter().flat_map(|settings| refused(settings))).collect();
     Ok(Production {
         quorum_ports,
         release: srvr.version.split('-').next().unwrap_or_default().to_owned(),
         snapshot: snapshot_size(srvr.znodes, &word("mntr").await.unwrap_or_default()),
         obstacles: (!settings.is_empty()).then_some(obstacles),
     })
+}
+
+/// The settings with which zkctl's server would not start. Files that they do not name may be named by flags of the JVM.
+fn refused(settings: &BTreeMap<String, String>) -> Vec<String> {
+    let mut text = "dataDir=/\nclientPort=1\njava.security.auth.login.config=/\n".to_owned();
+    for store in ["ssl.keyStore", "ssl.trustStore", "ssl.quorum.keyStore", "ssl.quorum.trustStore"] {
+        text += &format!("{store}.location=unknown.pem\n");
+    }
+    for (key, value) in settings.iter().filter(|(key, _)| !names_members(key) && *key != "standaloneEnabled")
+    {
+        text += &format!("{}={}\n", escaped(key), escaped(value));
+    }
+    let refused = Draft::read("zoo.cfg", &text, &[]).finish(MyId::Unchecked, None).err();
+    let errors = refused.into_iter().flat_map(|refused| refused.errors);
+    errors.filter_map(|error| Some(format!("{}: {}", error.key?, error.reason))).collect()
 }
 
 /// A wildcard or loopback address in the list means the machine of the server that has told it, which is `source`.
@@ -107,5 +123,19 @@ fn snapshot_size(znodes: u64, mntr: &str) -> String {
         None => format!(
             "{znodes} znodes, {megabytes} MB plus their paths and data (mntr would tell how much, but is not whitelisted)"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_with_which_zkctl_does_not_start_is_an_obstacle() {
+        let count = |key: &str| {
+            let settings = [("secureClientPort", "2281"), ("dynamicConfigFile", "/f"), (key, "true")];
+            refused(&settings.map(|(key, value)| (key.into(), value.into())).into()).len()
+        };
+        assert_eq!(["sslQuorum", "quorum.auth.enableSasl", "ssl.ocsp", "ssl.crl"].map(count), [0, 0, 1, 1]);
     }
 }

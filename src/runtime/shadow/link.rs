@@ -45,11 +45,18 @@ impl Credentials {
     /// Why a leader may have closed the connection instead of answering. Apache ZooKeeper tells that only to its own log.
     pub(super) fn likely_refusal(&self) -> &'static str {
         match (&self.keys, &self.sasl) {
-            (_, None) => "it may require SASL between servers (pass --peer-jaas), and its log says why",
+            (None, None) => {
+                "it may require TLS (pass --peer-ca and --peer-cert) or SASL (pass --peer-jaas), and its log says why"
+            }
+            (Some(_), None) => {
+                "it may require SASL (pass --peer-jaas) or a certificate for this machine's IP address, and its log says why"
+            }
             (None, Some(_)) => {
                 "it may require TLS between servers (pass --peer-ca and --peer-cert), and its log says why"
             }
-            (Some(_), Some(_)) => "its log says why",
+            (Some(_), Some(_)) => {
+                "it may require a certificate for this machine's IP address, and its log says why"
+            }
         }
     }
 }

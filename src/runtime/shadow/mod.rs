@@ -111,6 +111,9 @@ impl<'a> Runner<'a> {
                 let begun = Instant::now();
                 if let Some(why) = self.try_leader(&place)? {
                     refusals += &format!("\n  {place}: {why}");
+                    if why == CLOSED {
+                        refusals += &format!("; {}", self.credentials.likely_refusal());
+                    }
                     continue;
                 }
                 // A leader that keeps dropping the shadow is asked ever more rarely.
@@ -160,9 +163,6 @@ impl<'a> Runner<'a> {
         let why = match ended {
             Ok(()) => return Ok(None),
             Err(LinkEnd::Final(why)) => return Err(why),
-            Err(LinkEnd::Retry(why)) if why == CLOSED && !was_admitted => {
-                format!("{why}; {}", self.credentials.likely_refusal())
-            }
             Err(LinkEnd::Retry(why)) => why,
         };
         if was_admitted {

@@ -50,8 +50,8 @@ pub(super) struct Shadow {
     /// Stop after this time: seconds, or a duration such as 1h30m
     #[arg(long, value_name = "SECONDS", value_parser = time::seconds)]
     duration: Option<Duration>,
-    /// Give up if a snapshot takes longer, since the leader queues all transactions meanwhile
-    #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = time::seconds)]
+    /// Give up if a snapshot takes longer than this plus 1 s for each 10 MB, since the leader queues all transactions meanwhile
+    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = time::seconds)]
     snapshot_timeout: Duration,
     /// At the end, write the copy as a snapshot into this new or empty directory
     #[arg(long, value_name = "DIR")]
@@ -91,7 +91,7 @@ impl Shadow {
             Runner::new(production.quorum_ports.clone(), credentials, self.snapshot_timeout, &monitor)
                 .map_err(failed)?;
         if !(cli.globals.quiet && cli.globals.yes) {
-            err(&report::cost(&production, runner.sid));
+            err(&report::cost(&production, runner.sid, self.snapshot_timeout));
         }
         features::confirm(&context, &Question::plain("Join the ensemble?"))?;
         if let Some(directory) = &self.keep_copy {

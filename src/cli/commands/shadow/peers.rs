@@ -14,6 +14,10 @@ type Settings = BTreeMap<String, String>;
 const FOR_PEERS: [&str; 7] =
     ["sslQuorum", "ssl.quorum.", "zkctl.ssl.", "quorum.auth.", "java.security.", "kerberos.", "user.dir"];
 
+fn is_for_peers(key: &str) -> bool {
+    FOR_PEERS.iter().any(|start| key.starts_with(start))
+}
+
 #[derive(Args)]
 pub(super) struct PeerFlags {
     /// Use TLS on the quorum port, and trust the certificates in this file
@@ -42,13 +46,22 @@ impl PeerFlags {
         let text = read_config(file).map_err(|e| format!("--peer-config: cannot read {file}: {e}"))?;
         let lines = Properties::parse(file, text.trim_start_matches('\u{feff}'))
             .map_err(|problem| problem.to_string())?;
+        if !lines.entries.iter().any(|line| line.key == "dataDir" || is_for_peers(&line.key)) {
+            return Err(format!(
+                "--peer-config: {file} has neither dataDir nor a setting for peers; name a member's zoo.cfg"
+            ));
+        }
         Ok(Some(lines.entries.into_iter().map(|line| (line.key, line.value)).collect()))
     }
 
     /// The flags replace the corresponding settings of `zoo_cfg`.
     pub(super) fn credentials(&self, zoo_cfg: Option<&Settings>) -> Result<Credentials, String> {
         let mut settings = zoo_cfg.cloned().unwrap_or_default();
-        settings.retain(|key, _| FOR_PEERS.iter().any(|start| key.starts_with(start)));
+        settings.retain(|key, _| is_for_peers(key));
+        let has_known_type = |file: &&String| [".pem", ".p12", ".jks"].iter().any(|end| file.ends_with(end));
+        if let Some(file) = self.peer_ca.iter().chain(&self.peer_cert).find(|file| !has_known_type(file)) {
+            return Err(format!("{file}: the name must end with .pem, .p12 or .jks, which tells the format"));
+        }
         if self.peer_ca.is_some() {
             settings.retain(|key, _| !key.contains("Store."));
         }

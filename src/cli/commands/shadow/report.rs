@@ -14,13 +14,15 @@ use zkctl_ops::features::shadow::Production;
 use zkctl_proto::ids::Sid;
 use zkctl_runtime::shadow::Status;
 
-pub(super) fn cost(production: &Production, sid: Sid) -> String {
+pub(super) fn cost(production: &Production, sid: Sid, timeout: Duration) -> String {
+    let seconds = timeout.as_secs();
     let Production { release, snapshot, .. } = production;
     format!(
         "The shadow will join this ensemble (ZooKeeper {release}) as observer {sid}.\n\
          The leader sends it one snapshot, and then each transaction.\n\
          The snapshot has {snapshot}.\n\
-         If the shadow hangs or falls behind, the link is reset. It gives up after {SNAPSHOTS_MAX} snapshots.\n\
+         Meanwhile the leader queues all writes in its heap, for at most {seconds} s plus 1 s for each 10 MB.\n\
+         If the shadow hangs or lags for 5 s, the link is reset. It gives up after {SNAPSHOTS_MAX} snapshots.\n\
          One risk remains: if this machine or its network vanishes during a snapshot, the leader\n\
          queues every transaction in its heap until TCP gives up, by default after about 15 minutes.\n"
     )
@@ -91,7 +93,8 @@ impl Report {
                 failed("nothing was compared, because the leader sends no digests")
                     .next("digests need Apache ZooKeeper 3.6 or later, without digest.enabled=false")
             }
-            _ if counts.digests_compared == 0 => failed("nothing was compared, because no write arrived after the snapshot")
+_ if counts.digests_compared == 0 && self.status.copy.is_none() => failed("nothing was compared, because the shadow was stopped before it had a complete copy"),
+            _ if counts.digests_compared == 0 => failed("nothing was compared, because no write reached the shadow after its snapshot")
                 .next("let the shadow run longer, while clients write"),
             (None, Some(Err(error))) => failed(&format!("the digests agree, but the copy could not be kept: {error}")),
             (None, _) => return None,
@@ -112,6 +115,7 @@ impl Report {
             "id": self.sid.0,
             "state": state,
             "elapsed_ms": self.elapsed.as_millis() as u64,
+            "followed_ms": counts.followed_ms,
             "transactions": counts.transactions,
             "largest_transaction_bytes": counts.largest_transaction,
             "digests_compared": counts.digests_compared,
@@ -147,7 +151,16 @@ impl Report {
             Some(Err(error)) => format!("not kept: {error}"),
         };
         let mut rows = vec![
-            ("transactions", format!("{} applied in {} s", counts.transactions, self.elapsed.as_secs())),
+            (
+                "followed",
+                format!(
+                    "for {} of {} s; {} at the end",
+                    counts.followed_ms / 1000,
+                    self.elapsed.as_secs(),
+                    self.status.state
+                ),
+            ),
+            ("transactions", format!("{} applied", counts.transactions)),
             ("digests", digests),
             ("lag", format!("{} ms, at most {} ms", counts.lag_ms, counts.highest_lag_ms)),
             ("snapshots", counts.snapshots.to_string()),

@@ -17,7 +17,8 @@ pub(crate) struct Shadow {
 impl Shadow {
     pub(crate) fn start(project: &Project, flags: &str) -> Shadow {
         let file = |name| File::create(project.path.join(name)).unwrap();
-        let mut command = project.command(format!("shadow --yes -o json {flags}").trim_end());
+        let mut command =
+            project.command(format!("shadow --yes -o json --snapshot-timeout 60 {flags}").trim_end());
         let child = command.stdout(file("shadow.json")).stderr(file("shadow.log")).spawn().unwrap();
         Shadow { child, directory: project.path.clone() }
     }
