@@ -126,17 +126,24 @@ pub fn check_identity_allowing(pem: &str, authority: &str, allows_weak: bool) ->
     };
     let read = |name: &str| Ok(if name == own { pem } else { authority }.as_bytes().to_vec());
     // This check gives the better message.
-    check_both_usages(pem, authority, allows_weak)?;
+    check_usages(pem, authority, allows_weak, &OF_SERVERS)?;
     Secrets::load(&settings, &read).map(drop)
 }
 
 /// Whether others that trust `authority` accept the first certificate in `pem` now, if they allow its algorithms.
 pub fn check_chain(pem: &str, authority: &str) -> Result<(), String> {
-    check_both_usages(pem, authority, true)
+    check_usages(pem, authority, true, &OF_SERVERS)
+}
+
+/// Like [`check_chain`], for a certificate that only a client shows.
+pub fn check_client_chain(pem: &str, authority: &str) -> Result<(), String> {
+    check_usages(pem, authority, true, &[Usage::Client])
 }
 
 /// A server shows its certificate both when it is connected to and when it connects.
-fn check_both_usages(pem: &str, authority: &str, allows_weak: bool) -> Result<(), String> {
+const OF_SERVERS: [Usage; 2] = [Usage::Server, Usage::Client];
+
+fn check_usages(pem: &str, authority: &str, allows_weak: bool, usages: &[Usage]) -> Result<(), String> {
     let (chain, trusted) = (pem_certificates(pem.as_bytes())?, pem_certificates(authority.as_bytes())?);
     let ([first, others @ ..], [_, ..]) = (&chain[..], &trusted[..]) else {
         return Err("there is no certificate, written as PEM".into());
@@ -144,7 +151,7 @@ fn check_both_usages(pem: &str, authority: &str, allows_weak: bool) -> Result<()
     let provided = aws_lc_rs::default_provider().signature_verification_algorithms;
     let validator = Validator::new(&trusted, Algorithms { provided, allows_weak }, Crls::default())?;
     let check = |usage| validator.check(first, others, usage, UnixTime::now()).map_err(|why| why.to_string());
-    check(Usage::Server).and_then(|()| check(Usage::Client))
+    usages.iter().copied().try_for_each(check)
 }
 
 /// A server's own certificates and those of the CAs that it trusts, as PEM, whatever the format of its stores.

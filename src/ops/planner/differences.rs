@@ -144,7 +144,7 @@ pub(super) fn reasons_to_restart(goal: &Goal, view: &NodeView, facts: &NodeFacts
         let of = if process.engine.profile().runs_on_jvm { "of Java or of the log" } else { "of JAAS" };
         why.push(format!("its settings {of} change"));
     }
-    let lacking = crate::inventory::jvm_settings::lacking(&view.node.config, &process.jvm_settings);
+    let lacking = crate::hosts::agent::lacking_flags(facts, &view.node.config);
     if view.node.is_foreign() && process.engine == view.node.engine && !lacking.is_empty() {
         why.push(format!("its JVM was started without the inventory's {}", lacking.join(", ")));
     }

@@ -48,7 +48,7 @@ impl Rendered {
         }
         let process = facts.process.as_ref().filter(|process| process.engine == node.engine);
         let (Some(process), Some(found)) = (process, &facts.zoo_cfg) else { return self };
-        if !has_options && jvm_settings::lacking(&node.config, &process.jvm_settings).is_empty() {
+        if !has_options && crate::hosts::agent::lacking_flags(facts, &node.config).is_empty() {
             self.apache.retain(|(name, _)| *name != JVM_OPTIONS);
         }
         let lines = Properties::parse("zoo.cfg", found).unwrap_or_default();

@@ -10,7 +10,6 @@ use crate::engine::release_numbers;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::launcher::{Launcher, Query, ask};
 use crate::hosts::transport::Target;
-use crate::inventory::jvm_settings;
 use crate::inventory::{Scope, quoted};
 use crate::planner::{Plan, Step};
 use crate::runner::job::{Job, in_order};
@@ -127,7 +126,8 @@ impl<'a> Handling<'a> {
         if !self.starts || !node.is_foreign() || self.foreign_pid().is_none() {
             return None;
         }
-        let lacking = jvm_settings::lacking(&node.config, &self.view.process()?.jvm_settings).join(", ");
+        let lacking =
+            crate::hosts::agent::lacking_flags(self.view.facts.as_ref().ok()?, &node.config).join(", ");
         let what = format!("its JVM lacks {lacking}, which zkctl cannot pass through service.start");
         (!lacking.is_empty()).then_some(Finding::error(
             what,

@@ -23,7 +23,10 @@ use zkctl_core::storage::{self, DiskError, DiskSpaceMarks, Recovered, RecoveryOp
 use zkctl_core::tree::ExtendedTypes;
 use zkctl_core::zab;
 use zkctl_gssapi::jaas::user_name;
-use zkctl_proto::config::{Draft, DynamicFile, KeyedSessions, MyId, SESSION_KEY_MIN, ServerConfig, text_of};
+use zkctl_proto::config::{
+    Draft, DynamicFile, KeyedSessions, MyId, Problem, Properties, SESSION_KEY_MIN, ServerConfig, TlsUse,
+    text_of,
+};
 use zkctl_proto::format::files::UNTRUSTED;
 use zkctl_proto::ids::Sid;
 use zkctl_proto::limits;
@@ -98,10 +101,30 @@ pub(super) fn load(path: &Path, options: &ServeOptions) -> Result<ServerConfig> 
         logging::warn(&warning.to_string());
     }
     let (config, _) = finished.map_err(refuse)?;
+    check_revocation_flag(&config, &text_of(bytes), &options.defines)?;
     if let Some(ms) = config.zkctl.leader_silence_ms {
         tracing::info!("zkctl.leader.silenceMs={ms}: a zkctl leader that is silent for longer is replaced");
     }
     Ok(config)
+}
+
+/// With this JVM flag, Apache ZooKeeper 3.10 refuses revoked certificates unless `crl` is set. zkctl would need files of CRLs.
+fn check_revocation_flag(config: &ServerConfig, zoo_cfg: &str, defines: &[(String, String)]) -> Result<()> {
+    const FLAG: &str = "com.sun.net.ssl.checkRevocation";
+    if !defines.iter().any(|(name, value)| name == FLAG && value.eq_ignore_ascii_case("true")) {
+        return Ok(());
+    }
+    let lines = Properties::parse(&config.file, zoo_cfg).unwrap_or_default();
+    for purpose in TlsUse::needed(config) {
+        let key = format!("{}crl", purpose.prefix());
+        if lines.get(&key).is_none() && !defines.iter().any(|(name, _)| name.ends_with(&key)) {
+            let problem =
+                Problem::in_file("-D", "has no effect on zkctl, which would admit revoked certificates")
+                    .key(FLAG);
+            return Err(refuse(problem.fix(format!("set {key}=true and zkctl.{key}Files, or {key}=false"))));
+        }
+    }
+    Ok(())
 }
 
 /// Raises the limit of open files as far as the system allows. Every connection needs one.

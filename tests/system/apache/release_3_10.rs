@@ -82,6 +82,19 @@ fn no_znode_that_is_named_like_a_quota_closes_the_way_back() {
 }
 
 #[test]
+fn a_jvm_flag_for_revocation_checks_is_not_ignored() {
+    let dir = harness::run_dir::fresh_dir("revocation-flag");
+    let stores = harness::certificates::lines(&harness::certificates::make(&dir), "ssl.", "server", "pem");
+    let mut server =
+        Server::new(dir.join("1"), free_port(), &format!("{COMMON}client.portUnification=true\n{stores}"));
+    server.arguments.push("-Dcom.sun.net.ssl.checkRevocation=true".into());
+    assert!(server.start_and_fail().said.contains("or ssl.crl=false"));
+    server.configure(&(server.configuration() + "ssl.crl=false\n"));
+    server.start();
+    server.wait_serving();
+}
+
+#[test]
 fn a_tls_port_in_the_server_line_stays_closed_without_keys() {
     let port = free_port();
     let line =

@@ -81,3 +81,28 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
         "{said}"
     );
 }
+
+#[test]
+#[ignore = "migrates twice: make soak"]
+fn servers_that_take_only_tls_of_another_ca_migrate_once_zkctl_has_a_certificate() {
+    let (public, private) = (make(&fresh_dir("public-ca")), with_own_authority(&fresh_dir("private-ca")));
+    let (own, incoming) = (public.display(), private.display());
+    let identity = format!("ssl.client.keyStore.location={incoming}/client.pem");
+    let lines = format!(
+        "autopurge.purgeInterval=0\n4lw.commands.whitelist=srvr\n{identity}\nssl.keyStore.location={own}/server.pem\n\
+         ssl.trustStore.location={own}/ca.pem\nssl.server.trustStore.location={incoming}/ca.pem\n"
+    );
+    // Each client port is two below the election port.
+    let only_tls = |line: &str| match line.rsplit_once(':').filter(|_| line.starts_with("server.")) {
+        Some((_, election)) => format!("{line};;{}\n", election.parse::<u16>().unwrap() - 2),
+        None if line.starts_with("clientPort=") => String::new(),
+        None => format!("{line}\n"),
+    };
+    let project = ensemble("only-tls", "3.10", &lines, "", |text| text.lines().map(only_tls).collect());
+    project.edit(&identity.replace('=', ": "), "snapCount: 100000");
+    let said = project.expect("migrate --to zkctl --yes", 8);
+    assert!(said.contains("`ssl.client.keyStore.location`"), "{said}");
+    project.edit("snapCount: 100000", &identity.replace('=', ": "));
+    project.expect("migrate --to zkctl --yes", 0);
+    project.expect("migrate --to apache --yes", 0);
+}

@@ -111,7 +111,7 @@ impl Survey {
             let (sid, host) = (member.sid, &member.address().host);
             let what =
                 format!("server {sid} is a member at {host}, and the inventory does not have it there");
-            return Err(refuse(what).next("use the current inventory, or deploy this one first"));
+            return Err(refuse(what).next("use the current inventory, or deploy this inventory first"));
         }
         if let Some(view) = self.views.iter().find(|view| view.is_deployed() && in_use(view).is_none()) {
             let what = format!("{} does not use the certificates of `tls` yet", view.node.name);

@@ -121,8 +121,10 @@ fn needs_newer_agent(view: &NodeView) -> bool {
     let is_closed = |facts: &NodeFacts| facts.answer.silence() == Some(Silence::Closed);
     let is_crowded =
         view.runs(|engine| engine.takes_admin_commands) && view.facts.as_ref().is_ok_and(is_closed);
-    let has_only_tls =
-        view.zoo_cfg().and_then(crate::hosts::agent::client).is_some_and(|(_, only_tls)| only_tls);
+    let (members, my_id) = (view.members().unwrap_or_default().to_dynamic_text(), view.node.sid.to_string());
+    let client =
+        view.zoo_cfg().and_then(|text| crate::hosts::agent::client_of_member(text, &members, Some(&my_id)));
+    let has_only_tls = client.is_some_and(|(_, only_tls)| only_tls);
     view.host.agent.is_none() && (is_crowded || (view.is_running() && has_only_tls && view.srvr().is_none()))
 }
 

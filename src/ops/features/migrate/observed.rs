@@ -12,7 +12,7 @@ use crate::hosts::facts::named_files::names_file;
 use crate::hosts::facts::surface::{self, Surface, in_effect};
 use crate::hosts::transport::Target;
 use crate::inventory::jvm_settings::Setting;
-use crate::inventory::jvm_settings::WHITELIST;
+use crate::inventory::jvm_settings::{DEFAULT_FROM_3_10, WHITELIST};
 use crate::inventory::kerberos::JAAS;
 use crate::inventory::{Ensemble, Node, normal};
 use crate::runner::job::Job;
@@ -72,15 +72,17 @@ fn of_monitoring(node: &Node, view: &NodeView, seen: &Surface) -> Vec<Setting> {
 /// What Apache ZooKeeper 3.10 does without a line of zoo.cfg: it deletes containers that were never used, and opens the TLS port
 /// of its `server.N` line.
 fn of_release(node: &Node, view: &NodeView) -> Vec<Setting> {
-    const NEVER_USED: &str = "znode.container.maxNeverUsedIntervalMs";
+    let (never_used, default) = DEFAULT_FROM_3_10;
     let mut out = Vec::new();
     let release = view.srvr().and_then(|srvr| release_numbers(&srvr.version));
-    if release.is_some_and(|release| release >= [3, 10, 0]) && in_effect(view, NEVER_USED).is_none() {
-        out.push((NEVER_USED, "300000".into()));
+    if release.is_some_and(|release| release >= [3, 10, 0]) && in_effect(view, never_used).is_none() {
+        out.push((never_used, default.into()));
     }
     if let Some(secure) = view.members().and_then(|list| list.get(node.sid)?.secure_client.clone()) {
         out.push(("secureClientPort", secure.port.to_string()));
-        out.extend((secure.host != "0.0.0.0").then_some(("secureClientPortAddress", secure.host)));
+        // The address of the only client port is the node's `bind`.
+        let is_own_address = secure.host != "0.0.0.0" && secure.port != node.client_port;
+        out.extend(is_own_address.then_some(("secureClientPortAddress", secure.host)));
     }
     out.retain(|(key, _)| !node.config.contains_key(*key));
     out.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()

@@ -1,6 +1,7 @@
 //! Detects running Apache ZooKeeper servers, reads their zoo.cfg, and unpacks their archive. They write no state file, so /proc
 //! shows which one runs with which zoo.cfg.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
@@ -9,15 +10,15 @@ use std::time::{Duration, SystemTime};
 
 use flate2::read::GzDecoder;
 
-use super::protocol::{NodeSpec, ProcessFacts};
+use super::protocol::{Answer, NodeFacts, NodeSpec, ProcessFacts};
 use super::state::{State, Unit, settings_sha256, sha256};
 use super::{process, read_config, units};
-use crate::engine::JVM_OPTIONS;
+use crate::engine::{JVM_OPTIONS, release_numbers};
 use crate::inventory::jvm_settings;
 use crate::inventory::{Apache, Engine};
 use zkctl_proto::config::{
-    ClientAddress, Draft, MemberList, MyId, Properties, ServerConfig, names_members, version_of_file_name,
-    without,
+    ClientAddress, Draft, MemberList, MyId, Properties, ServerConfig, my_id_from_text, names_members,
+    version_of_file_name, without,
 };
 
 /// The server's main classes. On the command line, the path of zoo.cfg follows the class.
@@ -55,7 +56,8 @@ pub(super) fn running(node: &NodeSpec) -> Option<State> {
         unit: unit.map(|unit| unit.name),
         engine: Engine::Apache,
     };
-    if let Some((client, only_tls)) = client(&text) {
+    let my_id = read_config(Path::new(&node.data).join("myid")).ok();
+    if let Some((client, only_tls)) = client_of_member(&text, &state.members, my_id.as_deref()) {
         (state.bind, state.client_port, state.only_tls) = (client.address, Some(client.port), only_tls);
     }
     let started = SystemTime::now().checked_sub(Duration::from_millis(process::up_ms(&state)));
@@ -131,6 +133,19 @@ pub(super) fn jvm_settings(pid: i32) -> Vec<(String, String)> {
     jvm_settings::of_command(jvm_words(pid).split('\0'))
 }
 
+/// The keys of an inventory's `config` that the node's JVM lacks. A server that does not tell its release is taken for a new one.
+pub(crate) fn lacking_flags<'a>(facts: &NodeFacts, config: &'a BTreeMap<String, String>) -> Vec<&'a str> {
+    let Some(process) = &facts.process else { return Vec::new() };
+    let mut settings = process.jvm_settings.clone();
+    let (key, value) = jvm_settings::DEFAULT_FROM_3_10;
+    let is_older =
+        matches!(&facts.answer, Answer::Serving(srvr) if release_numbers(&srvr.version) < Some([3, 10, 0]));
+    if !is_older && settings.iter().all(|(own, _)| own != key) {
+        settings.push((key.into(), value.into()));
+    }
+    jvm_settings::lacking(config, &settings)
+}
+
 /// The arguments and the environment of a process, and the files of options that they name, separated by NUL bytes.
 pub(super) fn jvm_words(pid: i32) -> String {
     let line = ["cmdline", "environ"]
@@ -167,6 +182,24 @@ pub fn client(zoo_cfg: &str) -> Option<(ClientAddress, bool)> {
     // Parse the remaining settings as those of a standalone server.
     let rest = without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled");
     client_of(&configuration(Some(&rest))?)
+}
+
+/// Like `client`. Whether TLS is required also depends on the server's line among the `members`, which may name either port.
+pub(crate) fn client_of_member(
+    zoo_cfg: &str,
+    members: &str,
+    my_id: Option<&str>,
+) -> Option<(ClientAddress, bool)> {
+    let in_file = client(zoo_cfg);
+    let list = MemberList::from_dynamic_text("members", members).unwrap_or_default();
+    let Some(me) = my_id.and_then(|text| list.get(my_id_from_text(text).ok()?)) else { return in_file };
+    let (place, only_tls) = match (&in_file, &me.client, &me.secure_client) {
+        (Some((_, true)), Some(plain), _) => (plain, false),
+        (None, None, Some(secure)) => (secure, true),
+        _ => return in_file,
+    };
+    let address = Some(place.host.clone()).filter(|host| host != "0.0.0.0" && host != "::");
+    Some((ClientAddress { address, port: place.port }, only_tls))
 }
 
 /// The client address, and whether it requires TLS: the plaintext one if there are both.
@@ -240,6 +273,37 @@ mod tests {
     use super::*;
 
     const ZOO_CFG: &str = "tickTime=2000\ndataDir=/d\nclientPort=2181\ninitLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\n";
+
+    #[test]
+    fn a_default_of_3_10_needs_no_flag_there() {
+        use crate::hosts::agent::{Mode, Srvr};
+        let (key, value) = jvm_settings::DEFAULT_FROM_3_10;
+        let config = BTreeMap::from([(key.into(), value.into())]);
+        let lacks = |version: &str| {
+            let answer = Answer::Serving(Srvr { version: version.into(), ..Srvr::example(Mode::Leader) });
+            lacking_flags(
+                &NodeFacts { answer, process: Some(ProcessFacts::example()), ..NodeFacts::default() },
+                &config,
+            )
+            .len()
+        };
+        assert_eq!(["3.9.6", "3.10.0"].map(lacks), [1, 0]);
+    }
+
+    #[test]
+    fn the_member_line_decides_too_whether_clients_need_tls() {
+        for (lines, ports, expected) in [
+            ("secureClientPort=2281", ";2181", (2181, false)),
+            ("secureClientPort=2281", "", (2281, true)),
+            ("clientPort=2181", ";;2281", (2181, false)),
+            ("", ";;2281", (2281, true)),
+        ] {
+            let zoo_cfg = format!("dataDir=/d\ndynamicConfigFile=/f\n{lines}\n");
+            let (at, only_tls) =
+                client_of_member(&zoo_cfg, &format!("server.1=a:1:2{ports}"), Some("1\n")).unwrap();
+            assert_eq!((at.port, only_tls), expected, "{lines} {ports}");
+        }
+    }
 
     #[test]
     fn settings_that_only_apache_has_hide_no_members() {

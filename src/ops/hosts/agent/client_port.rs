@@ -12,7 +12,7 @@ use super::relay::Relay;
 use super::state::{self, State};
 use super::{apache, read_config};
 use zkctl_client::{Client, ClientError, Options, ServerList, Tls, WordError, four_letter_word};
-use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped};
+use zkctl_proto::config::{ServerConfig, TlsSettings, TlsUse, escaped, names_members, without};
 use zkctl_proto::text::Kind;
 use zkctl_proto::wire::errcode::ErrorCode;
 
@@ -153,7 +153,9 @@ fn client_tls(zoo_cfg: &str, state: Option<&State>) -> Option<TlsSettings> {
     let lines = jvm.into_iter().flat_map(apache::jvm_settings).filter(|(key, _)| key.starts_with("ssl."));
     let lines: String =
         lines.map(|(key, value)| format!("{}={}\n", escaped(&key), escaped(&value))).collect();
-    let mut settings = TlsUse::AsClient.settings(&apache::configuration(Some(&(lines + zoo_cfg)))?);
+    // Read as a standalone server's file, it needs no dynamic file.
+    let rest = without(zoo_cfg, |key| names_members(key) || key == "standaloneEnabled");
+    let mut settings = TlsUse::AsClient.settings(&apache::configuration(Some(&(lines + &rest)))?);
     for path in [&mut settings.key_store.location, &mut settings.trust_store.location] {
         if let Some(pid) = jvm.filter(|_| !path.is_empty() && !path.starts_with('/')) {
             *path = format!("/proc/{pid}/cwd/{path}");

@@ -65,7 +65,8 @@ pub(crate) async fn ask(fleet: &Fleet, ensemble: &Ensemble, view: &NodeView) -> 
     };
     let is_on = |key| in_effect(view, key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let (bind, port) = process.client.clone().unwrap_or((node.bind.clone(), node.client_port));
-    let secure = port_in_effect(view, "secureClientPort");
+    let listed = || Some(view.members()?.get(node.sid)?.secure_client.as_ref()?.port);
+    let secure = port_in_effect(view, "secureClientPort").or_else(listed);
     let with_tls = secure.into_iter().chain(is_on("client.portUnification").then_some(port));
     let has_admin = is_on("admin.enableServer") || in_effect(view, "admin.enableServer").is_none();
     let admin = has_admin.then(|| port_in_effect(view, "admin.serverPort").unwrap_or(8080));

@@ -16,8 +16,8 @@ use crate::hosts::agent::protocol::{
 };
 use crate::hosts::agent::{ExtraFacts, OldUnit, Storage};
 use crate::hosts::agent::{
-    FIND_JAVA, Java, State, UNIT_FUNCTIONS, apache_process_facts, members_in, process_facts, socket_address,
-    srvr_answer,
+    FIND_JAVA, Java, State, UNIT_FUNCTIONS, apache_process_facts, client_of_member, members_in,
+    process_facts, socket_address, srvr_answer,
 };
 use crate::inventory::jvm_settings;
 
@@ -186,7 +186,12 @@ impl NodeReader {
             }
             "apache" => {
                 let found = self.dynamic.as_ref().map(|(file, text)| (file.as_str(), text.as_str()));
-                node.process = apache(value, node.zoo_cfg.as_deref().unwrap_or_default(), found);
+                let zoo_cfg = node.zoo_cfg.as_deref().unwrap_or_default();
+                node.process = apache(value, zoo_cfg, found);
+                if let Some(process) = &mut node.process {
+                    let client = client_of_member(zoo_cfg, &process.members, node.my_id.as_deref());
+                    process.client = client.map(|(client, _)| (client.address, client.port));
+                }
             }
             "command" => {
                 let line = decoded(value).unwrap_or_default();

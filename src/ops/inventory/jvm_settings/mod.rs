@@ -25,6 +25,8 @@ use zkctl_proto::config::{
 pub(crate) const KDC: &str = "java.security.krb5.kdc";
 const FIPS_MODE: &str = "fips-mode";
 pub(crate) const WHITELIST: &str = "4lw.commands.whitelist";
+/// A setting that Apache ZooKeeper has from 3.10 on, without any flag.
+pub(crate) const DEFAULT_FROM_3_10: (&str, &str) = ("znode.container.maxNeverUsedIntervalMs", "300000");
 /// Stands among a JVM's settings for those in a file of options that could not be read. Its value is the file's name.
 const UNREAD_OPTIONS: &str = "zkctl.unreadOptions";
 

@@ -5,10 +5,10 @@ use crate::base::clock::unix_seconds;
 use crate::base::finding::Finding;
 use crate::engine::Engine;
 use zkctl_proto::config::{
-    Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, TlsUse, refusal_by_java, text_of,
+    ClientAuth, Jaas, KerberosLogin, ServerConfig, StoreKind, TlsSettings, TlsUse, refusal_by_java, text_of,
 };
 use zkctl_proto::time::rfc3339;
-use zkctl_security::{ReadFile, Secrets, certificates, member_name_problem};
+use zkctl_security::{ReadFile, Secrets, certificates, check_client_chain, member_name_problem};
 
 /// Why an engine could not use the stores of a server that its peers reach at `address`.
 pub(crate) async fn of_stores(
@@ -23,12 +23,31 @@ pub(crate) async fn of_stores(
         out.extend(files.with(|read| of_store(engine, &settings, read).err()).await?.map(|finding| *finding));
     }
     out.dedup();
+    out.extend(files.with(|read| shuts_out_zkctl(config, read)).await?);
     if engine.profile().reads_zkctl_settings && tls.accepts_servers() {
         let own = files.with(|read| certificates(&tls.servers, read)).await?;
         let problem = own.ok().and_then(|(pem, _)| member_name_problem(tls, &pem, &[address.to_owned()]));
         out.extend(problem.map(|what| Finding::error(what, "")));
     }
     Ok(out)
+}
+
+/// The finding if the only client port would refuse the certificate with which zkctl checks that the server serves.
+fn shuts_out_zkctl(config: &ServerConfig, read: ReadFile<'_>) -> Option<Finding> {
+    let (server, client) = (TlsUse::FromClients.settings(config), TlsUse::AsClient.settings(config));
+    if config.client.is_some() || server.client_auth == ClientAuth::None || server == client {
+        return None;
+    }
+    let (shown, trusted) =
+        certificates(&TlsSettings { key_store: client.key_store.clone(), ..server }, read).ok()?;
+    let why = check_client_chain(&shown, &trusted).err()?;
+    Some(Finding::error(
+        format!(
+            "zkctl could not check its server, whose only client port refuses the certificate in {}: {why}",
+            client.key_store.location
+        ),
+        "name a client's key store on the host as `ssl.client.keyStore.location`, in its zoo.cfg and below `config:`",
+    ))
 }
 
 fn of_store(engine: Engine, settings: &TlsSettings, read: ReadFile<'_>) -> Result<(), Box<Finding>> {

@@ -24,7 +24,7 @@ const SAVED: &str = "script-settings.json";
 
 const JAAS: &str = "java.security.auth.login.config";
 /// Prefixes of the properties that configure a server.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
     "zookeeper.",
     "zkctl.",
     "jute.",
@@ -33,6 +33,7 @@ const SETTINGS: [&str; 8] = [
     "fsync.warningthresholdms",
     JAAS,
     "java.security.krb5.",
+    "com.sun.net.ssl.checkRevocation",
 ];
 /// Prefixes, after `zookeeper.`, of the properties that only the JVM's logging and monitoring read.
 const OF_THE_JVM: [&str; 7] =
