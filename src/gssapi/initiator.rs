@@ -222,7 +222,7 @@ impl ClientExchange {
     pub fn step(&mut self, challenge: &[u8]) -> Result<Vec<u8>, Error> {
         let malformed = |why: &str| Error::new(Cause::BadToken, why);
         if self.is_complete || challenge.is_empty() {
-            return Err(malformed("the server's answer is not the next one of Kerberos"));
+            return Err(malformed("the server's answer is not the expected step of the Kerberos exchange"));
         }
         if self.awaits_proof {
             let (is_established, token, _) =

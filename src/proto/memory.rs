@@ -13,7 +13,7 @@ const RESERVED_BYTES: u64 = 128 << 20;
 const ALLOCATOR_PART: u64 = 12;
 
 /// Why a database is not read beside its server. The released signature of that function has only text for its errors.
-pub const CONTAINER_TOO_SMALL: &str = "reading it takes as much memory again as a server, and this container has too little \
+pub const CONTAINER_TOO_SMALL: &str = "reading it takes as much memory as a second server, and this container has too little \
     left; give the container twice the memory (in the Helm chart, resources.limits.memory)";
 
 /// A cgroup that limits a process.

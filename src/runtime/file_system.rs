@@ -70,7 +70,7 @@ pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
             WARNED.call_once(|| {
                 logging::warn(&format!(
                     "cannot fsync the directory {}: {e}. The server goes on, as Apache ZooKeeper does, but a power cut \
-                     can lose the newest files with acknowledged writes, unless the file system stores new names at once",
+                     can lose the newest files with acknowledged writes, unless the file system persists new directory entries immediately",
                     dir.display()
                 ));
             });

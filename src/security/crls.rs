@@ -203,7 +203,8 @@ impl Crl {
     }
 
     fn check_dates(&self, now: u64) -> Result<(), String> {
-        let until = self.next_update.ok_or("has no nextUpdate, so it cannot be shown to be current")?;
+        let until =
+            self.next_update.ok_or("has no nextUpdate, so zkctl cannot tell whether it is current")?;
         if now > until.saturating_add(CLOCK_SKEW_S) {
             return Err(format!("has expired, at {}; replace it", rfc3339(until)));
         }

@@ -23,7 +23,7 @@ const PKCS: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01];
 
 pub(super) const WRONG_PASSWORD: &str = "the password does not open its key";
 const CORRUPT: &str = "its key is corrupt, or of an unknown kind";
-const UNKNOWN_SCHEME: &str = "its key is encrypted with a scheme that zkctl does not have; convert it with `openssl pkcs8 \
+const UNKNOWN_SCHEME: &str = "its key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 \
                               -topk8 -v2 aes-256-cbc -in OLD -out NEW`";
 const TOO_COSTLY: &str =
     "its key takes too long to decrypt; encrypt it again with `openssl pkcs8 -topk8 -in OLD -out NEW`";

@@ -146,7 +146,7 @@ const OF_SERVERS: [Usage; 2] = [Usage::Server, Usage::Client];
 fn check_usages(pem: &str, authority: &str, allows_weak: bool, usages: &[Usage]) -> Result<(), String> {
     let (chain, trusted) = (pem_certificates(pem.as_bytes())?, pem_certificates(authority.as_bytes())?);
     let ([first, others @ ..], [_, ..]) = (&chain[..], &trusted[..]) else {
-        return Err("there is no certificate, written as PEM".into());
+        return Err("there is no certificate in PEM format".into());
     };
     let provided = aws_lc_rs::default_provider().signature_verification_algorithms;
     let validator = Validator::new(&trusted, Algorithms { provided, allows_weak }, Crls::default())?;
@@ -205,13 +205,12 @@ fn certified(
         ShortKey::of(&key, public).map(|key| Arc::new(key) as Arc<dyn SigningKey>)
     } else {
         let signer = provider.key_provider.load_private_key(key).or(Err(
-            "its key is corrupt, or of a kind that zkctl does not have; use RSA, Ed25519, or ECDSA with P-256, P-384 or \
+            "its key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or ECDSA with P-256, P-384 or \
              P-521",
         ))?;
         signer.public_key().is_some_and(|of_key| *of_key == *public.raw).then_some(signer)
     };
-    let mismatch =
-        "its key does not belong to its first certificate; put the certificate of the key before the CA's";
+    let mismatch = "its key does not belong to its first certificate; put the matching certificate before the CA certificate";
     Ok(CertifiedKey::new(chain.clone(), signer.ok_or(mismatch)?))
 }
 

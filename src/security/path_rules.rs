@@ -33,8 +33,10 @@ pub(super) fn check(path: &[&Certificate<'_>], usage: Usage, now: u64) -> Result
     for issuer in intermediates {
         check_issuer(issuer)?;
         let most = extension!(issuer, BasicConstraints).and_then(|basic| basic.path_len_constraint);
-        issuer
-            .require(most.is_none_or(|most| below <= most), "allows fewer CAs below it than the chain has")?;
+        issuer.require(
+            most.is_none_or(|most| below <= most),
+            "has a path length constraint that this chain exceeds",
+        )?;
         below += u32::from(!issuer.is_self_issued());
     }
     check_usage(leaf, usage)?;
@@ -50,7 +52,7 @@ fn check_anchor_id(issued: &Certificate<'_>, anchor: &Certificate<'_>) -> Result
     issued.require(
         ids.is_none_or(|(wanted, own)| wanted == own)
             && serial.is_none_or(|serial| serial == anchor.raw_serial()),
-        "has an authority key identifier for another certificate of its CA than the trusted one",
+        "has an authority key identifier that does not match the trusted certificate of its CA",
     )
 }
 

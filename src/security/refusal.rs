@@ -76,7 +76,7 @@ pub fn explain(error: &Error) -> String {
             "the two sides have no version of TLS in common; compare their enabledProtocols settings"
         }
         Error::InvalidMessage(_) => "the other side does not speak TLS, or has sent a malformed message",
-        Error::DecryptError => "a message of the other side cannot be decrypted",
+        Error::DecryptError => "a message from the other side cannot be decrypted",
         Error::InappropriateMessage { .. }
         | Error::InappropriateHandshakeMessage { .. }
         | Error::PeerMisbehaved(_)

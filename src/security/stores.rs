@@ -50,7 +50,8 @@ pub(super) fn open(store: &Store, role: Role, read: ReadFile<'_>) -> Result<Cont
 pub(super) fn read_at_most(kind: Kind, path: &str, read: ReadFile<'_>) -> Result<Vec<u8>, String> {
     if has_private_key(path) {
         return Err(
-            "a private key is given in the place of a file's name; save it in a file, and name that".into()
+            "a private key is given instead of a file name; save the key in a file, and name that file"
+                .into(),
         );
     }
     kind.read_bytes(&read(path)?[..]).map_err(|e| format!("{path} {e}"))

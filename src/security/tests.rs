@@ -92,7 +92,7 @@ fn a_key_in_the_place_of_a_path_is_not_quoted() {
     let settings =
         TlsSettings { key_store: Store { location, ..Store::default() }, ..TlsSettings::default() };
     let why = Secrets::load(&settings, &|path| Err(format!("cannot read {path}"))).unwrap_err();
-    assert!(why.contains("in the place of a file's name") && !why.contains("tulip"), "{why}");
+    assert!(why.contains("instead of a file name") && !why.contains("tulip"), "{why}");
 }
 
 /// A JKS store as its format is documented: one key with the first certificate, and the others trusted.

@@ -62,7 +62,7 @@ pub(super) struct ZkServer {
     /// The zoo.cfg
     #[arg(long)]
     config: PathBuf,
-    /// Where the server logs; where it was deployed to log, unless given
+    /// Where the server logs; by default the log directory that it was deployed with
     #[arg(long)]
     log_dir: Option<PathBuf>,
     /// ZOO_LOG_FILE

@@ -36,7 +36,7 @@ pub(super) struct Backup {
     /// Back up this node; by default a node that serves clients and is not the leader
     #[arg(add = complete::nodes())]
     node: Option<String>,
-    /// The directory that gets the backup; - for standard output
+    /// The directory to write the backup to; - for standard output
     #[arg(long, value_name = "DIR", required = true)]
     to: Option<PathBuf>,
     /// Delete all but the newest N backups of this cluster in DIR afterwards

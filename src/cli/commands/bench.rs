@@ -63,13 +63,14 @@ pub(super) struct Bench {
     /// Total requests per second, sent on a fixed schedule; latency is measured from the scheduled time
     #[arg(short, long, value_name = "N")]
     rate: Option<u64>,
-    /// Report the CPU time and memory of these processes of this host, such as 812,813
+    /// Report the CPU time and memory of these processes on this host, such as 812,813
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     server_pids: Vec<u32>,
-    /// Measure a server that does nothing: the cost of the kernel alone
+    /// Measure a server that does nothing, to show the kernel's overhead
     #[arg(long, conflicts_with_all = ["server", "user", "Kerberos"])]
     null: bool,
-    /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). It starts them here, with their data in TMPDIR, and uses
+    /// Compare servers with 0, 1, 2, 4 ... I/O threads (zkctl.fronts). The command starts them on this
+    /// machine, with their data in TMPDIR, and uses
     /// neither the inventory nor TLS. With four or more cores, server and clients are pinned to separate cores. Only for the
     /// workloads get, set, create and mixed
     #[arg(long, conflicts_with_all = ["servers", "server", "null", "rate", "count", "server_pids", "keep", "ca", "cert", "user", "Kerberos"])]
@@ -177,7 +178,7 @@ fn fail(text: &str, code: u8) -> u8 {
 fn compare(options: &BenchOptions, screen: Screen) -> u8 {
     let (mix, is_text) = (options.mix.name(), !screen.json);
     if !options.mix.is_stream() {
-        let why = format!("--scaling needs requests, and `{mix}` is about sessions");
+        let why = format!("--scaling measures requests, but `{mix}` measures sessions");
         return fail(&format!("{why}; use -m get, set, create or mixed"), 2);
     }
     if is_text {
@@ -217,7 +218,7 @@ fn addresses(ports: &ClientPorts) -> Vec<(String, String)> {
         return list.to_string().split(',').filter_map(with_host).collect();
     }
     err(
-        "warning: the figures include ssh; run `zkctl bench` in the servers' network to measure them alone\n",
+        "warning: the figures include ssh overhead; run `zkctl bench` in the servers' network to measure only the servers\n",
     );
     forwarded.into_iter().map(|(address, host)| (address.to_string(), host)).collect()
 }

@@ -28,7 +28,7 @@ pub(super) struct Deploy {
     /// With --gone: the node whose database is kept, if the databases of the surviving nodes have diverged
     #[arg(long, value_name = "NODE", requires = "gone", add = complete::nodes())]
     survivor: Option<String>,
-    /// Begin with the databases on stopped, copied disks of another cluster
+    /// Start from the databases on disks that were copied from another, stopped cluster
     #[arg(long)]
     adopt: bool,
     /// With --adopt: the cluster's name, instead of typing it

@@ -106,7 +106,7 @@ fn save(file: &Path, text: &str, secret: bool) -> Result<(), Failure> {
                 return Ok(());
             }
             Err(failed("it exists, and has different content")
-                .next("name another file with -i, or another ensemble with --name; `-i -` only shows it"))
+                .next("name another file with -i, or another ensemble with --name; `-i -` only prints the inventory"))
         }
         Err(error) => Err(failed(&error.to_string())),
     }

@@ -29,7 +29,7 @@ pub(super) struct Init {
     /// The ensemble's name, such as prod
     #[arg(value_name = "NAME", value_parser = name)]
     cluster: Option<String>,
-    /// The hosts, as ssh reaches them; none for three servers on this machine
+    /// The hosts, as ssh reaches them; leave out to run three servers on this machine
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1.., value_parser = host)]
     hosts: Vec<String>,
     /// Take the hosts and their ssh settings from this Ansible inventory
@@ -50,7 +50,7 @@ pub(super) struct Init {
     /// The directory on the hosts that holds everything; /data/server by default
     #[arg(long, value_name = "DIR")]
     base: Option<String>,
-    /// Make a session key and, with root or sudo, run the servers as zookeeper
+    /// Make a session key and, with root or sudo, run the servers as the user zookeeper
     #[arg(long)]
     safe: bool,
     /// Run the servers as this user, which deploy creates

@@ -40,7 +40,7 @@ pub(super) enum Kubernetes {
     Control(Values),
     /// Keep a backup of a pod that serves
     Backup {
-        /// The directory that gets the backup
+        /// The directory to write the backup to
         #[arg(long, value_name = "DIR")]
         to: PathBuf,
         /// Delete all but the newest N backups afterwards
@@ -101,7 +101,7 @@ impl Kubernetes {
                     ServeOptions { config: Some(files.zoo_cfg.clone()), run_dir, ..ServeOptions::default() };
                 let served = serve(&options, Arc::new(PodRecord { files, exits_on_signal }));
                 if let Err(e) = kubernetes::record_stop(release) {
-                    warn(&format!("the last txn was not noted for the next install: {e}"));
+                    warn(&format!("the last txn was not recorded for the next install: {e}"));
                 }
                 served.map_err(|failure| Failure::new(failure.code, failure.message))
             }

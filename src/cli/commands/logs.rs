@@ -23,8 +23,8 @@ pub(super) struct Logs {
     /// Keep printing new lines
     #[arg(short, long)]
     follow: bool,
-    /// Show only lines since this time: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC without a
-    /// zone)
+    /// Show only lines since this time: 90s, 1h30m, 3d, seconds since 1970, or a time such as 2026-12-17T10:00 (UTC unless a
+    /// zone is given)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Only the lines about this session, such as those with its client's address

@@ -30,7 +30,7 @@ pub(super) struct Add {
     /// The new node's id; the next free one by default
     #[arg(long)]
     id: Option<i64>,
-    /// What it runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
+    /// The server that the node runs: zkctl, unless the inventory names an archive of Apache ZooKeeper
     #[arg(long)]
     engine: Option<EngineName>,
     #[command(flatten)]
@@ -64,7 +64,7 @@ Examples
 An observer serves clients and has no vote. The new quorum size is shown before
 anything is done. The inventory is changed in place, comments and layout kept.")]
 pub(super) struct AddObserver {
-    /// The node: an existing one is converted, a new one added
+    /// The node: an existing node is converted, and a new node is added
     #[arg(add = complete::nodes())]
     node: String,
     /// The new node's host, as ssh reaches it

@@ -24,9 +24,9 @@ Examples
   zkctl restore prod-20261222T040000Z.tar.gz --to-time 2026-12-22T03:59:00Z
   zkctl restore ./zookeeper/data --log-dir ./zookeeper/txlog
 
-All servers stop for it. Their old databases stay beside the new ones. Clients
-that stayed up reconnect and get new sessions. Over an ensemble with data, the
-cluster's name has to be typed; where there is no terminal, --confirm gives it.
+All servers stop during the restore. Their old databases stay beside the new
+ones. Running clients reconnect and get new sessions. If the ensemble has data,
+you must type the cluster's name, or pass it with --confirm.
 For new machines, run `zkctl deploy` first.")]
 pub(super) struct Restore {
     /// The backup, or a snapshot or data directory of either engine; - for standard input
@@ -37,7 +37,8 @@ pub(super) struct Restore {
     /// Leave out what was written after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
-    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time without a zone. Also seconds since
+    /// Leave out what was written after this time, such as 2026-12-17T10:00:00Z; local time unless a zone
+    /// is given. Also accepts seconds since
     /// 1970, or a duration before now such as 1h30m
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     to_time: Option<Timestamp>,

@@ -41,13 +41,13 @@ pub(super) struct Serve {
     /// Run a throwaway server on 127.0.0.1, without a zoo.cfg; its data is deleted when it exits
     #[arg(long, conflicts_with_all = ["file", "config", "state_file"])]
     dev: bool,
-    /// The client port of --dev, by default 2181; 0 for any free one
+    /// The client port with --dev, by default 2181; 0 for any free port
     #[arg(short, long, value_name = "PORT", requires = "dev", conflicts_with_all = ["file", "config"])]
     port: Option<u16>,
     /// Log to files in this directory instead of stderr
     #[arg(long, value_name = "DIR")]
     log_dir: Option<PathBuf>,
-    /// Set a property, as -Dname=value of Apache ZooKeeper
+    /// Set a property, as -Dname=value does for Apache ZooKeeper
     #[arg(short = 'D', value_name = "NAME=VALUE", value_parser = define)]
     defines: Vec<(String, String)>,
     /// Write this server's identity into this file
@@ -92,7 +92,7 @@ impl Run for Serve {
         let defines = match script_settings(self.state_file.as_deref()) {
             Ok(of_script) => {
                 for (name, _) in of_script.iter().filter(|_| run_dir.is_some()) {
-                    err(&format!("zkctl serve: {name} is set as at the last `zkServer.sh start`\n"));
+                    err(&format!("zkctl serve: {name} keeps its value from the last `zkServer.sh start`\n"));
                 }
                 [of_script, self.defines].concat()
             }

@@ -19,7 +19,8 @@ Examples
 
 Writes are proven by opening a session on each node that serves. Exit code: 0
 healthy, 10 degraded, 11 no write is acknowledged, 4 unknown: too few servers
-could be asked. Notes on limits, elections and failing clients do not change it.
+could be asked. Notes on limits, elections and failing clients do not change the
+exit code.
 
 With --server it needs no inventory or ssh. It finds the other members in
 /zookeeper/config, and shows what their client ports tell.")]

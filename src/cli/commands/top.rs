@@ -32,10 +32,11 @@ Examples
   docker exec -it zk1 zkctl top
 
 Keys: q quits; < and > choose the column to sort by, and r reverses it; p, c, o
-and s show only paths, clients, operations or sessions, and a all; - and + change
-the depth. Without a terminal, or with -o json, it prints once.
+and s show only paths, clients, operations or sessions, and a shows all lists;
+- and + change the depth. Without a terminal, or with -o json, it prints once.
 
-Servers count only while it runs. /app/* stands for the paths below /app that
+Servers count requests only while this command runs.
+/app/* stands for the paths below /app that
 have no row of their own, and lock-* for sequential znodes. In a container it
 needs no inventory, and shows the container's server. Exit code 4: some servers
 could not be asked.

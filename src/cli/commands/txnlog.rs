@@ -33,13 +33,13 @@ file. Writes that were acknowledged after that txn are then missing.")]
 pub(super) enum TxnLog {
     /// Show every txn, or those that change a subtree
     Dump {
-        /// Log files, backups or data directories. With --path, by default the logs on the inventory's hosts
+        /// Log files, backups or data directories. If you give --path and no file, the logs on the inventory's hosts are read
         #[arg(required_unless_present = "path")]
         files: Vec<PathBuf>,
-        /// Only changes of this znode and those below it, and the zxid before them
+        /// Show only changes to this znode and its descendants, and the zxid that precedes those changes
         #[arg(long, value_name = "PATH", value_parser = znode_path)]
         path: Option<String>,
-        /// Only txns since this time (local time without a zone), or within a duration such as 2h
+        /// Only txns since this time (local time unless a zone is given), or within a duration such as 2h
         #[arg(long, value_name = "TIME", value_parser = local_time)]
         since: Option<Timestamp>,
     },

@@ -17,11 +17,11 @@ Examples
 It prints an address for a browser on this machine, which works once. The web UI
 shows the servers, the tree and the sessions until you press Ctrl-C.
 
-It reads znodes as --auth, --user or with your Kerberos ticket, else
-unauthenticated; in it you can add a `digest` identity. Where the inventory has
-tls, it issues itself a certificate if it can. Without the key of the cluster's
-CA, name files with --ca and --cert. Client ports that it cannot reach directly,
-it reaches through ssh.
+The command authenticates with --auth, --user or your Kerberos ticket, if there
+is one. You can add a `digest` identity in the web UI. If the inventory has tls,
+the command issues itself a certificate with the key of the cluster's CA. If you
+lack that key, pass --ca and --cert. It connects through ssh to client ports
+that it cannot reach directly.
 
 With --server it needs no inventory or ssh, and shows what the client ports of
 the members tell.")]

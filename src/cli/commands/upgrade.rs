@@ -12,8 +12,9 @@ Examples
   zkctl upgrade --binary releases/      for each host the archive that fits
   zkctl upgrade zk3                     on one node first
 
-The leader is last, and each server has to acknowledge a write before the next.
-One that does not come back gets its old binary again, and the upgrade stops.
+The leader is last. Each server must acknowledge a write before the next one is
+upgraded. A server that does not come back is rolled back, and the upgrade stops
+at that node.
 The configuration stays as it is.
 
 Servers of Apache ZooKeeper get the archive that the inventory names.")]

@@ -85,7 +85,7 @@ impl ClientFlags {
             Some(servers) => Ok(Some(Direct::new(servers, self.login()?))),
             None if self.tls.is_given() || self.sasl.is_given() => {
                 Err(usage("flags for TLS and authentication need --server")
-                    .next("leave them out: an inventory's servers are asked on their hosts"))
+                    .next("leave them out: an inventory's servers are queried from their own hosts"))
             }
             None => Ok(None),
         }

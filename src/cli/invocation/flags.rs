@@ -147,7 +147,7 @@ pub(crate) struct Converge {
     /// Allow this node's address or data path to change
     #[arg(long, value_name = "NODE", value_delimiter = ',', add = complete::nodes())]
     allow_move: Vec<String>,
-    /// The host or the database of the member with this id is permanently lost
+    /// The member with this id has permanently lost its host or its database
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     gone: Vec<i64>,
     #[command(flatten)]
@@ -194,7 +194,7 @@ pub(crate) struct TlsFiles {
     /// Present the certificate in this file, which also holds its key
     #[arg(long, value_name = "FILE", requires = "ca")]
     cert: Option<String>,
-    /// A file with the password for the files of --ca and --cert
+    /// A file with the password for the files given with --ca and --cert
     #[arg(long, value_name = "FILE", requires = "ca")]
     cert_password: Option<String>,
 }

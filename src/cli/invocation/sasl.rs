@@ -47,7 +47,7 @@ impl SaslUser {
         };
         if password.is_empty() {
             return Err(
-                "--user needs a password: put it into ZKCTL_PASSWORD, or into the file of --password-file"
+                "--user needs a password: put it into ZKCTL_PASSWORD, or into the file given with --password-file"
                     .into(),
             );
         }

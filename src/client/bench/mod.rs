@@ -206,7 +206,9 @@ fn check(options: &BenchOptions) -> Result<(), BenchError> {
     }
     if options.value_bytes > VALUE_MAX {
         let got = options.value_bytes;
-        return refuse(format!("{got} bytes of data: servers take {VALUE_MAX} by default (jute.maxbuffer)"));
+        return refuse(format!(
+            "{got} bytes of data: servers accept at most {VALUE_MAX} by default (jute.maxbuffer)"
+        ));
     }
     if options.keys == 0 || options.keys > requests::KEYS_MAX {
         return refuse(format!("keys: 1 to {}, not {}", requests::KEYS_MAX, options.keys));

@@ -263,7 +263,7 @@ fn measure(
 /// Measures servers with 0, 1, 2, 4 ... I/O threads, up to their number of cores. `each` gets every row.
 pub fn run(options: &BenchOptions, mut each: impl FnMut(&Row)) -> io::Result<Scaling> {
     let Length::Time(length) = options.length else {
-        return Err(io::Error::other("--scaling measures for a time, not a number of operations"));
+        return Err(io::Error::other("--scaling measures for a duration, not a number of operations"));
     };
     if length < SHORTEST {
         return Err(io::Error::other("--scaling measures for a tenth of a second at least (-t 0.1)"));

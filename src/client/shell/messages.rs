@@ -157,7 +157,7 @@ fn with_advice(failure: Failure, code: ErrorCode, path: &str, request: &Request)
     match (code, request) {
         (ErrorCode::NONODE, Request::Create { .. }) => failure.next("create its parent first"),
         (ErrorCode::NOTEMPTY, Request::Delete { .. }) => {
-            failure.next(format!("`deleteall {path}` deletes it with all below it"))
+            failure.next(format!("`deleteall {path}` deletes it and everything below it"))
         }
         (ErrorCode::NOTEMPTY, Request::DeleteAll { .. }) => {
             failure.next("other clients are changing this tree; run the command again to delete the rest")
@@ -216,7 +216,7 @@ pub(super) fn wrong(wrong: &Wrong) -> Failure {
             let failure = Failure::new(exit::USAGE, format!("Command not found: {name}"));
             // A likeness of spelling is no reason to delete something.
             match nearest.filter(|near| !near.starts_with("del")) {
-                _ if name == "rmr" => failure.next("`deleteall` deletes a znode with all below it"),
+                _ if name == "rmr" => failure.next("`deleteall` deletes a znode and everything below it"),
                 Some(nearest) => failure.next(format!("did you mean {nearest}? `help` lists the commands")),
                 None => failure.next("`help` lists the commands"),
             }

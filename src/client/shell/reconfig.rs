@@ -37,11 +37,11 @@ impl NewMembers {
             }
             NewMembers::Changes { joining: Some(_), .. } => {
                 "a server that joins is written server.4=HOST:2182:2183;2181, with ports that no other server has there; \
-                 where voters have groups, only -members and -file change them"
+                 if groups are used, only -members and -file can change the voters"
             }
             NewMembers::Changes { joining: None, .. } => {
-                "-remove takes ids, as in 3,4, and must leave two voters or more; where voters have groups, only -members and \
-                 -file change them"
+                "-remove takes ids, as in 3,4, and must leave two voters or more; if groups are used, only -members and -file \
+                 can change the voters"
             }
         }
     }
@@ -82,7 +82,7 @@ pub(super) fn parse(parsed: &Parsed) -> Result<Request, String> {
     }
     if is_whole && is_partial {
         return Err(
-            "-file and -members give the whole list, and cannot go together with -add and -remove".into()
+            "-file and -members give the whole list, and cannot be combined with -add and -remove".into()
         );
     }
     if file.is_some() && members.is_some() {

@@ -32,7 +32,7 @@ use zkctl_proto::wire::txn::{Txn, TxnRecord};
 use zkctl_proto::zxid::Zxid;
 
 const AWAITS_LOG: &str = "if the disk of the log directory (dataLogDir) is not mounted, mount it and restart the server: it then \
-                          goes on with its own database, and no file must be removed";
+                          continues with its own database, and you do not need to remove any file";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogAmount {
@@ -496,9 +496,9 @@ fn replay_logs(
         if let Some(damage) = &end.damage {
             mutant!(cut_segment(disk, &file, end.offset)?, TornTailKept => ());
             let at = end.offset;
-            replay
-                .notes
-                .push(format!("{name}: cut a torn tail at offset {at} ({damage}), as a crash leaves it"));
+            replay.notes.push(format!(
+                "{name}: cut a torn tail at offset {at} ({damage}), which is normal after a crash"
+            ));
         }
         if is_newest && !marks.running {
             // After a failed sync the bytes may stay in the page cache and count as written: the next sync succeeds and

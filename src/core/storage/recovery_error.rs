@@ -51,7 +51,7 @@ pub enum RecoveryError {
     },
     /// The newest log segment is missing.
     #[error(
-        "{file} is missing, and the log was on disk up to offset {offset} of it; bring it back, or move the whole \
+        "{file} is missing, although it had been synced to disk up to offset {offset}; bring it back, or move the whole \
          data directory away and let the server synchronize from the others (remove zkctl.durable if another \
          server has cut the log on purpose)"
     )]

@@ -600,7 +600,7 @@ impl Election {
         } else if n.round < self.round && !self.is_of_other_round(members, n) {
             Some("this server is in a later round")
         } else if !self.may_lead(members, n.leader) {
-            Some("by this server's member list, that server cannot lead")
+            Some("according to this server's member list, that server cannot lead")
         } else {
             None
         }

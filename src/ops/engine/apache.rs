@@ -270,7 +270,7 @@ impl Driver for Apache {
         if matches!(log.try_exists(), Ok(false)) && !log.to_string_lossy().ends_with(" (deleted)") {
             return Some(Finding::error(
                 format!(
-                    "its server writes txns to a {} that only it can see, as under PrivateTmp=. Stopping it may delete them",
+                    "its server writes txns to a {} that only it can see, as under PrivateTmp=. Stopping the server may delete those txns",
                     dir.display()
                 ),
                 "copy the data from below /proc/PID/root to a directory of the host, and name that in zoo.cfg and the inventory",
@@ -282,7 +282,7 @@ impl Driver for Apache {
         let dir = dir.display();
         Some(Finding::error(
             format!(
-                "its server writes txns to {dir}. Once it is restarted, it reads {txlog} and has lost them"
+                "its server writes txns to {dir}. Once it is restarted, it reads {txlog} instead, and those txns are lost"
             ),
             format!("write `dataLogDir={dir}` into its zoo.cfg, and `txlog: {dir}` into the inventory"),
         ))

@@ -64,7 +64,7 @@ impl ClientPorts {
         for (node, error) in ensemble.nodes.iter().zip(&errors) {
             let Some(why) = error else { continue };
             context.warning(format!(
-                "{}: its client port is reached neither directly nor through ssh: {why}",
+                "{}: its client port cannot be reached directly or through ssh: {why}",
                 node.name
             ));
         }

@@ -194,7 +194,7 @@ fn engines<'a>(ensemble: &Ensemble, place: &impl Fn(usize, &str) -> At<'a>) {
             && writes_zoo_cfg(node)
         {
             place(i, "config").problem(
-                format!("with reconfigEnabled, Apache's server writes into the directory of zoo.cfg, and `{user}` may not"),
+                format!("with reconfigEnabled, Apache's server writes into the directory of zoo.cfg, but `{user}` may not write there"),
                 Some("remove either service.user or reconfigEnabled".into()),
             );
         }
@@ -233,7 +233,7 @@ fn votes(top: &At<'_>, ensemble: &Ensemble) {
         _ => {}
     }
     if let Err(reason) = ensemble.groups() {
-        let help = "write each voter's id into one group, for all nodes alike: `group.1: \"1:2:3\"`";
+        let help = "write each voter's id into one group, and use the same groups on all nodes: `group.1: \"1:2:3\"`";
         top.get("config").unwrap_or_else(|| top.clone()).problem(reason, Some(help.into()));
     }
     // Another port may be forwarded to another machine.

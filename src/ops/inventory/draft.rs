@@ -85,7 +85,9 @@ pub fn refuse_user(user: &str) -> Result<(), String> {
 /// Validates a directory path on the hosts.
 pub fn refuse_path(path: &str) -> Result<(), String> {
     let is_path = path.starts_with('/') && !path.contains(['{', '}']) && !path.contains(char::is_control);
-    is_path.then_some(()).ok_or_else(|| format!("`{path}` is not a valid path on a host: it begins with /"))
+    is_path
+        .then_some(())
+        .ok_or_else(|| format!("`{path}` is not a valid path on a host: it must begin with /"))
 }
 
 impl Draft {

@@ -295,7 +295,9 @@ impl Ensemble {
         };
         let groups = self.nodes.first().map_or(Ok(None), of)?;
         match self.nodes.iter().find(|node| of(node).as_ref() != Ok(&groups)) {
-            Some(node) => Err(format!("{} has other groups or weights than the first node", node.name)),
+            Some(node) => {
+                Err(format!("{} has groups or weights that differ from the first node's", node.name))
+            }
             None => Ok(groups),
         }
     }

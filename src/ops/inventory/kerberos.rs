@@ -128,8 +128,10 @@ pub(super) fn read(top: &At<'_>, connection: Connection, base: &Path, nodes: &mu
         }
         let users = shared.get("digest_users").filter(|_| node.config.contains_key(ALLOW_DIGEST));
         if let Some(users) = users.filter(|_| !node.engine.profile().reads_zkctl_settings) {
-            let message =
-                format!("{} runs Apache ZooKeeper, which takes no DIGEST-MD5 beside Kerberos", node.name);
+            let message = format!(
+                "{} runs Apache ZooKeeper, which cannot accept DIGEST-MD5 together with Kerberos",
+                node.name
+            );
             users.key_problem(
                 message,
                 Some("move these clients to Kerberos first, or let zkctl run the node".into()),
@@ -195,7 +197,7 @@ fn super_user_key(index: usize) -> String {
 fn super_user(at: &At<'_>) -> Option<String> {
     let name = at.text()?;
     if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c.is_control() || ",:".contains(c)) {
-        let help = "write a list of identities as ACLs have them after `sasl:`, such as [zookeeper, admin@EXAMPLE.COM]";
+        let help = "write a list of identities in the form that follows `sasl:` in an ACL, such as [zookeeper, admin@EXAMPLE.COM]";
         at.problem(format!("`{}` is not a valid identity", name.escape_debug()), Some(help.into()));
         return None;
     }
@@ -275,12 +277,13 @@ fn check_peer(at: &At<'_>, node: &Node, service: &mut Option<String>) {
     let is_canonicalized =
         node.config.get("kerberos.canonicalizeHostNames").is_some_and(|on| on.eq_ignore_ascii_case("true"));
     if name != first {
-        let message = format!("{} has the service name `{name}`, and an earlier node `{first}`", node.name);
+        let message =
+            format!("{} has the service name `{name}`, but an earlier node has `{first}`", node.name);
         at.problem(message, Some("give all servers one service name, or set `quorum: false`".into()));
     } else if !is_canonicalized && (host != address || *address != address.to_lowercase()) {
         let message =
-            format!("the other servers know {} as {address}, and its principal is {text}", node.name);
-        let help = "make the node's `address` the principal's host, in lower case; or set `quorum: false`";
+            format!("the other servers know {} as {address}, but its principal is {text}", node.name);
+        let help = "set the node's `address` to the host name in the principal, in lower case; or set `quorum: false`";
         at.problem(message, Some(help.into()));
     }
 }
@@ -397,7 +400,7 @@ mod tests {
             (with("principal: zookeeper@R"), "", "not a service principal"),
             (with("principal: zookeeper/_host"), "", "not a service principal"),
             (with("principal: 'zk/a.test\"'"), "", "not a service principal"),
-            (with("principal: zk/a.test"), "", "know b as b.test, and its principal is zk/a.test"),
+            (with("principal: zk/a.test"), "", "know b as b.test, but its principal is zk/a.test"),
             (with(""), "address: B.test", "in lower case"),
             (with(""), "kerberos: { principal: zk/_HOST }", "one service name"),
             (with("clients: off, quorum: off"), "", "neither clients nor servers"),
@@ -405,7 +408,11 @@ mod tests {
             (with("super_users: 'a, b'"), "", "is not a valid identity"),
             (with("digest_users: [{ name: bob }]"), "", "needs a name and a password"),
             (with("digest_users: [{ name: 'a b', password: tulip }]"), "", "not a valid user name"),
-            (with("digest_users: [{ name: b, password: tulip }]"), "engine: apache", "takes no DIGEST-MD5"),
+            (
+                with("digest_users: [{ name: b, password: tulip }]"),
+                "engine: apache",
+                "cannot accept DIGEST-MD5",
+            ),
             (with(""), "config: { java.security.auth.login.config: /j }", "JAAS file of your own"),
             (with("quorum: false"), "config: { quorum.auth.enableSasl: true }", "is decided by `kerberos`"),
         ] {

@@ -174,7 +174,7 @@ fn report_anchors(document: &Document<'_>) {
     for span in anchors.iter().filter(|span| !aliases.contains(&document.text[span.start + 1..span.end])) {
         let rest = document.text[span.end..].trim_start_matches(' ');
         if rest.starts_with(|c: char| !c.is_whitespace() && !"[{#\"'".contains(c)) {
-            let message = "this word is a YAML anchor that nothing uses, and no part of the value";
+            let message = "this word is a YAML anchor that nothing uses; it is not part of the value";
             let help = "if it belongs to the value, put the whole value in single quotes";
             document.warnings.add(Some(span.clone()), message.into(), Some(help.into()));
         }
@@ -206,7 +206,8 @@ fn read(top: &At<'_>, base: &Path) -> Option<Ensemble> {
     if let Some(version) = top.get("version")
         && version.integer() != Some(1)
     {
-        version.problem("this inventory is of another version", Some("this zkctl reads version 1".into()));
+        version
+            .problem("this inventory has an unsupported version", Some("this zkctl reads version 1".into()));
     }
     let name = mandatory(top, "cluster", "the ensemble has no name", "add a line `cluster: NAME`");
     let name = name.and_then(|at| read_name(&at, true, |earlier| was_deployed(base, earlier, None)));
@@ -449,7 +450,7 @@ fn read_node(at: &At<'_>, shared: &Shared<'_>) -> Option<Node> {
         service.apache = Some(method.for_node(name).into());
     }
     if service.commands().is_some_and(|commands| commands.start.is_none()) {
-        at.problem("its `service` has commands, and none to start the server", Some("add `start`".into()));
+        at.problem("its `service` has commands, but none to start the server", Some("add `start`".into()));
     }
     Some(Node {
         name: name?,
@@ -545,7 +546,7 @@ fn is_absolute(at: &At<'_>, path: &str) -> bool {
 fn read_binary(at: &At<'_>, base: &Path) -> Option<PathBuf> {
     let path = at.text()?;
     let is_path = !path.is_empty() && !path.contains("://");
-    let help = "download the release archives into a directory, and name that";
+    let help = "download the release archives into a directory, and name that directory";
     require(at, is_path, "this is not a valid path on this machine".into(), help);
     Some(local(base, &path))
 }

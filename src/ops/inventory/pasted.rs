@@ -42,7 +42,9 @@ fn describe((at, suspect): (usize, Suspect)) -> Pasted {
         _ if is_undecoded => "save the file as UTF-8; only comments may be in another encoding".to_owned(),
         None => "delete it".to_owned(),
         Some(' ') => "replace it with an ordinary space".to_owned(),
-        Some(meant) => format!("type `{meant}` instead; if it belongs to a value, quote that"),
+        Some(meant) => {
+            format!("type `{meant}` instead; if the character belongs to a value, quote the value")
+        }
     };
     Pasted {
         span: at..at + suspect.character.len_utf8(),

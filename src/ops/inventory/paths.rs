@@ -34,7 +34,7 @@ impl PathContext<'_> {
             (None, None) => format!("/data/server/{name}"),
         };
         if !is_local && dir.contains(['"', '\'', '\\']) {
-            let fix = "systemd starts no binary whose path has a quote or a backslash";
+            let fix = "systemd cannot start a binary whose path has a quote or a backslash";
             node.problem(format!("`{dir}` cannot be a node's directory"), Some(fix.into()));
             return None;
         }
@@ -90,7 +90,9 @@ impl PathContext<'_> {
             let message = format!("`{typed}` still refers to {before}, where an earlier zkctl has put files");
             at.warning(
                 message,
-                Some(format!("write `{keep}` to keep that; `zkctl check` says how to move them")),
+                Some(format!(
+                    "write `{keep}` to keep that directory; `zkctl check` says how to move the files"
+                )),
             );
             let (node, key, now) = (self.node.to_owned(), key.to_owned(), meant.as_deref().map(own));
             at.document.note(Rereading::Path { node, key, earlier: own(&before), now, keep });
@@ -98,7 +100,10 @@ impl PathContext<'_> {
         }
         meant.or_else(|| {
             let message = format!("`{text}` starts with the home directory of a user who does not exist");
-            refuse(message, "write `~/` for your own, or `./~` for a name that starts with a tilde")
+            refuse(
+                message,
+                "write `~/` for your own home directory, or `./~` for a name that starts with a tilde",
+            )
         })
     }
 }

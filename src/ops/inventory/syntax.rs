@@ -30,7 +30,7 @@ pub(super) fn explain(text: &str, error: &YamlError) -> Cause {
         Fault::Excess(excess) => excess.into(),
         Fault::Tag => cause(
             at,
-            "a value that starts with `!` is a YAML tag, and inventories have none",
+            "a value that starts with `!` is a YAML tag, which inventories do not support",
             "put the whole value in single quotes; a secret can also be `file:PATH`, `env:NAME` or `cmd:COMMAND`",
         ),
         Fault::DuplicateKey => cause(at, "this mapping has a key twice", "keep one of them"),
@@ -67,7 +67,7 @@ fn of_line(text: &str, at: usize, message: &str) -> Option<Cause> {
         return Some(cause(tab.unwrap_or(at), "YAML does not allow a tab here", "indent with spaces"));
     }
     if line.trim_start().starts_with("```") {
-        return Some(cause(start, "this is Markdown's fence around the text, not YAML", "remove the line"));
+        return Some(cause(start, "this is a Markdown code fence, not YAML", "remove the line"));
     }
     if let Some(open) = line.find("{{").or(line.find("{%")) {
         let help = "fill in the template first; if the braces belong to a value, quote it";
@@ -167,7 +167,7 @@ fn of_structure(text: &str, at: usize, message: &str) -> Cause {
         };
     }
     if says("expected a string") {
-        return cause(at, "a list or mapping stands where a key belongs", "if it is text, put it in quotes");
+        return cause(at, "a key is expected here, not a list or mapping", "if it is text, put it in quotes");
     }
     if says("not allowed in this context") || says("while parsing a block") || says("<document start>") {
         let line = line_at(text, at);

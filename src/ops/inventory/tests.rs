@@ -205,7 +205,7 @@ fn what_is_no_inventory_is_refused() {
         ("cluster: c\n", "there are no nodes"),
         ("cluster: c\nnodes: []\n", "there are no nodes"),
         ("cluster: c\nnodes: 5\n", "a list is expected"),
-        ("version: 2\ncluster: c\nnodes: [{name: a, id: 1, host: h}]\n", "of another version"),
+        ("version: 2\ncluster: c\nnodes: [{name: a, id: 1, host: h}]\n", "has an unsupported version"),
     ] {
         let found = problems(text).join("\n");
         assert!(found.contains(part), "{text:?}: {found}");
@@ -434,7 +434,10 @@ fn nodes_of_apache_are_read_and_exchanged_in_place() {
         installed.replace("unit: zookeeper", "user: zookeeper") + "config: {reconfigEnabled: true}\n";
     let unnamed = text.replace("paths: {zoo_cfg: /etc/zk/zoo.cfg}\n", "");
     for (text, part) in [
-        (dynamic, "Apache's server writes into the directory of zoo.cfg, and `zookeeper` may not"),
+        (
+            dynamic,
+            "Apache's server writes into the directory of zoo.cfg, but `zookeeper` may not write there",
+        ),
         (unnamed, "a runs Apache ZooKeeper, and neither its archive nor its zoo.cfg is named"),
     ] {
         assert!(problems(&text)[0].contains(part), "{part}");

@@ -119,7 +119,7 @@ fn notes_of(server: &ExaminedServer, is_divergence_proven: bool) -> Vec<Finding>
             format!("{address} has used up maxClientCnxns={limit}, so its further connections are refused");
         notes.push(Finding::warning(
             what,
-            "`ss -tnp` there shows which program holds them; repair it, or raise the limit",
+            "`ss -tnp` there shows which program holds the connections; fix that program, or raise the limit",
         ));
     }
     for FailingClient { address, requests, last_error } in &vitals.failing {

@@ -289,8 +289,8 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
         return Vec::new();
     }
     let obstacle = |(view, by_hand): (&NodeView, bool)| {
-        let what = "its server would get other certificates for connections with the other servers, and trust another CA, in \
-                    one restart. Until all are restarted, they would refuse each other";
+        let what = "its server would get other certificates for quorum connections and trust another CA in the same restart. \
+                    Until all servers are restarted, they would refuse each other";
         let fix = if by_hand {
             "first deploy only the new `ssl.quorum.trustStore.location`, with a file that holds both CAs; then the new \
              `ssl.quorum.keyStore.location`"

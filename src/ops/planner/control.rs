@@ -419,8 +419,10 @@ pub(crate) fn restore(wanted: &Control, backup: &Arc<Backup>, views: &[NodeView]
     let here = |view: &&&NodeView| view.facts.is_ok() && wanted.nodes.contains(&view.node.name);
     let reached = |sid| known.iter().filter(here).any(|view| view.node.sid == sid);
     if !wanted.ensemble.members().is_quorum(reached) {
-        let finding =
-            Finding::error("too few voters can be reached: the others could go on with their old data", "");
+        let finding = Finding::error(
+            "too few voters can be reached: the unreachable voters could keep serving with their old data",
+            "",
+        );
         plan.refusals.push(Refusal::new(exit::QUORUM, finding));
     }
     if !plan.refusals.is_empty() {

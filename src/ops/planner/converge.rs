@@ -265,8 +265,7 @@ impl<'a> Draft<'a> {
     fn check_quorum_loss(&mut self) {
         self.plan.may_lose_writes |= self.seen.change.gives_up_a_majority();
         if self.plan.may_lose_writes && self.forgotten != 0 {
-            let what =
-                "the other voters are not a majority without the members of --forget, which may still run";
+            let what = "the other voters are not a majority without the members named by --forget, which may still run";
             let fix = "start those members, or use --gone if they are permanently lost";
             self.verdict.refuse(exit::QUORUM, [Finding::error(what, fix)]);
         }
@@ -489,7 +488,7 @@ pub fn obstacles(goal: &Goal, views: &[NodeView]) -> Vec<Finding> {
 fn two_leaders(views: &[NodeView]) -> Option<Finding> {
     let what = format!("{}. If that lasts, they are in different ensembles", several_leaders(views)?);
     let fix = advice!(
-        "stop the servers whose data is not to be kept (`{}`), then {}",
+        "stop the servers whose data you want to discard (`{}`), then {}",
         zkctl!("stop", "NODE", "--force"),
         zkctl!("deploy").worded("deploy")
     );
@@ -531,6 +530,6 @@ fn missing_disk(view: &NodeView) -> Option<Finding> {
 /// A node of the inventory that could not be asked may hold the only copy of the data.
 fn may_have_data(view: &NodeView) -> Option<Finding> {
     let why = view.facts.as_ref().err()?;
-    let fix = "a new ensemble begins only when it is certain that none of its nodes has data";
+    let fix = "a new ensemble is created only when zkctl can verify that none of its nodes has data";
     view.in_inventory.then(|| Finding::error(why.to_string(), fix).on(&view.node.name))
 }

@@ -114,7 +114,7 @@ pub(super) fn without_survivors(views: &[NodeView], attempt: &Attempt) -> Advice
     }
     let lacking = names(|view| view.in_inventory && Lack::of(view).is_some_and(Lack::is_loss), ",");
     advice!(
-        "If the data is permanently lost, `{}` keeps what is left under another name, and begins an empty ensemble for a restore. \
+        "If the data is permanently lost, `{}` renames the remaining files, and creates an empty ensemble for a restore. \
          docs/operating/disaster-recovery.md says how to go on with incomplete databases instead",
         attempt.command().args(["--set-aside", &lacking])
     )
@@ -160,7 +160,7 @@ pub(crate) fn remark(view: &NodeView) -> Option<Finding> {
 /// The finding if a leader's database has replaced one with which it had nothing in common. Either may be the wrong one.
 pub(crate) fn replaced(view: &NodeView) -> Option<Finding> {
     let what = format!(
-        "its database had nothing in common with the leader's, which has replaced it; it is kept as {}/version-2/zkctl.replaced.*",
+        "its database had nothing in common with the leader's and was replaced; the old database is kept as {}/version-2/zkctl.replaced.*",
         view.node.paths.data
     );
     let fix = "delete those files if the ensemble serves the right data; otherwise see docs/operating/disaster-recovery.md";

@@ -109,7 +109,7 @@ fn voters_of_another_list(cluster: &str, older: Option<&str>, views: &[NodeView]
         "the ensemble would lose the voters {named}, and the inventory does not have its other voters: {others}"
     );
     let fix = advice!(
-        "add those to the inventory to destroy them too, or first let `{}` remove them",
+        "add the other voters to the inventory to destroy them too, or first let `{}` remove them",
         zkctl!("deploy")
     );
     (!others.is_empty()).then(|| Finding::error(what, fix))

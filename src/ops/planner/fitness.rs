@@ -38,7 +38,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
         let unit = NodeSpec::of(&goal.ensemble, &view.node).unit;
         let what = format!("{unit} on {host} runs a server in {dir}, not in {}", view.node.paths.dir);
         let fix = advice!(
-            "give the cluster or the node another name if that is another server; if you have moved its directory, {}",
+            "if that is a different server, give the cluster or the node another name; if you have moved the node's directory, {}",
             Advice::allow_move(name)
         );
         out.push(Finding::error(what, fix));
@@ -52,7 +52,7 @@ pub(super) fn obstacles(goal: &Goal, view: &NodeView, uploads: bool) -> Vec<Find
         );
         out.push(Finding::error(
             what,
-            "stop it and keep it from starting again; zkctl goes on with the data in its directories",
+            "stop it and keep it from starting again; zkctl will use the data in its directories",
         ));
     }
     if !engine.runs_on_jvm
@@ -146,9 +146,9 @@ pub(crate) fn lacks_java(view: &NodeView) -> Option<Finding> {
             format!("the Java in {home} on {host} is version {version}, and Apache ZooKeeper needs {oldest}")
         }
         (None, Some(home)) => format!("there is no {home}/bin/java on {host}"),
-        (None, None) => format!("there is no Java on {host}, and Apache ZooKeeper needs one"),
+        (None, None) => format!("there is no Java on {host}, and Apache ZooKeeper needs it"),
     };
-    let fix = "install one there, such as Debian's default-jre-headless; if it is in an unusual place, write `apache: { java: /PATH }`";
+    let fix = "install Java there, such as Debian's default-jre-headless; if it is in an unusual place, write `apache: { java: /PATH }`";
     Some(Finding::error(what, fix))
 }
 

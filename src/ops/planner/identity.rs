@@ -100,11 +100,11 @@ fn other_weights(goal: &Goal, views: &[NodeView]) -> Option<Finding> {
     let has_other = running.any(|now| now.groups != wanted) && !super::change_live(views);
     has_other.then(|| {
         let what =
-            "the groups or weights of the voters would change while servers run, and two of them could lead"
+            "the groups or weights of the voters would change while servers run, and two servers could lead at once"
                 .to_owned();
         let fix = advice!(
-            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release change \
-                   them while they run",
+            "stop all servers (`{}`), then {}; or run `{}` first: servers of this release can \
+                   change groups and weights while running",
             zkctl!("stop"),
             zkctl!("deploy").worded("deploy"),
             zkctl!("upgrade")
@@ -249,7 +249,7 @@ fn address(goal: &Goal, node: &Node, member: &Member, views: &[NodeView], refuse
         let again = zkctl!("deploy", "--allow-move", name)
             .worded(format!("run the command again with --allow-move {name}"));
         let fix = advice!(
-            "{old} may still have its database, so name that host in the inventory until the ensemble serves again. If it has none, \
+            "{old} may still have its database, so name that host in the inventory until the ensemble serves again. If that host has no database, \
              power it off, and {}",
             again
         );

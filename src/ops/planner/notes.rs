@@ -17,7 +17,7 @@ pub(super) fn add_postponed(goal: &Goal, views: &[NodeView], end: &Change, plan:
         match &view.facts {
             Err(why) if view.in_inventory => plan.later.push(format!("{name}: {why}")),
             Err(why) if !is_gone => plan.later.push(format!(
-                "{name}: it is to be stopped permanently, and {why}; if its host is permanently lost, run: zkctl remove {name} --gone"
+                "{name}: it must be stopped permanently, but {why}; if its host is permanently lost, run: zkctl remove {name} --gone"
             )),
             _ => {}
         }
@@ -64,7 +64,7 @@ pub(super) fn changed_by_clients(goal: &Goal, views: &[NodeView], live: &MemberL
     let is_theirs = live.is_from_reconfig() && views.iter().filter(is_ours).any(is_dynamic);
     (is_theirs && !changes.is_empty()).then(|| {
         format!(
-            "clients have changed the members since the last deploy, and this changes them back; to keep what they did, the \
+            "clients have changed the members since the last deploy, and this changes them back; to keep the clients' changes, the \
              inventory needs {}",
             changes.join(", ")
         )

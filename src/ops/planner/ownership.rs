@@ -43,7 +43,7 @@ impl Conflict {
     pub(crate) fn for_other_commands(&self) -> Finding {
         self.finding(match self.obstacle {
             Obstacle::OtherCluster => {
-                "name that cluster's inventory with -i, or give the node another directory in this one".into()
+                "name that cluster's inventory with -i, or give the node another directory in this inventory".into()
             }
             Obstacle::SharedDirectory => Advice::from(OWN_PATHS),
             Obstacle::ForeignDatabase => advice!(
@@ -239,7 +239,7 @@ fn is_own_server(view: &NodeView, user: &DirectoryUser) -> bool {
 pub(crate) fn unreadable(view: &NodeView) -> Option<Finding> {
     let path = view.extra.storage.as_ref()?.unreadable.as_ref()?;
     let what = format!(
-        "the user that zkctl runs as on {} may not read {path}, so it is unknown whose data is there",
+        "the user that zkctl runs as on {} may not read {path}, so zkctl cannot tell whose data is there",
         view.node.host
     );
     Some(Finding::error(what, "set `ssh.become: sudo`, or give that user access").on(&view.node.name))

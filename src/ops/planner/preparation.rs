@@ -119,7 +119,7 @@ fn why_not_adoptable(ownership: &Ownership<'_>, views: &[NodeView]) -> Option<&'
 pub(super) fn conflicts(goal: &Goal, choices: &DatabaseChoices, views: &[NodeView]) -> Vec<Finding> {
     let ownership = Ownership::new(&goal.ensemble.name, views);
     let adoption = match why_not_adoptable(&ownership, views) {
-        None => "; if this cluster is to begin with that data, as with copied disks or after its own `destroy`, pass --adopt".to_owned(),
+        None => "; to start this cluster with that data, for example from copied disks or after a `destroy`, pass --adopt".to_owned(),
         Some(why) if choices.adopt => format!("; --adopt does not take these databases, because {why}"),
         Some(_) => String::new(),
     };

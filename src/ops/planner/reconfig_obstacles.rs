@@ -27,8 +27,8 @@ pub(super) fn obstacles(goal: &Goal, views: &[NodeView], loses_writes: bool) -> 
     }
     if loses_writes {
         let what = "a majority of the voters is permanently lost, and Apache's servers need a majority to change their members";
-        let fix = "stop the servers that are left. In each zoo.cfg, write a `server.N` line for each of them in the place of \
-                   `dynamicConfigFile`. Then start them";
+        let fix = "stop the servers that are left. In each zoo.cfg, replace `dynamicConfigFile` with a `server.N` line for \
+                   each of those servers. Then start them";
         return vec![Finding::error(what, fix)];
     }
     out.extend(super::admission::obstacles(views));
@@ -110,9 +110,9 @@ fn static_beside_reconfigured(views: &[NodeView]) -> impl Iterator<Item = Findin
     let decided = |view: &NodeView| view.members().is_some_and(|list| list.is_from_reconfig());
     let any = views.iter().any(decided);
     views.iter().filter(move |view| any && uses_dynamic_files(view)).map(|view| {
-        let what = "it learns its members from zoo.cfg alone, and zkctl's servers have changed their member list by reconfig";
+        let what = "it reads the member list only from zoo.cfg, but zkctl's servers use a list that was changed by reconfig";
         let migrate = zkctl!("migrate", "--to", "zkctl");
-        let fix = advice!("let one kind of server run all nodes before the members change: `{}`", migrate);
+        let fix = advice!("run the same engine on all nodes before you change the members: `{}`", migrate);
         Finding::error(what, fix).on(&view.node.name)
     })
 }

@@ -75,8 +75,10 @@ pub(crate) fn unknown_settings(view: &NodeView) -> Option<Finding> {
         .find_map(|(key, _)| Some((key, needs(key)?)))?;
     let is_tls = key.starts_with("ssl") || key.ends_with("Unification") || key.starts_with("secure");
     let subject = if is_tls { "TLS".to_owned() } else { format!("`{key}`") };
-    let fix =
-        advice!("run `{}` with the inventory as it was deployed, then deploy this one", zkctl!("upgrade"));
+    let fix = advice!(
+        "run `{}` with the inventory as it was deployed, then deploy the changed inventory",
+        zkctl!("upgrade")
+    );
     Some(Finding::error(lacks(facts, &subject, version), fix))
 }
 

@@ -200,8 +200,8 @@ fn unknown_learners(leader: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let count = learners.checked_sub(known).filter(|count| *count > 0)?;
     let servers_follow = if count == 1 { "server follows" } else { "servers follow" };
     let what = format!(
-        "{count} {servers_follow} it that no inventory or host here knows of, such as one that was removed with --gone \
-         and has come back"
+        "{count} {servers_follow} it without being known to any inventory or host here; a server that was removed with \
+         --gone may have come back"
     );
     Some(Finding::warning(what, advice!("`{}` names them", zkctl!("logs", leader.node.name))))
 }
@@ -431,7 +431,7 @@ fn deviations(
     let port = configuration(facts.zoo_cfg.as_deref()).and_then(|config| Some(config.client?.port));
     if let Some(port) = port.filter(|port| *port != view.node.client_port) {
         out.push(Finding::warning(
-            format!("its client port is {port}, the inventory says {}", view.node.client_port),
+            format!("its client port is {port}, but the inventory says {}", view.node.client_port),
             "",
         ));
     }
@@ -678,7 +678,7 @@ mod tests {
             (Mode::Follower, members.as_str(), 2181, ""),
             (Mode::Leader, &members, 2181, "a and b all say that they lead"),
             (Mode::Follower, &shorter, 2181, "its member list is not the inventory's"),
-            (Mode::Follower, &members, 2191, "its client port is 2191, the inventory says 2181"),
+            (Mode::Follower, &members, 2191, "its client port is 2191, but the inventory says 2181"),
         ];
         for (mode, list, port, remark) in cases {
             let [a, b, d] = &ensemble.nodes[..] else { unreachable!() };
@@ -710,7 +710,8 @@ mod tests {
         assert_eq!(remark(&views, 2), expected);
         for (learners, says_so) in [(0, false), (2, false), (3, true)] {
             views[0].facts.as_mut().unwrap().learners = learners;
-            let is_said = remark(&views, 0).contains("1 server follows it that no inventory");
+            let is_said =
+                remark(&views, 0).contains("1 server follows it without being known to any inventory");
             assert_eq!(is_said, says_so, "{learners}");
         }
     }

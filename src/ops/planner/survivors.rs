@@ -53,7 +53,7 @@ pub(super) fn choose<'a>(
     if let Some(name) = named {
         let chosen = survivors(views).find(|view| view.in_inventory && view.node.name == name);
         return chosen
-            .ok_or_else(|| refuse(format!("--survivor {name} is none of the inventory's survivors")));
+            .ok_or_else(|| refuse(format!("--survivor {name} is not one of the inventory's survivors")));
     }
     let last = |view: &NodeView| histories.get(&view.node.sid)?.as_ref().ok();
     let rank =
@@ -61,7 +61,7 @@ pub(super) fn choose<'a>(
     let newest =
         survivors(views).max_by_key(rank).ok_or_else(|| refuse("no database has survived".into()))?;
     if survivors(views).count() > 1 && survivors(views).any(|view| last(view).is_none()) {
-        return Err(refuse("which survivor has the newest data is not known".into()));
+        return Err(refuse("cannot tell which survivor has the newest data".into()));
     }
     if last(newest).is_some_and(|last| !last.lacks_that_of.is_empty()) {
         return Err(refuse("the survivors have diverged, so none has all of their writes".into()));

@@ -147,7 +147,7 @@ fn from_nothing_all_start_together_and_are_initialized() {
     views[2].facts = Err(Unreachable::new("no answer".into()));
     let text = refused(&converge(&goal, &views));
     let expected =
-        "4 zk3: its host cannot be reached: no answer; a new ensemble begins only when it is certain";
+        "4 zk3: its host cannot be reached: no answer; a new ensemble is created only when zkctl can verify";
     assert!(text.starts_with(expected), "{text}");
 }
 

@@ -120,7 +120,7 @@ impl<'a> Handling<'a> {
                 "nothing would keep the host from starting Apache ZooKeeper beside zkctl's server at boot";
             return Some(Finding::error(
                 what,
-                "add `disable` and `enable` commands below `service`; `true` if none is needed",
+                "add `disable` and `enable` commands below `service`; use `true` where no command is needed",
             ));
         }
         if !self.starts || !node.is_foreign() || self.foreign_pid().is_none() {
@@ -220,7 +220,7 @@ impl<'a> Handling<'a> {
         let units = found.dependants.join(", ");
         if !units.is_empty() {
             let what = if self.starts {
-                format!("restarted with its server, and awaited before the next step: {units}")
+                format!("restarted with its server, and must be active before the next step: {units}")
             } else {
                 format!("stopped with its server, until `zkctl start`: {units}")
             };
@@ -257,7 +257,7 @@ pub(super) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 node.judge_failed(&found, plan, &mut verdict);
             }
             Err(why) if node.stops || node.takes_over() => {
-                let what = format!("what else would stop with its server is not known: {why}");
+                let what = format!("cannot tell what else would stop with its server: {why}");
                 let finding = Finding::error(what, "run the command again").on(&node.view.node.name);
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }

@@ -74,7 +74,8 @@ fn not_agreed(agreed: &Plan, step: &Step) -> Failure {
             zkctl!("status")
         ));
     }
-    let what = format!("something changed on the hosts since the plan was made: a step would be to {title}");
+    let what =
+        format!("something changed on the hosts since the plan was made: there is now a step to {title}");
     Failure::new(exit::FAILED, what).next("run the command again to see the new plan")
 }
 

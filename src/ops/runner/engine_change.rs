@@ -35,19 +35,18 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
         let title = view.node.engine.profile().title;
         let seen = surface::ask(&job.fleet, &job.ensemble, view).await;
         let unknown = |why: &str| {
-            let what =
-                format!("whether its server admits clients that do not authenticate is not known: {why}");
-            let fix = "run the command again when the server answers. This check needs bash on the host, and for \
-                 TLS an openssl whose connections the server accepts";
+            let what = format!("cannot tell whether its server admits unauthenticated clients: {why}");
+            let fix = "run the command again when the server answers. This check needs bash on the host, and with \
+                 TLS it also needs an openssl that can connect to the server";
             Finding::error(what, fix).on(&view.node.name)
         };
         let obstacle = match seen.as_ref().map(|before| before.would_open(&view.node)) {
             Ok(Some((port, true))) => {
                 let what = format!(
-                    "on port {port} its server refuses clients that do not authenticate, and zkctl's would admit them"
+                    "on port {port} its server refuses clients that do not authenticate, and zkctl's server would admit them"
                 );
-                let fix = "write `sessionRequireClientSASLAuth`, `enforce.auth.*` or `ssl.clientAuth` below `config:`, as the \
-                           running server has them";
+                let fix = "write `sessionRequireClientSASLAuth`, `enforce.auth.*` or `ssl.clientAuth` below `config:`, with \
+                           the values that the running server uses";
                 Some(Finding::error(what, fix).on(&view.node.name))
             }
             // A server without a quorum answers no client, and is judged by its settings.
@@ -72,7 +71,7 @@ pub(super) async fn check_engine_change(job: &Job<'_>, plan: &Plan, views: &[Nod
                     .into(),
             ],
             Err(why) => {
-                vec![format!("the changes that clients and monitoring will see are not known: {why}")]
+                vec![format!("cannot tell what will change for clients and monitoring: {why}")]
             }
         };
         let finding = |line| Finding::warning(format!("with {title}, {line}"), "").on(&view.node.name);
@@ -158,7 +157,7 @@ async fn compare(
     loop {
         let now = surface::ask(&executor.fleet, &executor.ensemble, view).await;
         if let Some(port) = now.as_ref().ok().and_then(|now| before.opened_by(now)) {
-            let what = format!("with {title}, {name} admits clients on port {port} that do not authenticate");
+            let what = format!("with {title}, {name} admits unauthenticated clients on port {port}");
             let failure = Failure::new(exit::FAILED, what)
                 .next("give both engines the same settings for authentication");
             return Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()));
@@ -169,7 +168,7 @@ async fn compare(
                 continue;
             }
             let what = format!(
-                "with {title}, {name} could not be shown to refuse clients on port {port} that do not authenticate"
+                "with {title}, zkctl could not verify that {name} refuses unauthenticated clients on port {port}"
             );
             let failure =
                 Failure::new(exit::FAILED, what).advise(advice!("`{}` may say why", zkctl!("logs", name)));
@@ -178,7 +177,7 @@ async fn compare(
         let found = now
             .map(|now| expected.differences(&now))
             .unwrap_or_else(|why| {
-                vec![format!("what clients and monitoring see could not be compared: {why}")]
+                vec![format!("could not check what has changed for clients and monitoring: {why}")]
             })
             .join("; ");
         if found.is_empty() || *before == Surface::default() {

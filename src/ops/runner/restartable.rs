@@ -192,7 +192,7 @@ pub(crate) async fn check(job: &Job<'_>, plan: &Plan, views: &[NodeView]) -> Ver
                 server.report(&mut verdict, Finding::error(why, fix));
             }
             Err(why) if server.start.is_some() => {
-                let what = format!("whether its server could be started again is not known: {why}");
+                let what = format!("cannot tell whether its server could be started again: {why}");
                 let finding = Finding::error(what, "run the command again").on(&server.view.node.name);
                 verdict.refuse(exit::PARTIAL, [Finding { severity: Severity::Unreachable, ..finding }]);
             }

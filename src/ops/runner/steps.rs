@@ -199,7 +199,7 @@ impl<'a> Run<'a> {
         let views = facts::gather(fleet, ensemble, true, FactsTimeout::ForAnswers(ANSWER)).await;
         let writes = match status(ensemble, &views).health {
             Health::Healthy | Health::Degraded => "the ensemble still acknowledges writes",
-            Health::Unknown => "whether the ensemble acknowledges writes is not known",
+            Health::Unknown => "cannot tell whether the ensemble acknowledges writes",
             Health::NoQuorum => "the ensemble does not acknowledge writes now",
         };
         let unfinished = Vec::from_iter(plan.touched());

@@ -153,7 +153,7 @@ fn remark(file: &str, line: &Line<'_>, entry: &Entry) -> Option<Problem> {
     {
         (
             format!("{shown} is taken as {what}, including `{mark}` and the text after it"),
-            "put the comment on a line of its own, if it is one",
+            "if this is a comment, put it on a line of its own",
         )
     } else if has_lost_backslash(written) {
         let reason = match is_hidden {

@@ -35,7 +35,7 @@ impl Rule {
             Some((count.parse().ok().filter(|_| !count.starts_with('+'))?, rest.split_once(']')?))
         };
         let (components, (format, mut rest)) = head().ok_or(
-            "is neither DEFAULT nor RULE:[n:format](regex)s/from/to/g, where the regex has no `)` and `from` no `/`",
+            "is neither DEFAULT nor RULE:[n:format](regex)s/from/to/g, where the regex has no `)` and `from` has no `/`",
         )?;
         let (mut filter, mut substitution) = (None, None);
         if let Some((regex, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {

@@ -12,7 +12,7 @@ const CLASSES: [&str; 12] = [
 ];
 
 fn lacks(what: &str) -> String {
-    format!("uses {what}, which zkctl's regular expressions do not have")
+    format!("uses {what}, which zkctl's regular expressions do not support")
 }
 
 /// Translates what follows a backslash. Returns the text after it.

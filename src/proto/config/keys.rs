@@ -483,7 +483,7 @@ impl Setting<'_> {
     /// Parses a secret, which no message may show.
     fn session_key(&mut self, into: &mut Option<String>) {
         if self.value.len() < SESSION_KEY_MIN {
-            let fix = "let `openssl rand -hex 32` make one";
+            let fix = "generate one with `openssl rand -hex 32`";
             self.error(&format!("the key is shorter than {SESSION_KEY_MIN} characters"), Some(fix.into()));
         }
         *into = Some(self.value.into());

@@ -113,7 +113,7 @@ pub(super) fn apply(l: &mut Logins, s: &mut Setting<'_>) -> bool {
             Some(algorithm) => l.digest_algorithm = algorithm,
             None => s.error(
                 &format!("`{}` is not an algorithm of Java", s.value),
-                Some("write SHA-256, or what the other servers have".into()),
+                Some("write SHA-256, or the algorithm that the other servers use".into()),
             ),
         },
         key if key == "superUser" || key.starts_with("superUser.") => {

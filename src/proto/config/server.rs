@@ -676,8 +676,10 @@ impl Draft {
         self.config.role = me.role;
         let written = self.config.peer_type.unwrap_or_default();
         if written != me.role {
-            let reason =
-                format!("the server line says {}, peerType {written}; the server line wins", me.role);
+            let reason = format!(
+                "the server line says {}, but peerType says {written}; the server line wins",
+                me.role
+            );
             self.warn(list, &format!("server.{sid}"), reason, format!("write peerType={}", me.role));
         }
         self.take_client_address(&me);
@@ -750,7 +752,7 @@ impl Draft {
             );
         }
         let reason = match voters {
-            2 => Some("two voters tolerate no failure; at least three are needed for that".to_owned()),
+            2 => Some("two voters tolerate no failure; at least three are needed to tolerate one".to_owned()),
             n if n > 2 && n % 2 == 0 => {
                 Some(format!("{n} voters tolerate no more failures than {}; an odd number is better", n - 1))
             }
@@ -896,7 +898,7 @@ impl Draft {
         let Some(path) = &self.config.oracle_path else { return };
         let (reason, fix) = match voters {
             2 => (
-                "while one voter is gone, the other one accepts writes if this file begins with 1. If the files of both hosts do so \
+                "while one voter is gone, the other one accepts writes if this file begins with 1. If the files on both hosts begin with 1 \
                  at the same time, writes are lost"
                     .to_owned(),
                 "let one process write both files; it must remove the 1 on one host before it writes it on the other".to_owned(),

@@ -207,7 +207,7 @@ impl TlsSettings {
             match (self.checks_crls, self.crl_files.is_empty()) {
                 (true, true) => Some((
                     format!("zkctl.{prefix}crlFiles"),
-                    "revocation is to be checked, and zkctl reads CRLs from files, not from distribution points",
+                    "revocation checking is enabled, but zkctl reads CRLs from files, not from distribution points",
                 )),
                 (false, false) => Some((format!("{prefix}crl"), "the CRL files are used only if this setting is true")),
                 _ => None,
@@ -250,7 +250,10 @@ impl TlsSettings {
                 if s.bool_or(false) {
                     let prefix = s.key.trim_end_matches(name);
                     let fix = format!("remove the line, and set {prefix}crl=true and zkctl.{prefix}crlFiles");
-                    s.error("zkctl asks no OCSP responder whether a certificate was revoked", Some(fix));
+                    s.error(
+                        "zkctl does not ask an OCSP responder whether a certificate was revoked",
+                        Some(fix),
+                    );
                 }
             }
             "context.supplier.class" if !s.value.is_empty() => {

@@ -158,8 +158,8 @@ fn named(name: &str, mut all: Vec<Candidate<'_>>, files: &dyn Files) -> Result<C
         all.iter().find_map(|one| Some((one, one.database.as_ref()?))).filter(|_| is_empty)
     {
         return Err(format!(
-            "ZKCTL_DIALECT={} would begin an empty database in {}, although {} holds one; set ZKCTL_DIALECT={} to open that \
-             unchanged, or take its volume away",
+            "ZKCTL_DIALECT={} would begin an empty database in {}, although {} holds one; set ZKCTL_DIALECT={} to open the \
+             existing database unchanged, or unmount its volume",
             chosen.name(),
             chosen.reading.data_dir().display(),
             database.dir.display(),
@@ -181,7 +181,8 @@ fn check_left_behind(
     let mut others = Dialect::ALL.into_iter().filter(|dialect| Some(*dialect) != exempt);
     match others.find_map(|dialect| files.database(dialect.data_dir(&none).as_ref())) {
         Some(Database { dir, .. }) if files.database(data).is_none() => Err(format!(
-            "{} holds a database, but the server would begin an empty one in {}; make the first its dataDir, or take that volume away",
+            "{} holds a database, but the server would begin an empty one in {}; set dataDir to the \
+             directory with the database, or unmount that volume",
             dir.display(),
             data.display()
         )),
@@ -206,14 +207,14 @@ fn check_joining(chosen: &Candidate<'_>, others: &[Candidate<'_>], files: &dyn F
         .filter(|one| one.earlier_rank() > chosen.earlier_rank());
     if let Some(earlier) = earlier.filter(|one| one.reading.config.is_ok() && !one.reading.is_ensemble()) {
         return Err(format!(
-            "{start}; set ZKCTL_DIALECT={} to open it unchanged, or take its volume away",
+            "{start}; set ZKCTL_DIALECT={} to open it unchanged, or unmount its volume",
             earlier.name()
         ));
     }
     match (reading.stored_id, reading.wanted_id()) {
         (Some(stored), Some(wanted)) if stored != wanted => Err(format!(
-            "{start}: its myid is {stored}, and {} is {wanted}. Open it unchanged with the settings that made it, or take its volume \
-             away. To grow an ensemble from it, write {wanted} into myid",
+            "{start}: its myid is {stored}, and {} is {wanted}. Open it unchanged with the settings that made it, or unmount its \
+             volume. To grow an ensemble from it, write {wanted} into myid",
             reading.dialect.id_variable()
         )),
         _ => Ok(()),
@@ -243,7 +244,7 @@ fn refusal(all: &[Candidate<'_>]) -> String {
     match (&best.database, able) {
         (Some(Database { dir, .. }), Some(able)) => format!(
             "{} holds a database. {objections}. Set ZKCTL_DIALECT={able} to open it unchanged, without these settings; to begin anew \
-             with them, take its volume away",
+             with them, unmount its volume",
             dir.display()
         ),
         (Some(Database { dir, .. }), None) => format!("{} holds a database. {objections}", dir.display()),

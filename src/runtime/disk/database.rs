@@ -128,7 +128,7 @@ impl Database {
             && zxid > last
             && !is_cut
         {
-            return Err(format!("the backup ends earlier, with zxid {last}; take a later one"));
+            return Err(format!("the backup ends earlier, with zxid {last}; use a later backup"));
         }
         let digest = match logged.digest.filter(|_| reaches) {
             None => Digest::Absent,
@@ -140,7 +140,7 @@ impl Database {
         if is_cut && digest == Digest::Differs || has_later() {
             return Err(format!(
                 "clients changed znodes while the server wrote the backup's snapshot, so the tree cannot be read back as it was \
-                 at zxid {last}; choose a later point, or take an earlier backup"
+                 at zxid {last}; choose a later point, or use an earlier backup"
             ));
         }
         let time = |(_, ms): (Zxid, i64)| rfc3339(u64::try_from(ms / 1000).unwrap_or(0));

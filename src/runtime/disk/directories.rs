@@ -63,7 +63,7 @@ pub(crate) fn check(config: &ServerConfig) -> Result<Directories> {
                     "both hold such files, which may be of two different histories. Back up both directories, \
                      and keep only the files of the history that you want"
                 } else {
-                    "move the file, or set both back to what they were"
+                    "move the file, or set dataDir and dataLogDir back to their previous values"
                 };
                 return refuse(format!(
                     "{} holds {name}, which belongs in {key}; dataDir is {} and dataLogDir is {}: {advice}",

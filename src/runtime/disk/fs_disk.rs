@@ -118,7 +118,7 @@ impl FsDisk {
         self.cached_only = true;
         let dir = self.dirs.log.display();
         tracing::info!(
-            "no direct I/O in {dir}: {why}. The log is written through the page cache, and is as durable"
+            "no direct I/O in {dir}: {why}. The log is written through the page cache, with the same durability"
         );
     }
 

@@ -137,7 +137,7 @@ impl Acceptor {
     /// The next connection that waits at a port. `None` if there is none, or it has to wait for a later turn.
     pub(super) fn accept(&mut self, port: Token) -> Option<(TcpStream, SocketAddr)> {
         if self.is_out_of_files(port) {
-            self.accept_later(port, "the limit of open files is near");
+            self.accept_later(port, "the open file limit is nearly reached");
             return None;
         }
         let listeners = self.listeners.iter().filter(|(token, _, _)| *token == port);

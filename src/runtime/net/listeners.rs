@@ -177,7 +177,7 @@ fn bound_socket(address: SocketAddr, is_one_of_several: bool) -> io::Result<Owne
         #[cfg(target_os = "linux")]
         Err(rustix::io::Errno::ADDRNOTAVAIL) if is_one_of_several => {
             crate::logging::warn(&format!(
-                "{address} is not an address of this machine now; others are used until it is"
+                "{address} is not an address of this machine now; the other addresses are used until it becomes available"
             ));
             match address {
                 SocketAddr::V4(_) => sockopt::set_ip_freebind(&fd, true)?,

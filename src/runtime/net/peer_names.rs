@@ -158,7 +158,7 @@ impl State {
         }
         logging::warn(&match self.known.first() {
             Some(last) => format!("{trouble}; its last known address {} is used", last.ip()),
-            None => format!("{trouble}; this server cannot connect to that address until it does"),
+            None => format!("{trouble}; this server cannot connect to that address until the name resolves"),
         });
         self.trouble = Some(trouble);
     }

@@ -205,7 +205,7 @@ fn warn_unusable(what: &str, place: &ListenAddress, error: &io::Error, is_new: b
         logging::warn(&format!(
             "a reconfig has given this server the {what} port {place}, and it cannot be bound: {error}. \
              This server keeps listening on its old port, which the other servers no longer use. Free \
-             the port, which is tried again every {} s, or correct the address by another reconfig",
+             the new port (the server retries every {} s), or correct the address by another reconfig",
             RETRY.as_secs()
         ));
     }

@@ -261,7 +261,7 @@ pub(super) fn passwords(config: &ServerConfig) -> Result<Passwords> {
         let text = bytes.and_then(key_text).map_err(|e| refuse(&e.to_string()))?;
         let key = text.trim();
         if key.len() < SESSION_KEY_MIN {
-            return Err(refuse("the key is too short; let `openssl rand -hex 32` make one"));
+            return Err(refuse("the key is too short; generate one with `openssl rand -hex 32`"));
         }
         Ok(key.to_owned())
     };
@@ -321,7 +321,7 @@ fn members(config: &ServerConfig, recovered: &Recovered) -> Result<zab::Members>
     members.map_err(|zab::MembersDiffer { decided }| {
         let lines = decided.to_dynamic_text().replace('\n', "\n  ");
         let message = format!(
-            "zoo.cfg names other members than this ensemble has decided on by reconfig. With the \
+            "zoo.cfg lists members that differ from those set by this ensemble's last reconfig. With the \
              members in zoo.cfg, this server could elect a second leader. Write the ensemble's current \
              members into zoo.cfg:\n  {lines}\nTo start with the members in zoo.cfg on all servers \
              instead, stop them all and remove version-2/zkctl.members in each dataDir"

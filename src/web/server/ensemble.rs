@@ -35,7 +35,7 @@ const RECENT: Duration = Duration::from_secs(60);
 const ANSWER: Duration = Duration::from_secs(5);
 const WORD: Duration = Duration::from_secs(3);
 const CHANGES: usize = 1000;
-const NO_HOSTS: &str = "this needs the servers' hosts; `zkctl import` writes an inventory for them";
+const NO_HOSTS: &str = "this needs access to the servers' hosts; `zkctl import` writes an inventory for them";
 
 /// How the servers are asked.
 pub(super) enum Way {

@@ -116,7 +116,7 @@ async fn census(client: &Client, top: &str) -> Result<Census, Refusal> {
         let (path, stat) = (absolute(top, &znode.path), znode.stat);
         if znode.hidden.is_some() {
             return refuse(format!(
-                "The ACL of {path} does not permit reading it, so what would be deleted is not known. Nothing was deleted."
+                "The ACL of {path} does not permit reading it, so zkctl cannot tell what would be deleted. Nothing was deleted."
             ));
         }
         hash.update(format!("{path}\0{} {}\0", stat.mzxid, stat.aversion));

@@ -432,7 +432,7 @@ fn a_server_of_which_nothing_can_be_read_is_not_called_stopped() {
     let text = stdout(&project.run_args(&["status"]));
     let row = text.lines().find(|line| line.starts_with("zk1 ")).unwrap();
     assert!(!row.contains("stopped") && !row.contains("not deployed"), "{text}");
-    assert!(text.contains("zk1: whether a server runs is not known: reading "), "{text}");
+    assert!(text.contains("zk1: cannot tell whether a server runs: reading "), "{text}");
 }
 
 /// The files were written by Apache ZooKeeper.

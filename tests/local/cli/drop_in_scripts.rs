@@ -158,7 +158,7 @@ fn a_deployed_node_takes_flags_and_leaves_room_for_a_second_server() {
         "up: 1.",
         "sasl: bob",
         "600",
-        "config is set as at the last",
+        "config keeps its value from the last",
         "\n1\n",
         "up:.",
         "No such file",

@@ -46,7 +46,7 @@ fn one_ensemble_is_known_under_any_name(s: &Setup) {
         "copy ZK/m/a PROXY/m --prune -y",
         Cut { after: 1, counted: Counted::Writes, signal: None },
         4,
-        "which could not be determined",
+        "zkctl could not check whether they are",
     );
     assert_eq!(s.tree("/m"), before);
     s.create(&["/m/a/a"]);
@@ -104,10 +104,10 @@ fn what_no_undo_brings_back_is_named(s: &Setup) {
     s.create_as("/n-closed", None, Some(&[alice(31)]), CreateMode::Persistent);
     write_export(s, "/n", "znode /n/set\nacl world:anyone:r");
     s.data("import edited.zk --to ZK --prune --dry-run", 0)
-        .says("the new ACL of /n/set gives it no READ or no ADMIN");
+        .says("the new ACL of /n/set denies it READ or ADMIN");
     s.data("import edited.zk --to ZK/n-closed --skip-unreadable -y", 1).says("nothing can be written");
     let done = s.data("import edited.zk --to ZK --prune -y -q", 0);
-    done.says("/n/masked is deleted, and no undo brings it back").says("zkctl data import");
+    done.says("/n/masked is deleted, and an undo cannot restore it").says("zkctl data import");
 }
 
 fn changes_can_be_undone(s: &Setup) {
@@ -182,7 +182,8 @@ fn a_deleted_queue_comes_back_and_counts_on(s: &Setup) {
     let zxid =
         dump.says("--since is 20").says("\ndeletion: 4 znodes by").stdout.rsplit(' ').next().unwrap().trim();
     s.data(&format!("diff DIR w.zk --to-zxid {zxid}"), 0);
-    s.data("import w.zk --to ZK --dry-run", 0).says("those of new znodes start at 0; --advance-counters");
+    s.data("import w.zk --to ZK --dry-run", 0)
+        .says("the counters of new znodes start at 0; --advance-counters");
     s.data("import w.zk --to ZK --advance-counters --dry-run", 0).says("an export has no sequence counters");
     s.data("copy DIR ZK/w --before-delete --dry-run", 0)
         .says("1 sequence counter will be lower than in the source");

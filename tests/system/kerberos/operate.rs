@@ -201,6 +201,6 @@ fn check_finds_what_keeps_kerberos_from_working() {
         finds(&section, prepare, line, expected);
     }
     kdc.stop();
-    finds(&with(&good, ""), "", deploy, (8, "no KDC is reached"));
+    finds(&with(&good, ""), "", deploy, (8, "no KDC can be reached"));
     finds(&with(&good, "quorum: false"), "", deploy, (0, "start zk1"));
 }

@@ -37,7 +37,7 @@ fn members_that_a_client_has_changed_are_shown_and_changed_back() {
     assert!(status.contains("zk3: it is no longer a member and has no vote"), "{status}");
     let said = project.expect("deploy --dry-run", 0);
     assert!(said.contains("clients have changed the members since the last deploy"), "{said}");
-    assert!(said.contains("to keep what they did, the inventory needs no zk3"), "{said}");
+    assert!(said.contains("to keep the clients' changes, the inventory needs no zk3"), "{said}");
     let said = project.expect("deploy --yes", 0);
     assert!(said.contains("change the members to 3 voters while they run: zk3 votes"), "{said}");
     assert!(said.contains("healthy: 3 of 3 voters serve"), "{said}");

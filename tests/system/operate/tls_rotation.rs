@@ -179,7 +179,7 @@ fn the_ca_is_rotated_under_load_and_with_interruptions() {
 
     // A revocation closes a connection of its client, and no other.
     says(&project, "tls revoke kazoo --yes", 0, "refuse all present certificates of CN=kazoo");
-    says(&project, "tls revoke kazoo --dry-run", 0, "no connection of CN=kazoo is known");
+    says(&project, "tls revoke kazoo --dry-run", 0, "no current connection of CN=kazoo was found");
     load.0[0].writes();
 }
 

@@ -85,7 +85,7 @@ const CHAINS: &[(&str, &str, Verdict)] = &[
     ("issue x three basicConstraints=CA:FALSE", "three", NO_CA),
     ("ca y root keyUsage=digitalSignature; issue x y basicConstraints=CA:FALSE", "root", Refused("lacks keyCertSign")),
     ("ca y y keyUsage=digitalSignature; issue x y", "y", Refused("lacks keyCertSign")),
-    ("ca y last; issue x y", "root", Refused("allows fewer CAs")),
+    ("ca y last; issue x y", "root", Refused("has a path length constraint")),
     // Dates.
     ("DAYS=-1 issue x root", "root", Refused("it has expired")),
     ("DAYS=-1 issue x root basicConstraints=CA:FALSE", "root", Refused("it has expired")),

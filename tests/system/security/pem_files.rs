@@ -138,18 +138,18 @@ fn a_file_that_cannot_be_used_gets_its_cause() {
         ),
         (
             "openssl pkcs8 -topk8 -v2 camellia-128-cbc -in x.key -passout pass:tulip | cat - x.crt",
-            "its key is encrypted with a scheme that zkctl does not have; convert it with `openssl pkcs8 -topk8 -v2 \
+            "its key is encrypted with a scheme that zkctl does not support; convert it with `openssl pkcs8 -topk8 -v2 \
              aes-256-cbc -in OLD -out NEW`"
                 .into(),
         ),
         ("cat x.key", "it holds a key, but no certificate; put the certificate into the same file".into()),
         (
             "cat x.key root.crt x.crt",
-            "its key does not belong to its first certificate; put the certificate of the key before the CA's".into(),
+            "its key does not belong to its first certificate; put the matching certificate before the CA certificate".into(),
         ),
         (
             "KEY=ED448 issue y y; cat y.pem",
-            "its key is corrupt, or of a kind that zkctl does not have; use RSA, Ed25519, or ECDSA with P-256, P-384 or P-521"
+            "its key is corrupt, or of a kind that zkctl does not support; use RSA, Ed25519, or ECDSA with P-256, P-384 or P-521"
                 .into(),
         ),
         (

@@ -74,7 +74,7 @@ pub(super) enum Data {
     Import {
         /// The export; - for standard input
         file: PathBuf,
-        /// Where to write it; by default at its own path in the inventory's ensemble
+        /// Where to write the subtree; by default at the exported path in the inventory's ensemble
         #[arg(long, value_name = "TARGET", value_parser = Location::target)]
         to: Option<Location>,
         #[command(flatten)]
@@ -84,10 +84,10 @@ pub(super) enum Data {
     },
     /// Copy a subtree between ensembles or paths, or from the past
     Copy {
-        /// The subtree to copy. From a backup, snapshot or data directory, the subtree at the target's path is copied by
-        /// default
+        /// The subtree to copy. For a backup, snapshot or data directory, the path defaults to the target's
+        /// path
         source: Location,
-        /// The znode that becomes its copy
+        /// The znode to copy the subtree to
         #[arg(value_parser = Location::target)]
         target: Location,
         /// Like --auth, but only for the target; --auth then applies only to the source
@@ -103,12 +103,12 @@ pub(super) enum Data {
     Diff {
         /// One subtree; --to-zxid, --to-time and --before-delete apply to it
         first: Location,
-        /// Another one
+        /// The subtree to compare it with
         second: Location,
         /// Compare ephemerals and /zookeeper too
         #[arg(long)]
         all: bool,
-        /// Show how values differ: text by line, others by size and hash
+        /// Show how values differ: text line by line, binary values by size and hash
         #[arg(long)]
         values: bool,
         /// Like --auth, but only for the second subtree; --auth then applies only to the first
@@ -127,7 +127,7 @@ pub(super) struct Conditions {
     /// The value contains this text
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     contains: Option<String>,
-    /// The value was last set before this time (local time without a zone), or longer ago than a duration such as 30d
+    /// The value was last set before this time (local time unless a zone is given), or longer ago than a duration such as 30d
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     older_than: Option<Timestamp>,
     /// The value was set since this time, or within a duration such as 1h
@@ -168,7 +168,7 @@ impl Conditions {
 
 fn name_pattern(text: &str) -> Result<String, String> {
     match text.contains('/') {
-        true => Err("a name has no /; give its parent as the source".into()),
+        true => Err("a name cannot contain /; give the parent path as the source".into()),
         false => Ok(text.into()),
     }
 }
@@ -183,7 +183,7 @@ fn size(text: &str) -> Result<u64, String> {
         _ => None,
     };
     let bytes = number.parse::<u64>().ok().zip(unit).and_then(|(number, unit)| number.checked_mul(unit));
-    bytes.ok_or_else(|| "write a whole number of bytes, or one with k or M".into())
+    bytes.ok_or_else(|| "write a whole number of bytes, optionally followed by k or M".into())
 }
 
 /// Servers print session ids in hexadecimal, and some clients in decimal.

@@ -35,11 +35,11 @@ struct Select {
     /// Read the source as it was after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "to_time")]
     to_zxid: Option<Zxid>,
-    /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time without a zone. A duration such as
+    /// Read the source as it was at this time, such as 2026-12-17T10:00:00Z; local time unless a zone is given. A duration such as
     /// 1h30m means that long ago
     #[arg(long, value_name = "TIME", value_parser = local_time)]
     to_time: Option<Timestamp>,
-    /// Read the source as it was before the last deletion of its path began
+    /// Read the source as it was just before its path was last deleted
     #[arg(long, conflicts_with_all = ["to_zxid", "to_time"])]
     before_delete: bool,
     /// The dataLogDir of a data directory, if its txn logs are elsewhere

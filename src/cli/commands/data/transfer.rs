@@ -26,13 +26,13 @@ pub(crate) struct WriteFlags {
     /// With --prune, keep the subtrees that an export marks as unreadable
     #[arg(long, requires = "prune")]
     keep_unreadable: bool,
-    /// Create what is missing, and leave the values and ACLs of existing znodes
+    /// Create what is missing, and leave the values and ACLs of existing znodes unchanged
     #[arg(long, conflicts_with = "prune")]
     only_missing: bool,
-    /// Raise sequence counters to those of the source, or above the children that are written
+    /// Raise sequence counters to the source's values, or above the numbers of the children that are written
     #[arg(long)]
     advance_counters: bool,
-    /// Show in the plan how values change: text by line, others by size and hash
+    /// Show in the plan how values change: text line by line, binary values by size and hash
     #[arg(long)]
     values: bool,
     #[command(flatten)]

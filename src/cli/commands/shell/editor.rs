@@ -85,7 +85,7 @@ pub(super) async fn run(mut shell: Shell) -> u8 {
                     let next = tokio::select! {
                         next = shell.line(line) => next,
                         _ = tokio::signal::ctrl_c() => {
-                            err("given up; if it was a write, it may or may not have been carried out\n");
+                            err("stopped waiting; if the command was a write, it may or may not have been carried out\n");
                             break;
                         }
                     };

@@ -25,7 +25,7 @@ Examples
   zkctl shell --server zk1.example.com --kerberos whoami
 
 Without a command it is interactive, or reads commands from standard input.
-`help` in it lists the commands, which have the options and the output of Apache
+Type `help` to list the commands. They have the options and the output of Apache
 ZooKeeper's zkCli.sh. bin/zkCli.sh on the hosts also takes the same arguments.
 
 Exit code of a command: 0 done, 1 the servers refused it, 2 wrong usage, 4 no

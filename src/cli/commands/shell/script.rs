@@ -72,7 +72,7 @@ fn decode(bytes: &[u8], number: usize) -> Line {
     let (text, problem) = match std::str::from_utf8(bytes) {
         Ok(text) => {
             let named =
-                |s: Suspect| format!("column {} has {s}; retype the line if that is not meant", s.column);
+                |s: Suspect| format!("column {} has {s}; retype the line if that is not intended", s.column);
             (text.to_owned(), suspect_in(text).map(named))
         }
         Err(_) => {

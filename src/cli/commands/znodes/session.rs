@@ -86,7 +86,7 @@ impl Session {
                 failure(exit::FAILED, "cannot be created, since its parent is an ephemeral")
             }
             ErrorCode::INVALIDACL => failure(exit::FAILED, "cannot have this ACL").next(
-                "check its schemes and ids; the scheme `auth` needs an identity, such as that of --auth",
+                "check its schemes and ids; the scheme `auth` needs an identity, such as one given with --auth",
             ),
             ErrorCode::QUOTAEXCEEDED => failure(exit::FAILED, "would exceed a hard quota")
                 .next("`zkctl shell listquota PATH` shows a quota"),

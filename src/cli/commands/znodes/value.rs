@@ -11,7 +11,7 @@ const VALUE_MB_MAX: u64 = 256;
 
 #[derive(Args)]
 pub(super) struct ValueSource {
-    /// The value. Without it and without --file, standard input is read unless it is a terminal; - always reads it
+    /// The value. Use - to read standard input. With no value and no --file, standard input is read unless it is a terminal
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
     /// Take the value from this file

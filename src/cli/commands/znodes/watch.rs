@@ -31,7 +31,7 @@ pub(crate) struct Watch {
     /// Exit after printing this many updates
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// After `created` and `changed`, read and print the znode's value, which may be a later one
+    /// After `created` and `changed`, read and print the znode's value, which may be newer than the event
     #[arg(long)]
     with_value: bool,
     #[command(flatten)]

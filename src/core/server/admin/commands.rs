@@ -68,7 +68,8 @@ impl Admin {
         let outcome = if MemberList::reconfig_of(ctx.replica.zab().members().list().version) >= version.0 {
             Ok(order::members_changed(version.0))
         } else if !ctx.replica.leads() {
-            Err("this server lost its leadership meanwhile, and the change may or may not be decided".into())
+            Err("this server lost its leadership meanwhile, and the change may or may not be committed"
+                .into())
         } else {
             return;
         };

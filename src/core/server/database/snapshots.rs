@@ -143,7 +143,7 @@ impl Database {
         let mut dirs = vec![conf.data_dir.as_str(), &conf.data_log_dir];
         dirs.dedup();
         let text = format!(
-            "this server's database has nothing in common with the leader's, which replaces it. Its log and snapshots \
+            "this server's database has nothing in common with the leader's, and is being replaced. The old log and snapshots \
              (last zxid {last}) are kept as zkctl.replaced.* in {}. If this server should have brought its data into the \
              ensemble, stop all servers and see \"Grow a standalone server by hand\" in docs/operating/membership.md; \
              otherwise delete the files",

@@ -93,7 +93,7 @@ impl PeerKerberos {
         let exchange = self.exchanges.entry(link).or_default();
         let (cost, login) = match (&exchange.host, exchange.stage, packet.progress) {
             (None, Stage::NotBegun, _) if packet.token.is_empty() => {
-                return Err("it uses DIGEST-MD5, and this server Kerberos (section QuorumServer)");
+                return Err("it uses DIGEST-MD5, but this server uses Kerberos (section QuorumServer)");
             }
             (None, _, Progress::GoesOn) => {
                 let cost = self.backlog.reserve(&packet.token);

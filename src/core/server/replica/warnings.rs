@@ -33,13 +33,13 @@ impl Replica {
         let names = missing.iter().map(name).collect::<Vec<_>>().join("; ");
         if !is_new && self.zab.members().proposed().is_some() {
             return format!(
-                "no leader can be elected: the members are being changed, and that needs a majority of the old voters and one of \
-                 the new. {names}"
+                "no leader can be elected: the members are being changed, and that needs a majority of the old voters and a majority \
+                 of the new voters. {names}"
             );
         }
         if !is_new && !self.zab.members().quorum().is_plain() {
             return format!(
-                "no leader can be elected: voters with the majority of the weight in a majority of the groups are needed. {names}"
+                "no leader can be elected: an election needs a majority of the weight in a majority of the groups. {names}"
             );
         }
         if !is_new {

@@ -55,7 +55,7 @@ impl Learner {
         ctx.shared.refused = Some(refused);
         ctx.shared.failed_joins = ctx.shared.failed_joins.add(ctx.now, REFUSED_WAIT_MS);
         let until = if entered > epoch {
-            "; it can join after further elections, which restarting the leader triggers"
+            "; it can join after further elections; restart the leader to trigger one"
         } else {
             ""
         };

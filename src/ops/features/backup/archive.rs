@@ -169,7 +169,9 @@ fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveE
         serde_json::from_str(&text).map_err(|e| ArchiveError::Damaged(format!("{MANIFEST}: {e}")))?;
     match manifest.version {
         VERSION => Ok(manifest),
-        other => Err(ArchiveError::NoBackup(format!("its version is {other}; a later zkctl may know it"))),
+        other => Err(ArchiveError::NoBackup(format!(
+            "its version is {other}; a later zkctl may be able to read it"
+        ))),
     }
 }
 

@@ -496,7 +496,7 @@ pub(crate) async fn before_removal_in_ensemble(
     rebuild: Rebuild,
 ) -> Result<(String, (Removal, Rebuilt)), Failure> {
     let next = advice!(
-        "`{}` lists the changes. `zkctl data copy` takes a moment with --to-zxid, or a backup as its source",
+        "`{}` lists the changes. `zkctl data copy` accepts a point in time with --to-zxid, or a backup as its source",
         zkctl!("txnlog", "dump", "--path"; "/PATH")
     );
     let read = async |history: History<'_>, newest| history.before_removal(top, newest, rebuild).await;

@@ -100,7 +100,7 @@ pub async fn open_with_warnings<D: Send + 'static>(
     };
     let rebuilt = history.rebuild(moment, rebuild).await.map_err(failed)?;
     if rebuilt.contents.digest == Digest::Differs && history.has_logs_from_elsewhere {
-        let what = "its txn logs do not give the tree that their digests describe, so they may be another ensemble's";
+        let what = "its txn logs do not match their digests when replayed, so they may be another ensemble's";
         let next = "name that server's own dataLogDir with --log-dir. If you already did, the server had diverged: \
              prefer another server's files, or copy the logs beside the snapshots to restore them as they \
              are";

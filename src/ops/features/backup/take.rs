@@ -86,8 +86,11 @@ fn source<'a>(cluster: &str, node: Option<&str>, views: &'a [NodeView]) -> Resul
                 zkctl!("status"),
                 zkctl!("backup", "NODE", "--to", "DIR")
             );
-            Failure::new(exit::NO_QUORUM, "no server serves, so none is known to have the newest data")
-                .advise(next)
+            Failure::new(
+                exit::NO_QUORUM,
+                "no server serves, so zkctl cannot tell which one has the newest data",
+            )
+            .advise(next)
         });
     };
     let view = views.iter().find(|view| view.node.name == name);
@@ -185,7 +188,7 @@ pub(super) async fn reads_the_same(stage: &Path, read: Read, contents: &Contents
 
 pub(super) fn no_history(why: &str) -> Failure {
     Failure::new(exit::FAILED, format!("the older snapshots and logs could not be added: {why}"))
-        .next("try again, or another node, or leave out --history")
+        .next("try again, choose another node, or leave out --history")
 }
 
 fn differs(node: &Node, contents: &Contents) -> String {

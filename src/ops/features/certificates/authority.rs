@@ -79,11 +79,11 @@ impl Authority {
     pub fn read(cluster: &str, text: &str) -> Result<Authority, String> {
         let text = &plain_pem(text.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-        let key = key.map_err(|_| "there is no private key in it, written as PEM")?;
+        let key = key.map_err(|_| "there is no private key in it in PEM format")?;
         let key = KeyPair::try_from(&key).or(Err("its key is corrupt, or of an unknown kind"))?;
         let certificate = certificates_in(text);
         let issuer = Issuer::from_ca_cert_pem(&certificate, key);
-        let issuer = issuer.map_err(|_| "there is no CA certificate in it, written as PEM")?;
+        let issuer = issuer.map_err(|_| "there is no CA certificate in it in PEM format")?;
         check_identity(text, &certificate)?;
         Ok(Authority { cluster: cluster.to_owned(), issuer, certificate })
     }

@@ -176,8 +176,8 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
         view.node.name
     );
     Err(invalid(what).next(
-        "first deploy a `ca` file that holds both CAs, then the new certificates. If zkctl has made the present ones, name \
-         copies of the nodes' conf/tls/node.pem as `cert` and `key` for the first deploy",
+        "first deploy a `ca` file that holds both CAs, then the new certificates. If zkctl issued the current certificates, \
+         copy each node's conf/tls/node.pem, and set `cert` and `key` to the copies for the first deploy",
     ))
 }
 
@@ -238,7 +238,7 @@ fn made(
                     node.name
                 );
                 let next = advice!(
-                    "get the current file from the operator who deployed this cluster or rotated its CA, or name its place in \
+                    "get the current file from the operator who deployed this cluster or rotated its CA, or give its location in \
                      `tls: {{ authority: ... }}`. If the key is lost, `{}` replaces the CA",
                     zkctl!("tls", "rotate", "--force")
                 );

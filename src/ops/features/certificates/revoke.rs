@@ -77,7 +77,7 @@ fn revocation<'a>(job: &'a Job<'a>, name: &str, survey: &Survey) -> Result<Revoc
     let mut notes = Vec::new();
     notes.push(match shown.len() {
         0 => format!(
-            "no connection of {subject} is known now; check the name, since zkctl keeps no list of clients"
+            "no current connection of {subject} was found; check the name, since zkctl keeps no list of clients"
         ),
         count => format!("connections of {subject} that this closes: {count}"),
     });

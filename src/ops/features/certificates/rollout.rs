@@ -109,8 +109,9 @@ impl Survey {
         let members = live_members(&self.views).unwrap_or_default();
         if let Some(member) = members.members.iter().find(|member| !is_seen(member)) {
             let (sid, host) = (member.sid, &member.address().host);
-            let what =
-                format!("server {sid} is a member at {host}, and the inventory does not have it there");
+            let what = format!(
+                "server {sid} is a member at {host}, but the inventory does not list it at that address"
+            );
             return Err(refuse(what).next("use the current inventory, or deploy this inventory first"));
         }
         if let Some(view) = self.views.iter().find(|view| view.is_deployed() && in_use(view).is_none()) {

@@ -68,8 +68,8 @@ impl Conditions {
         for Condition { role, value, .. } in self.all(node, "noexec") {
             if role == "programs" || !node.is_foreign() {
                 let what = format!("{value} is mounted noexec, so zkctl's binary cannot run there");
-                let fix = "set paths.base to a directory on another disk (paths.data and paths.txlog may stay on this one), or \
-                           mount it without noexec";
+                let fix = "set paths.base to a directory on another disk (paths.data and paths.txlog may stay where they are), \
+                           or mount this disk without noexec";
                 out.blocks_files(node, what, fix);
             }
         }
@@ -102,7 +102,8 @@ impl Conditions {
             return;
         }
         if node.service.scope == Scope::User && self.has(node, "no_manager") {
-            let what = "service.scope is user, and `systemctl --user` reaches no systemd there".to_owned();
+            let what =
+                "service.scope is user, and `systemctl --user` cannot connect to systemd there".to_owned();
             out.blocks_files(node, what, "use service.scope: system, or service.manager: process");
         }
         if node.service.scope == Scope::System && self.has(node, "no_chcon") && !view.is_running() {
@@ -146,7 +147,7 @@ impl Conditions {
             out.blocks_start(
                 node,
                 what,
-                format!("let it enter, as with `chmod o+x {value}`, or change `paths`"),
+                format!("give the user access, for example with `chmod o+x {value}`, or change `paths`"),
             );
         }
         for (role, path, needed) in [

@@ -61,7 +61,7 @@ fn programs(out: &mut Findings<'_>, here: &CheckedHost, report: &HostReport) {
             "flock" => (true, "deploy needs it", "util-linux"),
             "sha256sum" => (true, "deploy needs it", "coreutils"),
             "getent" => (false, "names were not checked there", "libc-bin or glibc-common"),
-            _ => (false, "ports of other hosts were not tried from there", "bash"),
+            _ => (false, "connections from this host to the other hosts' ports were not tested", "bash"),
         };
         let (what, fix) = (format!("there is no `{program}`: {for_what}"), format!("install {package}"));
         if is_needed {
@@ -136,7 +136,7 @@ pub(super) fn unwritable(out: &mut Findings<'_>, node: &Node, view: Option<&Node
     let fix = if view.is_some_and(|view| view.facts.is_ok() && view.host.uid == 0) {
         "mount its disk for writing, or change `paths`"
     } else {
-        "let the user that ssh logs in as write there, set ssh.become: sudo, or change `paths`"
+        "give the ssh user write access there, set ssh.become: sudo, or change `paths`"
     };
     out.blocks_files(node, format!("nothing can be written to {path}, where the node's files go"), fix);
 }
@@ -168,12 +168,12 @@ fn latency(out: &mut Findings<'_>, name: &[String], place: &CheckedDirectory, re
     match times.get(times.len() / 2) {
         Some(median) if *median > SYNC_MAX_MS => {
             let what = format!(
-                "a synced write to {path} takes {median:.0} ms, and each change of a znode waits for one"
+                "a synced write to {path} takes {median:.0} ms, and each change of a znode waits for such a write"
             );
             out.add(Severity::Warning, name, what, "set paths.txlog to a directory on a faster disk");
         }
         None if place.writable && report.finished == SCRIPT_COUNT => {
-            let what = format!("how fast {path} writes was not checked: `dd` there cannot sync");
+            let what = format!("the write speed of {path} was not checked: `dd` there cannot sync");
             out.add(Severity::Warning, name, what, "install coreutils");
         }
         _ => {}
@@ -181,14 +181,17 @@ fn latency(out: &mut Findings<'_>, name: &[String], place: &CheckedDirectory, re
 }
 
 pub(super) fn no_systemd() -> Finding {
-    Finding::error("service.manager is systemd, and this host does not run it", "set service.manager: auto")
+    Finding::error(
+        "service.manager is systemd, but this host does not run systemd",
+        "set service.manager: auto",
+    )
 }
 
 fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     let (node, service) = (&view.node, &view.node.service);
     let name = std::slice::from_ref(&node.name);
     if let Err(unknown) = &view.facts {
-        let what = format!("what its directories hold was not checked: {}", unknown.reason);
+        let what = format!("the contents of its directories were not checked: {}", unknown.reason);
         return out.add(Severity::Warning, name, what, "check again");
     }
     if service.manager == Manager::Systemd && !view.host.systemd {

@@ -58,7 +58,7 @@ fn library(out: &mut Findings<'_>, node: &Node, report: &KerberosReport) {
             out,
             Severity::Warning,
             node,
-            "whether libgssapi_krb5.so.2 is there was not checked".into(),
+            "the presence of libgssapi_krb5.so.2 was not checked".into(),
             fix,
         ),
     }
@@ -132,7 +132,7 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
         ),
         (Keytab::Listed, _) => return true,
         (Keytab::Unknown, _) => {
-            let what = format!("whether the keytab {path} has a key for {principal} was not checked");
+            let what = format!("the keytab {path} was not checked for a key for {principal}");
             add(out, Severity::Warning, node, what, "look with `klist -k` there");
             return true;
         }
@@ -163,8 +163,8 @@ fn kdc(out: &mut Findings<'_>, node: &Node, login: &Login) {
         if !login.initiates {
             return;
         }
-        let what =
-            "no KDC is reached from there, so a server that starts could not join the others".to_owned();
+        let what = "no KDC can be reached from this host, so a server that starts could not join the others"
+            .to_owned();
         (what, "start the KDC, or correct krb5.conf there")
     } else {
         let (why, fix) = match code {
@@ -200,8 +200,9 @@ fn host_name(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, login
     }
     let what =
         format!("the canonical name of {address} is {canonical} there, and its principal is {principal}");
-    let fix =
-        format!("make {host} the name of its IP address, in reverse DNS or as the first name in /etc/hosts");
+    let fix = format!(
+        "make the host's IP address resolve to {host}: use reverse DNS, or put that name first in /etc/hosts"
+    );
     if report.canonicalizes && login.initiates {
         out.blocks_start(node, format!("{what}: the servers would refuse each other"), fix);
     } else if login.serves_clients {

@@ -205,7 +205,7 @@ fn add(
     let hosts: Vec<&str> =
         from.iter().filter_map(|name| out.goal.ensemble.node(name)).map(|node| node.host.as_str()).collect();
     let mut fix = format!(
-        "let TCP from {} to {word} {numbers} through the firewall there, and through those on the way",
+        "let TCP from {} to {word} {numbers} through the firewall there, and through any firewall between the hosts",
         hosts.join(", ")
     );
     if has_firewalld {

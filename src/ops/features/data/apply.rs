@@ -242,7 +242,8 @@ fn lost(error: ClientError, groups: &[&[&Request]]) -> Failure {
 }
 
 fn refused(request: &Request, code: ErrorCode) -> Failure {
-    let (path, again) = (&request.path, "run the same command again; its plan shows what differs then");
+    let (path, again) =
+        (&request.path, "run the same command again; its plan shows the remaining differences");
     let is_create = matches!(request.op, OpCode::Create | OpCode::CreateContainer | OpCode::CreateTtl);
     let (what, next) = match code {
         ErrorCode::NONODE if is_create => {

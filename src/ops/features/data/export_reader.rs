@@ -209,7 +209,7 @@ impl Parser {
                 Err(format!("the export has version {version}, which needs a later zkctl"))
             }
             _ => Err(format!(
-                "this is not a backup or snapshot, and an export begins with `{} {}`",
+                "this is not a backup or snapshot, nor an export, which begins with `{} {}`",
                 FORMAT.0, FORMAT.1
             )),
         }

@@ -61,7 +61,7 @@ pub async fn keep_apart(
     let are_one = are_one_ensemble([client, &target.client]).await.map_err(|why| {
         let (why, source) = (failure(why), &source.top);
         let what = format!(
-            "{source} and {top} overlap if both sides are one ensemble, which could not be determined: {}",
+            "{source} and {top} overlap if they are in the same ensemble, and zkctl could not check whether they are: {}",
             why.what
         );
         Finding::error(what, THROUGH_A_FILE).into_failure(why.exit)

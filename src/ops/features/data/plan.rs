@@ -232,7 +232,7 @@ pub async fn plan_deletion(
         planner.leave(Some(&found.path))?;
         if is_ephemeral(&found) {
             let what = format!(
-                "{} is an ephemeral of an open session, and no undo brings it back",
+                "{} is an ephemeral of an open session, and an undo cannot restore it",
                 target.path(&found)
             );
             planner.checks.add(
@@ -461,7 +461,7 @@ impl Planner {
         }
         if found.hidden.is_some() {
             let what = format!(
-                "{} is deleted, and no undo brings it back: this client cannot read all of it",
+                "{} is deleted, and an undo cannot restore it: this client cannot read all of it",
                 target.path(found)
             );
             self.checks.add(
@@ -486,7 +486,10 @@ impl Planner {
             );
             self.checks.add(
                 "large values",
-                Finding::warning(what, "the command fails there, unless the target allows that much"),
+                Finding::warning(
+                    what,
+                    "the command will fail at that znode, unless the target has a higher limit",
+                ),
             );
         }
         Ok(())
@@ -617,7 +620,8 @@ impl Planner {
     /// Adds the notes and warnings about the whole plan.
     fn explain(&mut self, source: &Source, rate: u32) {
         if self.options.advances_counters && source.is_export() {
-            let what = "an export has no sequence counters, so they are raised only above its children; a drained queue starts at 0";
+            let what = "an export has no sequence counters, so each counter is raised only past the highest \
+             exported child; a drained queue starts at 0";
             self.checks.add(
                 "exports",
                 Finding::warning(
@@ -628,7 +632,7 @@ impl Planner {
         }
         if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
             let what = format!(
-                "this client may be unable to undo this: the new ACL of {path} gives it no READ or no ADMIN"
+                "this client may be unable to undo this: the new ACL of {path} denies it READ or ADMIN"
             );
             self.checks.add(
                 "undo",
@@ -656,12 +660,12 @@ impl Planner {
         );
         note(
             different > 0,
-            format!("kept: {} with another value or ACL than in the source", counted(different, "znode")),
+            format!("kept: {} whose value or ACL differs from the source", counted(different, "znode")),
         );
         note(
             loses_counters,
-            "an export has no sequence counters, so those of new znodes start at 0; --advance-counters raises them above \
-             the children"
+            "an export has no sequence counters, so the counters of new znodes start at 0; --advance-counters raises them \
+             above the children's numbers"
                 .into(),
         );
         let lower = counted(lower_counters, "sequence counter");

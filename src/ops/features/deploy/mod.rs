@@ -386,7 +386,7 @@ impl Operation for Converge<'_> {
                 && (mode == Mode::Observer) != (view.node.role == Role::Observer)
             {
                 let what = format!(
-                    "{} serves as {}, and the inventory makes it a {}",
+                    "{} serves as {}, but the inventory lists it as a {}",
                     view.node.name,
                     mode.text(),
                     view.node.role

@@ -53,7 +53,7 @@ impl SecretFile {
             Failure::new(exit::FAILED, format!("{} could not be written: {error}", path.display()))
         })?;
         context.note(format!(
-            "{} holds {}: keep it with the inventory, and secret",
+            "{} holds {}: keep it with the inventory, and keep it secret",
             path.display(),
             self.title
         ));

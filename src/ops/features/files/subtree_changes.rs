@@ -73,13 +73,14 @@ impl Removal {
         });
         let earlier = earlier_delete.filter(|time| first.time - time <= ATTEMPT_MS).map(|time| {
             format!(
-                "znodes of the subtree were also deleted shortly before, until {}; they come back only if they had been created again",
+                "znodes of the subtree were also deleted shortly before this deletion, until {}; they are \
+                 recovered only if they had been created again",
                 time_text(time)
             )
         });
         let later = self.later.map(|later| {
             format!(
-                "the subtree was created again since, and a later deletion may have stopped half way: {later}"
+                "the subtree was created again afterwards, and a later deletion may have stopped half way: {later}"
             )
         });
         later.into_iter().chain(writes).chain(earlier).map(move |doubt| format!("{doubt}. {advice}"))

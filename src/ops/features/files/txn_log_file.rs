@@ -36,8 +36,8 @@ pub fn damage(end: &End) -> Option<String> {
         EndKind::Clean => return None,
         EndKind::ShortHead | EndKind::ShortBody { .. } => "the file ends within a record".to_owned(),
         EndKind::BadLength { len } => format!("a record has the length {len}"),
-        EndKind::Hole => "zeros stand where a record was".to_owned(),
-        EndKind::NoEndByte { .. } => "a record does not end as it should".to_owned(),
+        EndKind::Hole => "there are zeros in place of a record".to_owned(),
+        EndKind::NoEndByte { .. } => "a record has no valid end marker".to_owned(),
         EndKind::Checksum { found, computed, .. } => {
             format!("a record has the checksum {computed:#x} instead of {found:#x}")
         }

@@ -115,7 +115,7 @@ fn of_directories(server: &Server) -> Vec<Finding> {
         && data.device == txlog.device
     {
         let what = "txn logs are on the same disk as snapshots: writes wait while a snapshot is written";
-        let fix = "give the txn logs a disk of their own (dataLogDir), if there is one";
+        let fix = "give the txn logs a disk of their own (dataLogDir), if one is available";
         out.push(Finding::warning(what, fix));
     }
     out

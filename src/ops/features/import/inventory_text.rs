@@ -194,15 +194,17 @@ fn section(out: &mut String, comment: &str, name: &str, values: &Map) {
 /// The end-of-line comment for a value.
 fn remark(key: &str, value: &str) -> &'static str {
     match (key, value) {
-        ("base", _) => "zkctl's own files; made with the first change",
-        ("zoo_cfg", _) => "only what you change here is changed there",
+        ("base", _) => "directory for zkctl's own files; created when zkctl first changes the host",
+        ("zoo_cfg", _) => "zkctl edits only the settings that you change here",
         ("script" | "unit", _) => "starts the server",
         ("disable", _) => "`zkctl migrate` runs it, so that the host does not start the server at boot",
         ("become", _) => "commands run as `sudo -n`",
         ("tickTime", _) => "ms; a session expires after 2 to 20 of these",
-        ("autopurge.purgeInterval", "0") => "nothing is ever deleted; better: 1, for every hour",
+        ("autopurge.purgeInterval", "0") => "nothing is ever deleted; set it to 1 to purge every hour",
         ("4lw.commands.whitelist", "*") => "better: srvr, stat, ruok, conf, isro, mntr, envi",
-        (key, _) if secrets::is_secret(key) => "a secret; `file:PATH` would keep it elsewhere",
+        (key, _) if secrets::is_secret(key) => {
+            "this is a secret; use `file:PATH` to keep it out of the inventory"
+        }
         _ => "",
     }
 }
@@ -497,16 +499,16 @@ service:
   user: zk
 
 paths:
-  base: /var/lib/zkctl                  # zkctl's own files; made with the first change
+  base: /var/lib/zkctl                  # directory for zkctl's own files; created when zkctl first changes the host
   data: /data/server/{name}/data
   logs: /data/server/{name}/logs
   txlog: /data/server/{name}/log
-  zoo_cfg: /data/server/{name}/conf/zoo.cfg  # only what you change here is changed there
+  zoo_cfg: /data/server/{name}/conf/zoo.cfg  # zkctl edits only the settings that you change here
 
 # Lines of every zoo.cfg. Where a server has no such line, this is Apache ZooKeeper's default.
 config:
   4lw.commands.whitelist: srvr
-  autopurge.purgeInterval: 0            # nothing is ever deleted; better: 1, for every hour
+  autopurge.purgeInterval: 0            # nothing is ever deleted; set it to 1 to purge every hour
   initLimit: 10
   syncLimit: 5
   tickTime: 2000                        # ms; a session expires after 2 to 20 of these

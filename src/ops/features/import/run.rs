@@ -91,7 +91,7 @@ fn like_named(address: String, named: &[String]) -> String {
 /// What `deploy` would do with this inventory.
 async fn plan(context: &Context, fleet: &Arc<Fleet>, file: &Path, text: &str) -> Result<Plan, Failure> {
     let invalid = |why: String| {
-        let what = format!("this ensemble does not fit into an inventory:\n{why}");
+        let what = format!("this ensemble cannot be described by an inventory:\n{why}");
         Failure::new(exit::INVALID, what).state("nothing was changed or written")
     };
     let (ensemble, _) = parse(&file.display().to_string(), text, &context.directory).map_err(|problems| {
@@ -170,10 +170,10 @@ fn nothing_found(asked: &[Asked], options: &ImportOptions) -> Failure {
             lines.push(format!("{host}: none of its {found} servers has client port {port}"));
         } else if report.hidden && seen.servers.is_empty() {
             lines.push(format!(
-                "{host}: a process listens on port 2181, and {} may not see which process it is",
+                "{host}: a process listens on port 2181, and {} is not permitted to see which process it is",
                 report.login
             ));
-            next = Some("run it again with --sudo, or with --user and the user of the server");
+            next = Some("run it again with --sudo, or with --user set to the server's user");
         } else if seen.servers.is_empty() && report.contained > 0 && report.idle.is_empty() {
             lines.push(format!("{host}: ZooKeeper runs there in a container, which zkctl does not operate"));
         } else if seen.servers.is_empty() {

@@ -40,13 +40,13 @@ pub(super) fn refuse_foreign(
         return Ok(());
     }
     let what = format!(
-        "an ensemble was founded here before, but the volumes of {} were written without the other members, as by another \
-         chart, and may have the newest data",
+        "an ensemble was founded here before, but the volumes of {} were written without the other members, for example by \
+         another chart, and may have the newest data",
         names.join(", ")
     );
     let next = format!(
         "back up each pod. To keep these data: uninstall, delete the claims of all other pods, and install with generation={} and \
-         replicas for the claims that stay. To give them up, delete these pods and their claims",
+         with replicas set to the number of remaining claims. To discard the data, delete these pods and their claims",
         record.generation + 1
     );
     Err(Halt::fail(exit::FAILED, what, next))
@@ -88,7 +88,7 @@ pub(super) fn withdraw_interrupted(cluster: &dyn Cluster, record: &Record, pods:
         return Ok(());
     }
     cluster.replace_record(&withdrawn)?;
-    Err("an earlier install did not complete its founding, so the volumes are compared again"
+    Err("an earlier install did not finish creating the ensemble, so the volumes are compared again"
         .to_owned()
         .into())
 }

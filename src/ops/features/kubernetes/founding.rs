@@ -102,7 +102,7 @@ pub(super) fn beginning(
     let contents: Vec<Content> = pods.iter().flatten().map(|pod| pod.content).collect();
     if let Some(ordinal) = contents.iter().position(|content| *content == Content::Member) {
         let what = "it holds the data of an ensemble, which has no leader";
-        let fix = "bring a majority of its servers back; a new one is founded only on empty volumes";
+        let fix = "bring a majority of its servers back; a new ensemble is created only on empty volumes";
         return Err(Halt::Wait(Box::new(Finding::error(what, fix).on(&release.pod(ordinal)))));
     }
     // Their servers could return with a later `replicas`, and be a majority of the earlier ensemble.
@@ -115,7 +115,7 @@ pub(super) fn beginning(
     }
     if !others.is_empty() {
         let fix = format!(
-            "set replicas to {}, so that all volumes are compared, or give those data up: kubectl -n {} delete pvc {}",
+            "set replicas to {}, so that all volumes are compared, or discard those data: kubectl -n {} delete pvc {}",
             needed,
             release.namespace,
             others.join(" ")

@@ -44,7 +44,7 @@ impl Release {
             format!("{VARIABLE} is not set; this command is for the pods of zkctl's Helm chart")
         })?;
         serde_json::from_str(&text)
-            .map_err(|e| format!("{VARIABLE}: {e}; use the chart and the image of one version of zkctl"))
+            .map_err(|e| format!("{VARIABLE}: {e}; use a chart and an image of the same version of zkctl"))
     }
 
     pub(super) fn pod(&self, ordinal: usize) -> String {

@@ -128,7 +128,7 @@ impl Scaling {
         let Some((leader, now)) = leader(&pods) else { return self.without_leader(cluster, &record, &pods) };
         if let Some(member) = release.foreign_member(&now) {
             let what = format!("server {} of the ensemble is {}", member.sid, member.address().host);
-            let next = "set firstId and clusterDomain to the values with which the ensemble was founded";
+            let next = "set firstId and clusterDomain to the values that the ensemble was created with";
             return Err(Halt::fail(exit::INVALID, what, next));
         }
         let mut goal = release.voters(self.replicas);
@@ -206,7 +206,7 @@ impl Scaling {
         if let Some(list) = newest.filter(|list| !list.is_quorum(|sid| is_among(sid, pods.len()))) {
             let (voters, count) = (list.voters().count(), pods.len());
             let what = format!(
-                "the ensemble has {voters} voters, and the StatefulSet only {count} of their pods: no majority"
+                "the ensemble has {voters} voters, but the StatefulSet has only {count} of their pods, which is not a majority"
             );
             let next = format!(
                 "run `{}`; when the ensemble serves, run helm upgrade again",
@@ -236,7 +236,7 @@ impl Scaling {
         if are_all_empty && !pods.is_empty() && record.ticket.is_none() {
             let what = "all volumes are empty, but an ensemble was founded here before";
             let next = format!(
-                "bring its volumes back, or start anew with the value generation={}, and restoreFrom for a backup",
+                "bring its volumes back, or start anew with the value generation={}; to start from a backup, also set restoreFrom",
                 record.generation + 1
             );
             return Err(Halt::fail(exit::QUORUM, what, next));

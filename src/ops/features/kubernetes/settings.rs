@@ -33,7 +33,7 @@ pub(super) fn write_key_store(release: &Release) -> Result<(), String> {
     let read = |name: &str| {
         let text = File::open(version.join(name)).and_then(|file| Kind::KeyStore.read(file));
         text.map_err(|e| {
-            format!("{name} of the Secret in tls.secretName: {e}; it needs tls.key, tls.crt and ca.crt")
+            format!("tls.secretName: key {name}: {e}; the Secret needs tls.key, tls.crt and ca.crt")
         })
     };
     read("ca.crt")?;
@@ -50,7 +50,7 @@ fn jaas(secret: &Path) -> Result<String, String> {
         if name.starts_with("..") {
             continue;
         }
-        let problem = |why: String| format!("the password of {name} in the Secret in sasl.secretName {why}");
+        let problem = |why: String| format!("sasl.secretName: the password of {name} {why}");
         let text = File::open(secret.join(&name)).and_then(|file| Kind::Secret.read(file));
         let password =
             text.and_then(|text| text.one_line().map(str::to_owned)).map_err(|e| problem(e.to_string()))?;
@@ -62,7 +62,7 @@ fn jaas(secret: &Path) -> Result<String, String> {
     }
     if users.is_empty() {
         return Err(
-            "the Secret in sasl.secretName is empty; give it a key for each user, with the password".into()
+            "the Secret named by sasl.secretName is empty; add a key for each user, with the password as its value".into()
         );
     }
     users.sort();

@@ -110,7 +110,7 @@ pub(super) fn open_volume(release: &Release, ordinal: usize) -> Result<(), Strin
     match volume.my_id().map_err(on_volume)? {
         Some(found) if found == id => Ok(()),
         Some(found) if !is_empty => Err(format!(
-            "the volume is that of server {}, and this pod would be server {id}; set the value firstId to the id of pod 0",
+            "the volume belongs to server {}, but this pod would be server {id}; set the value firstId to the id of pod 0",
             found.escape_debug()
         )),
         _ => volume.write_my_id(&id).map_err(on_volume),
@@ -207,8 +207,8 @@ fn advice(release: &Release, status: &PodStatus) -> Option<String> {
     Some(match status.content {
         Content::Empty => format!(
             "the volume is empty and no pod leads, so this pod waits. An ensemble is founded only once: if its data are \
-             permanently lost, take a backup in any pod that still has data, delete the remaining claims and raise the Helm value `generation` to start anew, with \
-             `restoreFrom` for a backup. On a first install, `{job}` says what is missing"
+             permanently lost, take a backup in any pod that still has data, delete the remaining claims and raise the Helm value `generation` to start anew; set \
+             `restoreFrom` to start from the backup. On a first install, `{job}` says what is missing"
         ),
         Content::Foreign { .. } => format!(
             "the volume holds a database that this chart did not make, so this pod waits; `{job}` shows \

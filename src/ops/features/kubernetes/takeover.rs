@@ -54,7 +54,7 @@ pub(super) fn decide(
     let source = match choice {
         Some(choice) => ends()
             .find(|(ordinal, end)| name(*ordinal, end) == choice)
-            .ok_or_else(|| format!("takeOverFrom is {choice}, which is none of the volumes")),
+            .ok_or_else(|| format!("takeOverFrom is {choice}, which does not match any of the volumes")),
         None => match ends().rev().max_by_key(|(_, end)| end.zxid) {
             Some(newest) => doubt(cluster, &found, newest)?.map_or(Ok(newest), Err),
             None => Err("no volume can be read".into()),

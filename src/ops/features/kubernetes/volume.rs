@@ -319,7 +319,7 @@ impl<'a> Volume<'a> {
         let is_member = self.content()? == Content::Member;
         let ticket = self.ticket()?.filter(|ticket| ticket.id == id && !is_member);
         let ticket =
-            ticket.ok_or_else(|| io::Error::other("its volume is not prepared for this founding"))?;
+            ticket.ok_or_else(|| io::Error::other("its volume is not prepared for this new ensemble"))?;
         let decided = self.path(if ticket.origin == Origin::OtherVolumes { SUPERSEDED } else { FOUNDED });
         remove(&decided)?;
         self.admit()?;

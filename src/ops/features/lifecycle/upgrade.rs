@@ -32,7 +32,7 @@ pub async fn upgrade(
     inventory.ensemble.binary = file.map(Path::to_owned).or(inventory.ensemble.binary);
     let program = program(inventory.ensemble.binary.as_deref())?;
     if file.is_some() && chosen(&inventory.ensemble, nodes)?.iter().all(Node::needs_archive) {
-        let what = "--binary names a zkctl, and these nodes run Apache ZooKeeper";
+        let what = "--binary names a zkctl binary, but these nodes run Apache ZooKeeper";
         let fix = "name the archive as `apache: { archive: ... }` in the inventory, and leave --binary out";
         return Err(Failure::new(exit::USAGE, what).next(fix));
     }
@@ -274,7 +274,8 @@ impl Operation for Upgrade {
         if plan.is_empty() {
             return failure;
         }
-        let text = format!("{node} did not come back with the new release: it gets release {release} again");
+        let text =
+            format!("{node} did not come back with the new release: rolling it back to release {release}");
         executor.reporter.report(&Event::Warning(text));
         failure.state(match runner::execute(&executor, self, &plan, views).await {
             Ok(_) => {

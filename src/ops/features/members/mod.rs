@@ -258,9 +258,10 @@ fn refuse_local(ensemble: &Ensemble, name: &str) -> Result<(), Failure> {
     if ensemble.connection != Connection::Local {
         return Ok(());
     }
-    let what = format!("{name} cannot go to another host: with `connection: local` all nodes are here");
+    let what =
+        format!("{name} cannot go to another host: with `connection: local` all nodes run on this machine");
     let next = advice!(
-        "`{}` adds another node here, and `{}` takes this one away",
+        "`{}` adds another node here, and `{}` removes this one",
         zkctl!("add"; "NAME", "--host", "HOST"),
         zkctl!("remove", name)
     );

@@ -76,7 +76,7 @@ fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, Box<Finding>> {
     }
     if old.connection != new.connection {
         let fix = "use the same `connection` in both inventories";
-        return Err(Finding::error("its hosts are reached in another way than the old ones", fix).into());
+        return Err(Finding::error("its `connection` differs from the old inventory's", fix).into());
     }
     let mut leaving = Vec::new();
     for node in &old.nodes {

@@ -162,14 +162,14 @@ fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[Nod
         let flags = |node: &Node| node.config.keys().any(|key| jvm_settings::is_jvm_only(key));
         if moving().filter(has_script).any(flags) {
             context.note(format!(
-                "zkctl gives Apache ZooKeeper the JVM flags in {JVM_OPTIONS}; where anything else runs zkServer.sh, such as a boot \
-                 script or a supervisor, add them to its java.env"
+                "zkctl gives Apache ZooKeeper the JVM flags in {JVM_OPTIONS}; if a boot script, a supervisor or anything else also \
+                 runs zkServer.sh, add these flags to java.env"
             ));
         }
         return;
     }
     if moving().next().is_some() {
-        let text = "JMX and Java agents end with Apache's servers";
+        let text = "JMX and Java agents are no longer available once Apache's servers are replaced";
         context.note(text);
     }
     let is_stopped = |node: &&Node| {
@@ -177,7 +177,7 @@ fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[Nod
     };
     for node in moving().filter(is_stopped) {
         context.warning(format!(
-            "{} does not run, so the flags of its JVM are not known; if it has settings of its own there, start it first",
+            "{} does not run, so the flags of its JVM are not known; if those flags include settings, start it first",
             node.name
         ));
     }
@@ -266,8 +266,8 @@ pub async fn finish_migration(
     let forgotten = edited(&path, &inventory.text, forget_apache)?;
     let key_rollout = KeyRollout { context, options, path: &path, current: &inventory };
     context.note(
-        "the inventory forgets how Apache's servers are started, and new sessions get passwords that need a key. Every server \
-         restarts twice for that",
+        "the settings that start Apache's servers are removed from the inventory, and new sessions get passwords derived from \
+         a key. Every server restarts twice",
     );
     let outcome = key_rollout.enable(forgotten).await?;
     if key_rollout.is_complete(&outcome) {

@@ -56,14 +56,17 @@ impl KeyRollout<'_> {
         let outcome = if is_disabled(self.current) {
             self.deploy(self.current.clone(), None, None).await?
         } else {
-            self.context.note("sessions have passwords that Apache's servers refuse. First new sessions get others: every server restarts twice");
+            self.context.note(
+                "sessions have passwords that Apache's servers refuse. The first step gives \
+             new sessions compatible passwords: every server restarts twice",
+            );
             let inventory = with_config(self.path, &self.current.text, &[(KEY_OPTIONAL, "true")])?;
             self.deploy(inventory, None, Some(Passwords::Apache)).await?
         };
         if !self.is_complete(&outcome) {
             return Ok(outcome);
         }
-        let what = "zkctl's servers go on for now: sessions from before this moment would end with Apache's";
+        let what = "zkctl's servers keep running for now: Apache's servers would refuse the sessions that were opened until now";
         let next = "restart your clients, or wait until they have new sessions; then run the command again";
         Err(Failure::new(exit::PARTIAL, what).next(next))
     }
@@ -96,7 +99,10 @@ impl KeyRollout<'_> {
         };
         let outcome = converge(self.context, self.options, deployment).await?;
         if self.has_run(&outcome) && !outcome.plan.later.is_empty() {
-            self.context.note("not every server has taken this step, and the next one waits for them. Run the command again then");
+            self.context.note(
+                "not every server has taken this step, so the next step cannot begin. Run the \
+             command again when all servers are available",
+            );
         }
         Ok(outcome)
     }

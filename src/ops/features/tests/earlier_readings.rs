@@ -65,5 +65,5 @@ fn a_deployed_name_stays() {
     assert!(world.told().contains("`2024.10` is read as the name `2024.1`"));
     // In another checkout, only the hosts know.
     std::fs::remove_dir_all(world.place.join(".zkctl")).unwrap();
-    world.refuses(&Invocation::Deploy, "to keep that, write `cluster: \"2024.1\"`");
+    world.refuses(&Invocation::Deploy, "to keep that name, write `cluster: \"2024.1\"`");
 }

@@ -82,7 +82,7 @@ fn the_way_back_to_apache_disables_the_key_in_one_run_and_migrates_in_the_next()
     let back = Migrate(Engine::Apache);
     let planned = titles(&world.dry_run(&back).plan);
     assert_eq!(planned.len(), 7, "{planned:?}");
-    assert!(world.run_as_one(&back, true).unwrap_err().what.contains("go on for now"));
+    assert!(world.run_as_one(&back, true).unwrap_err().what.contains("keep running for now"));
     assert_eq!(world.last_entry().steps, planned);
     assert_eq!(world.nodes_with("keyFrom=never"), 3);
 
@@ -93,7 +93,7 @@ fn the_way_back_to_apache_disables_the_key_in_one_run_and_migrates_in_the_next()
 #[test]
 fn no_server_takes_back_keyed_passwords_while_they_are_enabled_again() {
     let world = with_archive("key-on-again", KEYED);
-    world.refuses(&Migrate(Engine::Apache), "go on for now");
+    world.refuses(&Migrate(Engine::Apache), "keep running for now");
     assert_eq!(world.nodes_with("keyOptional=true"), 3);
     world.interrupt_after(&FinishMigration, ROLLING_RESTART.len());
     assert_eq!((world.nodes_with("keyFrom=never"), world.nodes_with("keyOptional=false")), (3, 3));
@@ -117,7 +117,7 @@ fn no_server_of_apache_starts_while_another_issues_keyed_passwords() {
     for done in 1..7 {
         let world = with_archive("key-half-off", KEYED);
         world.interrupt_after(&back, done);
-        world.refuses(&back, "go on for now");
+        world.refuses(&back, "keep running for now");
         assert_eq!((world.shown().as_str(), world.nodes_with("keyFrom=never")), ("zk1/3 zk2/3 zk3/3", 3));
     }
 }

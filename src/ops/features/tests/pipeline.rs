@@ -302,7 +302,7 @@ fn a_voter_that_fails_before_the_locks_costs_no_quorum(row: &Row) {
     assert!(has_failed.load(Ordering::Relaxed));
     if matches!(verb, Control(Verb::Start, _)) {
         // zk1 was down already, so the failure itself has cost the quorum. The plan did not start zk2.
-        assert!(result.unwrap_err().what.contains("a step would be to start zk1, zk2"));
+        assert!(result.unwrap_err().what.contains("there is now a step to start zk1, zk2"));
     } else {
         world.is_safe(&plan);
     }

@@ -70,7 +70,7 @@ fn a_server_of_apache_goes_on_on_another_host_and_nothing_is_left_to_do() {
     // The old server keeps running if the reconfig is not permitted.
     world.write(&inventory("zk1 zk2 zk3", &RECONFIG.replace("super:x", "super:wrong")));
     let said = world.run(&replace).unwrap_err().to_string();
-    assert!(said.contains("Apache's servers do not let their members be changed"), "{said}");
+    assert!(said.contains("Apache's servers do not allow membership changes"), "{said}");
     assert_eq!(world.shown(), "zk1/3 of Apache zk2/3 of Apache zk3/3 of Apache");
     world.write(&inventory("zk1 zk2 zk3", RECONFIG));
     let summary = world.run(&replace).unwrap().status.unwrap().summary;
@@ -93,7 +93,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     let said = refused(&RECONFIG.replace("reconfig_auth: 'super:x'\n", ""), four);
     assert!(said.contains("write `reconfig_auth: \"file:PATH\"` into the inventory"), "{said}");
     let said = refused(&RECONFIG.replace("super:x", "super:wrong"), four);
-    assert!(said.contains("Apache's servers do not let their members be changed"), "{said}");
+    assert!(said.contains("Apache's servers do not allow membership changes"), "{said}");
     let said = refused(&RECONFIG.replace("{ reconfigEnabled: true }", "{ snapCount: 500 }"), four);
     assert!(said.contains("the inventory does not have `reconfigEnabled: true` for it"), "{said}");
     let said = refused(RECONFIG, "zk1");
@@ -103,7 +103,7 @@ fn members_of_apache_stay_where_a_reconfig_would_fail_or_be_ignored() {
     world.lose(1..=2);
     world.write(&inventory("zk3", RECONFIG));
     let said = world.run(&Invocation::DeployWithout(&[1, 2])).unwrap_err().to_string();
-    assert!(said.contains("In each zoo.cfg, write a `server.N` line"), "{said}");
+    assert!(said.contains("In each zoo.cfg, replace `dynamicConfigFile` with a `server.N` line"), "{said}");
     world.hosts.heal();
     for (name, process) in processes {
         world.hosts.change(name, |facts| facts.process = process);

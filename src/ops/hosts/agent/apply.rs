@@ -154,7 +154,7 @@ fn forget_members(node: &NodeSpec) -> Done<Option<String>> {
         return Ok(None);
     }
     at(&path, "renaming", durable::rename(&path, format!("{path}.before")))?;
-    Ok(Some(format!("renamed {path}, so that zoo.cfg says who the members are")))
+    Ok(Some(format!("renamed {path}, so that zoo.cfg defines the members")))
 }
 
 /// Whether the server gets back an id that another host has held meanwhile. Its data lacks the txns acknowledged there, so its

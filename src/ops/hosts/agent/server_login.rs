@@ -56,7 +56,7 @@ fn of_server(zoo_cfg: &str, words: &str) -> Result<Option<Sasl>, String> {
         Ok(Some(Sasl::kerberos(initiator, move |_| own.clone())))
     };
     authenticated().map_err(|why: zkctl_gssapi::Error| {
-        format!("the server requires Kerberos, and its keytab gets no ticket: {why}")
+        format!("the server requires Kerberos, and no ticket can be obtained with its keytab: {why}")
     })
 }
 

@@ -59,7 +59,7 @@ pub(crate) fn without_control_socket(facts: &NodeFacts) -> Option<Finding> {
 pub(crate) fn not_known(facts: &NodeFacts, said: &str) -> Option<String> {
     is_unknown_command(said).then(|| match of(facts).filter(|_| !is_before(facts, OWN)) {
         Some(release) => format!(
-            "its server is release {release}, an earlier build that cannot do this; `zkctl upgrade` installs this one"
+            "its server is release {release}, an earlier build that cannot do this; `zkctl upgrade` installs the current build"
         ),
         None => upgrade_first(facts, if is_first(facts) { AFTER_FIRST } else { OWN }).to_string(),
     })

@@ -171,7 +171,7 @@ fn look_at(file: &str) -> Result<Option<State>, String> {
     let bytes = match fs::read(file) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("whether a server runs is not known: reading {file}: {error}")),
+        Err(error) => return Err(format!("cannot tell whether a server runs: reading {file}: {error}")),
     };
     let state: Option<State> = serde_json::from_slice(&bytes).ok();
     Ok(state.filter(|state| process::is_alive(state) && process::keeps(state.pid, file)))

@@ -235,7 +235,7 @@ fn enable_lingering() -> Done<bool> {
         Err(error) => error.to_string(),
     };
     Err(format!(
-        "service.scope is user, but user {me} does not linger here: its servers would end when it logs out. \
-         Enabling that failed: {why}; run `loginctl enable-linger {me}` as root on this host"
+        "service.scope is user, but user {me} does not linger here: its servers would stop at logout. Enabling \
+         lingering failed: {why}; run `loginctl enable-linger {me}` as root on this host"
     ))
 }

@@ -196,7 +196,7 @@ fn supply(ensemble: &Ensemble, version: &str, arch: &str) -> String {
     match ensemble.binary.as_ref().filter(|path| path.is_dir()) {
         Some(dir) => format!("put {archive} into {}; `make dist` builds it", dir.display()),
         None => format!(
-            "name a directory with {archive}, which `make dist` builds, as `binary: DIR` in the inventory or with --binary"
+            "build {archive} with `make dist`, and name its directory as `binary: DIR` in the inventory or with --binary"
         ),
     }
 }

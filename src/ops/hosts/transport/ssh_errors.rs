@@ -40,7 +40,7 @@ impl FailedLogin<'_> {
         let reason = match is_slow {
             true => format!(
                 "the connection was accepted, but the login{via} did not finish within {seconds} s; the host may be \
-                 overloaded. A greater ssh.connect_timeout waits longer"
+                 overloaded. Raise ssh.connect_timeout to wait longer"
             ),
             false => format!("no answer within {seconds} s; is the host up and reachable{via}?"),
         };

@@ -56,7 +56,7 @@ pub(super) async fn gather(remote: &Remote, base: &str, request: &ProbeRequest) 
     if output.code == Some(TIMED_OUT) {
         let seconds = limit.as_secs();
         return Err(format!(
-            "the host can be reached, but did not say within {seconds} s what runs there: it may be overloaded"
+            "the host can be reached, but did not report its state within {seconds} s: it may be overloaded"
         ));
     }
     if !output.is_ok() {
@@ -169,7 +169,7 @@ impl NodeReader {
                 node.free_bytes = node.free_bytes.into_iter().chain(free).min();
             }
             "no_user" => node.set_finding(missing_user(value)),
-            "unknown" => node.unknown = Some(format!("whether a server runs is not known: reading {value}")),
+            "unknown" => node.unknown = Some(format!("cannot tell whether a server runs: reading {value}")),
             "state" => {
                 self.state = decoded(value).and_then(|text| serde_json::from_str::<State>(&text).ok());
                 node.last_members = self.state.as_ref().map(|state| state.members.clone());

@@ -133,8 +133,11 @@ fn read_ini(text: &str, groups: &mut Groups) -> Result<(), (usize, String)> {
             let pair =
                 |word: &String| word.split_once('=').map(|(key, value)| (key.to_owned(), literal(value)));
             let vars: Option<Vars> = pairs.iter().map(pair).collect();
-            let vars = vars
-                .ok_or_else(|| fault("a host is followed by `KEY=VALUE` words, with quotes around blanks"))?;
+            let vars = vars.ok_or_else(|| {
+                fault(
+                    "a host is followed by `KEY=VALUE` words, with quotes around values that contain spaces",
+                )
+            })?;
             groups.add_hosts(group, pattern, &vars).map_err(|why| (number, why))?;
         }
     }

@@ -83,7 +83,7 @@ impl Groups {
         match hosts.len() {
             0 => Err(format!("the group `{wanted}` has no hosts")),
             count if count > NODES_MAX => Err(format!(
-                "the group `{wanted}` has {count} hosts, and an ensemble at most {NODES_MAX}; name another with --group"
+                "the group `{wanted}` has {count} hosts, but an ensemble can have at most {NODES_MAX}; choose another group with --group"
             )),
             _ => Ok(hosts),
         }
@@ -111,7 +111,7 @@ impl Groups {
                 let below = *depths.entry(parent).or_insert(usize::from(parent != ALL)) + 1;
                 if below > self.groups.len() + 1 {
                     return Err(format!(
-                        "the Ansible group `{name}` is below itself; correct the `children` that lead to it"
+                        "the Ansible group `{name}` contains itself; correct the `children` that lead to it"
                     ));
                 }
                 depths.entry(name).and_modify(|depth| *depth = below.max(*depth));

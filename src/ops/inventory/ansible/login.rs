@@ -44,8 +44,8 @@ fn value(vars: &Vars, names: &[&str]) -> Result<Option<String>, String> {
     let or_flag = if name.ends_with("_user") { ", or pass --user" } else { "" };
     let text = resolved(vars, text, &mut 0).ok_or_else(|| {
         format!(
-            "`{name}` is encrypted, or a value that needs Ansible; let `ansible-playbook` read this inventory here, or write the \
-             value there, in quotes if it is text{or_flag}"
+            "`{name}` is encrypted, or a value that needs Ansible; make sure that `ansible-playbook` can read this inventory on \
+             this machine, or write the plain value into the inventory, in quotes if it is text{or_flag}"
         )
     })?;
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
@@ -111,7 +111,7 @@ pub(super) fn of(
     }
     let jump = jump.unwrap_or_default();
     if becomes && !by_sudo {
-        warnings.push("`ansible_become_method` is not sudo, the only one that zkctl has; log in as root, or pass --sudo".into());
+        warnings.push("`ansible_become_method` is not sudo, the only method that zkctl supports; log in as root, or pass --sudo".into());
     }
     if PASSWORDS.iter().any(|name| vars.contains_key(*name)) {
         warnings.push("passwords were not copied: zkctl asks at a terminal, and `ssh.become_password` can refer to the sudo password".into());
@@ -174,7 +174,7 @@ fn jumps(arguments: &str, warnings: &mut Vec<String>) -> Option<Vec<String>> {
     }
     if !is_whole {
         warnings.push(
-            "of Ansible's ssh arguments only jump hosts are copied; put the others into ~/.ssh/config".into(),
+            "only jump hosts are copied from Ansible's ssh arguments; put the other options into ~/.ssh/config".into(),
         );
     }
     found

@@ -190,7 +190,7 @@ pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
     }
     if let Some((_, file)) = settings.iter().find(|(key, _)| key == UNREAD_OPTIONS) {
         let what = format!(
-            "Apache's server has options from {file}, which cannot be read, so zkctl's might lack settings"
+            "Apache's server has options from {file}, which cannot be read, so zkctl's server might lack settings"
         );
         return vec![Finding::error(what, "let the ssh user read that file, or use sudo")];
     }
@@ -201,7 +201,7 @@ pub(crate) fn missed(settings: &[Setting], zoo_cfg: &str, config: &BTreeMap<Stri
     let mut out: Vec<_> = unsupported.into_iter().map(refusal).collect();
     if !portable.is_empty() {
         let what = format!(
-            "Apache's server has settings from its command line that are not in the inventory, and zkctl's would not have them: {}",
+            "Apache's server has settings from its command line that are not in the inventory, and zkctl's server would not have them: {}",
             listed(&portable)
         );
         out.push(Finding::error(

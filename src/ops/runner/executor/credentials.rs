@@ -41,7 +41,7 @@ impl Executor {
     pub(super) fn create_authority(&self, file: &AuthorityFile) -> Result<(), Failure> {
         let path = file.path.display();
         self.reporter.report(&Event::Note(format!(
-            "the key of the cluster's certificate authority is in {path}: keep it, keep it secret, and out of git"
+            "the key of the cluster's certificate authority is in {path}: back it up, keep it secret, and do not commit it to git"
         )));
         if let Err(error) = git_ignore::add(&file.path) {
             self.reporter.report(&Event::Warning(format!("git does not ignore {path}: {error}")));
@@ -76,7 +76,7 @@ pub(super) fn replace_authority(file: &AuthorityFile) -> Result<(), Failure> {
 }
 
 fn not_saved(file: &AuthorityFile, error: &io::Error) -> Failure {
-    let what = format!("the certificate authority could not be kept in {}: {error}", file.path.display());
+    let what = format!("the certificate authority could not be saved in {}: {error}", file.path.display());
     Failure::new(exit::FAILED, what)
 }
 

@@ -117,7 +117,7 @@ impl Executor {
         if !reconfigures || !needs_client_reconfig(views) {
             return Ok(());
         }
-        let failed = "Apache's servers do not let their members be changed";
+        let failed = "Apache's servers do not allow membership changes";
         self.reconfigure_as_client(views, None, failed).await.map(drop)
     }
 

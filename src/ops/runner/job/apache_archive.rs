@@ -34,7 +34,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
     })?;
     let expected = expected_sum(&file, apache)?.ok_or_else(|| {
         let fix = format!(
-            "put the file {}.sha512 beside it, which is downloaded from the same place, or write `apache: {{ sha512: ... }}`",
+            "download {}.sha512 from the same place and put it beside the archive, or write `apache: {{ sha512: ... }}`",
             file.file_name().unwrap_or_default().to_string_lossy()
         );
         refused(format!("{}: its SHA-512 is not known", file.display()), fix)
@@ -42,7 +42,7 @@ pub(super) fn read(apache: &Apache, downloading: impl FnOnce(&str)) -> Result<Pr
     let found = hex::encode(Sha512::digest(&bytes));
     if found != expected {
         let what = format!("{}: its SHA-512 is {found} instead of {expected}", file.display());
-        return Err(refused(what, "it is corrupt or another file; download it again"));
+        return Err(refused(what, "it is corrupt or the wrong file; download it again"));
     }
     let version = version(&bytes).map_err(|error| match error {
         NoServer::Source(version) => refused(
@@ -95,7 +95,7 @@ fn expected_sum(file: &Path, apache: &Apache) -> Result<Option<String>, Box<Find
 /// before or after the archive's name.
 fn sum_beside(file: &Path) -> Result<Option<String>, Box<Finding>> {
     let path = beside(file);
-    let fix = "download it again from where the archive is, or write `apache: { sha512: ... }`";
+    let fix = "download it again from the same place as the archive, or write `apache: { sha512: ... }`";
     let text = match fs::File::open(&path).and_then(|opened| Kind::Other.read(opened)) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),

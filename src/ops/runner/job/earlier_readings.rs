@@ -56,8 +56,8 @@ fn describe(rereading: &Rereading) -> Finding {
     match rereading {
         Rereading::Secret { key, file: None, .. } => Finding::error(
             format!(
-                "the secret `{key}` would change: an earlier zkctl took it for a number or a boolean, and deployed it in \
-                 another spelling than the inventory has"
+                "the secret `{key}` would change: an earlier zkctl took it for a number or a boolean, and deployed it with \
+                 a spelling that differs from the inventory's"
             ),
             "to keep the deployed value, copy it from the node's zoo.cfg into the inventory, in quotes; to take the value as \
              typed, put that in quotes",
@@ -68,7 +68,7 @@ fn describe(rereading: &Rereading) -> Finding {
                  characters that {file} has"
             ),
             format!(
-                "to keep the deployed value, write \"cmd:cat '{file}'\"; to take the value as it looks, save the file without them"
+                "to keep the deployed value, write \"cmd:cat '{file}'\"; to take only the visible text, save the file without those characters"
             ),
         ),
         Rereading::Name { of_cluster, now, earlier } => {
@@ -78,7 +78,7 @@ fn describe(rereading: &Rereading) -> Finding {
                     "an earlier zkctl read `{key}: {now}` as `{earlier}`, and deployed it under that name"
                 ),
                 format!(
-                    "to keep that, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is another name, which starts without that data"
+                    "to keep that name, write `{key}: \"{earlier}\"`; `{key}: \"{now}\"` is another name, which starts without that data"
                 ),
             )
         }

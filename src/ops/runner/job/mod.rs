@@ -82,7 +82,7 @@ pub(crate) fn read(path: &Path) -> Result<Inventory, Failure> {
             .extension()
             .is_some_and(|end| end.eq_ignore_ascii_case("yaml") || end.eq_ignore_ascii_case("yml"));
         if code == exit::USAGE && !is_yaml {
-            failure.next("name an inventory, such as inventories/prod.yaml; it says what each node is to be")
+            failure.next("name an inventory, such as inventories/prod.yaml; it describes the nodes")
         } else {
             failure
         }

@@ -38,7 +38,10 @@ pub(crate) fn finding(
 
 /// For `status`, whose remarks would otherwise advise a deploy: a line that says so if the inventory is older.
 pub(crate) fn remark(directory: &Path, ensemble: &Ensemble, views: &[NodeView]) -> Option<String> {
-    Some(format!("{}; get the current one, and do not deploy this one", cause(directory, ensemble, views)?))
+    Some(format!(
+        "{}; get the current inventory, and do not deploy this one",
+        cause(directory, ensemble, views)?
+    ))
 }
 
 /// Says that the inventory is older, and what was changed last, if it is.

@@ -74,7 +74,7 @@ impl Top {
             TopCommand::Report { viewer, .. }
                 if state.viewers.len() >= VIEWERS_MAX && !state.viewers.contains_key(&viewer) =>
             {
-                Err(format!("the server counts for {VIEWERS_MAX} viewers already; end another `zkctl top`"))
+                Err(format!("the server has {VIEWERS_MAX} viewers already; close another `zkctl top`"))
             }
             TopCommand::Report { viewer, lease_s, depth } => {
                 let lease = Duration::from_secs(lease_s.min(LEASE_MAX_S).into());

@@ -185,7 +185,10 @@ fn a_dead_host_is_replaced_and_three_voters_become_five_under_load() {
     world.zkctl("remove zk1 --gone --yes").expect(0).says("healthy: 3 of 3 voters serve");
     world.cut("zk1", false);
     until("the leader is followed by a stranger", || {
-        world.zkctl("status").both().contains("1 server follows it that no inventory or host here knows of")
+        world
+            .zkctl("status")
+            .both()
+            .contains("1 server follows it without being known to any inventory or host here")
     });
 }
 

@@ -168,7 +168,7 @@ impl Scan {
         let path = self.stray_limit.as_ref()?;
         Some(Finding::error(
             format!(
-                "its database holds the znode {path}, with which Apache ZooKeeper before 3.10 can fail to start"
+                "its database holds the znode {path}, which can keep Apache ZooKeeper before 3.10 from starting"
             ),
             advice!("run `{}`, and then `{}`", zkctl!("shell", "delete", path), zkctl!("snapshot", "take")),
         ))
@@ -281,7 +281,7 @@ mod tests {
             (log(&[7], BODY), None, "between zxid 0x5 and 0x7 are missing"),
             (log(&[6, 0x1_0000_0002], BODY), None, "are missing"),
             (changed(0, 4, 1), None, "does not begin like a txn log"),
-            (changed(record(1), record(2), 0), None, "zeros stand where a record was"),
+            (changed(record(1), record(2), 0), None, "there are zeros in place of a record"),
             (changed(record(2) + 50, record(2) + 51, 1), None, "checksum"),
             (changed(record(2) + 50, record(2) + 51, 1), Some(Zxid(7)), "checksum"),
             (changed(record(2) + 50, record(2) + 51, 1), Some(Zxid(6)), ""),

@@ -91,7 +91,7 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
         );
         if named_files::has_relative_paths(file, &bytes, config) {
             let fix = advice!(
-                "write the directory in which it begins as `user.dir` below `config:`; `{}` does that for a server that runs",
+                "set `user.dir` below `config:` to the directory that the path is relative to; `{}` does that for a running server",
                 zkctl!("migrate", "--to", "zkctl")
             );
             out.push(Finding::error(
@@ -108,7 +108,7 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
     let lost: Vec<&str> =
         keyed_lines(&said).filter(|(key, _)| *key == "volatile").map(|(_, path)| path).collect();
     if !lost.is_empty() {
-        let fix = "restart Apache ZooKeeper with these on a disk, for example zoo.cfg in /etc/zookeeper, and import it again";
+        let fix = "move these files to a disk (zoo.cfg to /etc/zookeeper, for example), restart Apache ZooKeeper, and import it again";
         out.push(Finding::error(
             format!("zkctl's server would not start after a reboot, which removes {}", lost.join(", ")),
             fix,

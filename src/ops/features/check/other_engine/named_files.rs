@@ -46,7 +46,7 @@ fn shuts_out_zkctl(config: &ServerConfig, read: ReadFile<'_>) -> Option<Finding>
             "zkctl could not check its server, whose only client port refuses the certificate in {}: {why}",
             client.key_store.location
         ),
-        "name a client's key store on the host as `ssl.client.keyStore.location`, in its zoo.cfg and below `config:`",
+        "set `ssl.client.keyStore.location` to a client key store on the host, both in the server's zoo.cfg and below `config:`",
     ))
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
         "com.sun.net.ssl.checkRevocation" if may_be_3_10 && is_true(key) => {
             let relies_on_it = |prefix| has_tls(prefix) && !settings.contains_key(&format!("{prefix}crl"));
             (relies_on_it("ssl.") || relies_on_it("ssl.quorum.")).then_some(
-                "zkctl would admit revoked certificates: it checks them only with ssl.crl or ssl.quorum.crl, and files of CRLs",
+                "zkctl would admit revoked certificates: its revocation check needs CRL files and either ssl.crl or ssl.quorum.crl",
             )
         }
         "jdk.tls.server.protocols"
@@ -114,7 +114,8 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
                 .into_iter()
                 .any(|cause| is_warned_of(key, value, cause));
             is_unknown.then_some(
-                "zkctl would ignore it, and it may protect something: this release of Apache ZooKeeper is newer than zkctl knows",
+                "zkctl would ignore it, and it may be a security setting: this release of Apache ZooKeeper \
+                 is newer than any that zkctl knows",
             )
         }
         _ => None,

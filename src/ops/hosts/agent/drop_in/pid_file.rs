@@ -33,7 +33,7 @@ pub(super) fn read(file: &Path) -> Result<PidFileContent, String> {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(PidFileContent::Missing),
         Err(error) => {
-            return Err(format!("whether a server runs is not known: reading {}: {error}", file.display()));
+            return Err(format!("cannot tell whether a server runs: reading {}: {error}", file.display()));
         }
     };
     let Some(pid) = text.as_str().trim().parse().ok().filter(|pid| *pid > 0) else {

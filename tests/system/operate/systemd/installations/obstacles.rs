@@ -116,7 +116,7 @@ fn what_the_old_unit_holds_is_carried_over_named_or_refused() {
     site.on_all("touch /opt/zk/options");
     let imported = site.inventory();
     site.edit("enforce.auth.enabled: true", "enforce.auth.enabled: false");
-    site.refused(MIGRATE, "zkctl's would admit them");
+    site.refused(MIGRATE, "zkctl's server would admit them");
     site.on_all("mv /opt/zk/kept /opt/zk/options");
     site.world.write(INVENTORY, &imported);
 
