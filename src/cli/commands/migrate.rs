@@ -33,7 +33,7 @@ pub(super) struct Migrate {
     #[arg(long, conflicts_with = "to")]
     finish: bool,
     /// Migrate even if the server that takes over would not honour this setting. May be repeated
-    #[arg(long, value_name = "KEY", value_delimiter = ',', conflicts_with = "finish")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with = "finish")]
     accept_setting: Vec<String>,
     #[command(flatten)]
     converge: Converge,

@@ -805,7 +805,7 @@ fn a_log_directory_that_is_lost_is_noticed_and_so_is_its_return() {
         put(&mut disk, file, bytes);
     }
     let refused = recover(&mut disk, &OPTIONS).unwrap_err();
-    assert!(refused.to_string().contains("out of date: this database has since run"), "{refused}");
+    assert!(refused.to_string().contains("out of date: this database was last used"), "{refused}");
     let found = recover_repairable(&mut disk, &OPTIONS).unwrap();
     assert_eq!((found.zab.trust, found.zab.last), (DatabaseState::Lost, Zxid::ZERO));
     let kept = disk.list(Dir::Log).unwrap();

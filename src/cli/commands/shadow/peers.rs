@@ -33,7 +33,7 @@ pub(super) struct PeerFlags {
     #[arg(long, value_name = "FILE")]
     peer_jaas: Option<String>,
     /// The servers' quorum.auth.kerberos.servicePrincipal, such as zookeeper/_HOST
-    #[arg(long, value_name = "PRINCIPAL")]
+    #[arg(long, value_name = "NAME")]
     peer_principal: Option<String>,
     /// A member's zoo.cfg: use its settings for peers, and check whether all its settings can be migrated
     #[arg(long, value_name = "FILE")]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::carry::Carried;
-use crate::engine::release_numbers;
 use crate::features::check::other_engine::host_files::HostFiles;
 use crate::features::check::other_engine::named_files::has_relative_paths;
+use crate::features::check::other_engine::release::{self, Release, is_from_3_10};
 use crate::hosts::agent::configuration;
 use crate::hosts::facts::NodeView;
 use crate::hosts::facts::named_files::names_file;
@@ -32,7 +32,7 @@ pub(crate) async fn settings(
         // Without an answer nothing is carried, and the plan says what that changes.
         let Ok(seen) = surface::ask(&job.fleet, &job.ensemble, view).await else { continue };
         let mut found = of_monitoring(node, view, &seen);
-        found.extend(of_release(node, view));
+        found.extend(of_release(node, view, release::of_apache(job, view).await));
         if let Some(directory) = &seen.directory {
             found.extend(of_paths(node, directory));
             found.extend(of_jaas(job, node, directory).await);
@@ -71,11 +71,10 @@ fn of_monitoring(node: &Node, view: &NodeView, seen: &Surface) -> Vec<Setting> {
 
 /// What Apache ZooKeeper 3.10 does without a line of zoo.cfg: it deletes containers that were never used, and opens the TLS port
 /// of its `server.N` line.
-fn of_release(node: &Node, view: &NodeView) -> Vec<Setting> {
+fn of_release(node: &Node, view: &NodeView, release: Release) -> Vec<Setting> {
     let (never_used, default) = DEFAULT_FROM_3_10;
     let mut out = Vec::new();
-    let release = view.srvr().and_then(|srvr| release_numbers(&srvr.version));
-    if release.is_some_and(|release| release >= [3, 10, 0]) && in_effect(view, never_used).is_none() {
+    if is_from_3_10(release) && in_effect(view, never_used).is_none() {
         out.push((never_used, default.into()));
     }
     if let Some(secure) = view.members().and_then(|list| list.get(node.sid)?.secure_client.clone()) {

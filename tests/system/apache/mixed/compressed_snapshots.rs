@@ -46,6 +46,7 @@ fn compressed_snapshots_of_apache_are_read() {
 }
 
 #[test]
+#[ignore = "starts several JVMs: make soak-apache"]
 fn apache_servers_start_on_compressed_snapshots_of_zkctl() {
     for (method, ending) in [("gz", ".gz"), ("snappy", ".snappy")] {
         let lines = format!("snapshot.compression.method={method}\nsnapCount=100\n");

@@ -40,6 +40,7 @@ fn a_zkctl_server_with_most_weight_serves_alone() {
 }
 
 #[test]
+#[ignore = "starts several JVMs: make soak-apache"]
 fn an_apache_server_with_most_weight_serves_alone() {
     serves_alone("weights-apache", [Zkctl, Apache39, Zkctl]);
 }

@@ -6,7 +6,7 @@ mod database;
 pub(crate) mod host_files;
 pub(crate) mod named_files;
 mod quorum_mechanism;
-mod release;
+pub(crate) mod release;
 pub(crate) mod settings;
 
 use crate::base::advice::{advice, zkctl};

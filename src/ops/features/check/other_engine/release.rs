@@ -12,11 +12,11 @@ use crate::runner::job::Job;
 /// Major, minor and patch number; `None` if they are not known.
 pub(crate) type Release = Option<[u32; 3]>;
 
-pub(super) fn is_from_3_10(release: Release) -> bool {
+pub(crate) fn is_from_3_10(release: Release) -> bool {
     release.is_some_and(|release| release >= [3, 10, 0])
 }
 
-pub(super) async fn of_apache(job: &Job<'_>, view: &NodeView) -> Release {
+pub(crate) async fn of_apache(job: &Job<'_>, view: &NodeView) -> Release {
     if let Some(srvr) = view.srvr().filter(|_| view.runs_apache()) {
         return release_numbers(&srvr.version);
     }
