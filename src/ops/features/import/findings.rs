@@ -308,7 +308,7 @@ mod tests {
                 "3=10.0.0.8:participant; most servers have 1=10.0.0.1",
             ),
             ("server.1=localhost:2182:2183\n", Warning, "b", "`localhost` is a loopback address"),
-            ("peerType=observer\n", Warning, "b", "peerType observer; the server line wins"),
+            ("peerType=observer\n", Warning, "b", "peerType says observer; the server line wins"),
             ("server.2=10.0.0.2:2182:2183\n", Warning, "b", "the last one wins"),
         ];
         for (lines, severity, nodes, what) in cases {

@@ -131,7 +131,10 @@ mod tests {
         for saved in ["", "secret\nmore"] {
             fs::write(dir.join("bob"), saved).unwrap();
             let refused = jaas(&dir).unwrap_err();
-            assert!(refused.starts_with("the password of bob") && !refused.contains("secret\n"), "{refused}");
+            assert!(
+                refused.starts_with("sasl.secretName: the password of bob") && !refused.contains("secret\n"),
+                "{refused}"
+            );
         }
     }
 }

@@ -267,6 +267,27 @@ mod tests {
     }
 
     #[test]
+    fn a_limit_of_no_path_is_found() {
+        use zkctl_proto::wire::acl::AclList;
+        use zkctl_proto::wire::txn::{CreateKind, CreateTxn};
+        let is_found = |path| {
+            let (mut scan, kind) = (Scan::default(), CreateKind::Plain { ephemeral: false });
+            scan.note_txn(&Txn::Create(CreateTxn {
+                path,
+                data: None,
+                acl: AclList::OPEN,
+                kind,
+                parent_cversion: 1,
+            }));
+            scan.stray_limit().is_some()
+        };
+        assert_eq!(
+            ["/zookeeper/quota/zookeeper_limits", "/zookeeper/quota/a/zookeeper_limits"].map(is_found),
+            [true, false]
+        );
+    }
+
+    #[test]
     fn corruption_and_gaps_are_told_from_what_crashes_and_running_servers_leave() {
         let record = |number: usize| HEADER_LEN + number * (BODY + RECORD_OVERHEAD);
         let changed = |from: usize, to: usize, byte: u8| {

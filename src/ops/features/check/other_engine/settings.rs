@@ -113,7 +113,10 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
             let is_unknown = [Cause::UnknownKey, Cause::AbsentFeature]
                 .into_iter()
                 .any(|cause| is_warned_of(key, value, cause));
-            is_unknown.then_some(
+            // Some tuning keys are known only by a prefix such as `leader.`, which a new setting may have too.
+            let is_known_by_prefix = is_warned_of(key, value, Cause::OnlyForApache)
+                && is_warned_of(&format!("{key}.any"), value, Cause::OnlyForApache);
+            (is_unknown || is_known_by_prefix).then_some(
                 "zkctl would ignore it, and it may be a security setting: this release of Apache ZooKeeper \
                  is newer than any that zkctl knows",
             )
@@ -212,6 +215,7 @@ mod tests {
             ("ssl.keyStore.location=k jdk.tls.server.protocols=TLSv1.3", [1, 1, 1, 1]),
             ("ssl.server.trustStore.location=t", [1, 0, 0, 1]),
             ("requireClientAuthScheme=sasl", [0, 0, 1, 0]),
+            ("leader.allowedAddresses=10.0.0.0/8 leader.maxConcurrentSnapSyncs=5", [0, 0, 1, 0]),
         ] {
             assert_eq!(
                 RELEASES.map(|release| on_zkctl(&settings(lines), release).len()),
