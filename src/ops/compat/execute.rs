@@ -61,7 +61,17 @@ impl Executor {
     fn to_executor(&self) -> executor::Executor {
         let Executor { ensemble, fleet, planner: _, goal, agent, program, archive, reporter, interrupted } =
             self.clone();
-        executor::Executor { ensemble, fleet, goal, agent, program, archive, reporter, interrupted }
+        executor::Executor {
+            approver: None,
+            ensemble,
+            fleet,
+            goal,
+            agent,
+            program,
+            archive,
+            reporter,
+            interrupted,
+        }
     }
 }
 

@@ -8,8 +8,10 @@ use tokio::time::Instant;
 use crate::base::advice::{advice, zkctl};
 use crate::base::failure::{Failure, exit};
 use crate::base::finding::{Finding, Verdict};
+use crate::engine::release_numbers;
 use crate::hosts::facts::surface::{self, Surface};
 use crate::hosts::facts::{NodeView, Service};
+use crate::inventory::jvm_settings::DIRECTED_STORES;
 use crate::planner::{Plan, Step};
 use crate::runner::event::Event;
 use crate::runner::executor::Executor;
@@ -109,6 +111,7 @@ impl EngineChange {
         let Err(mut failure) = result else {
             if self.serves {
                 for (old, seen, view) in pairs {
+                    check_release(executor, old, view).await?;
                     compare(executor, old, view, seen).await?;
                 }
             }
@@ -128,6 +131,25 @@ impl EngineChange {
         }
         Err(failure)
     }
+}
+
+/// Puts the previous server back if Apache's turns out to be too old for the node's stores. Before its start, only the names of
+/// files told its release.
+async fn check_release(executor: &Executor, old: &NodeView, view: &NodeView) -> Result<(), Failure> {
+    let release = view.srvr().filter(|_| view.runs_apache()).and_then(|srvr| release_numbers(&srvr.version));
+    let Some([major, minor, _]) = release.filter(|release| *release < [3, 10, 0]) else { return Ok(()) };
+    let is_accepted =
+        |key: &str| executor.approver.as_ref().is_some_and(|approver| approver.accepts_setting(key));
+    let is_set = |key: &str| view.node.config.get(key).is_some_and(|value| !value.trim().is_empty());
+    let Some(key) = DIRECTED_STORES.into_iter().find(|key| is_set(key) && !is_accepted(key)) else {
+        return Ok(());
+    };
+    let what =
+        format!("{} has started Apache ZooKeeper {major}.{minor}, which ignores {key}", view.node.name);
+    let failure = Failure::new(exit::FAILED, what).next(format!(
+        "install 3.10 or later there, or give `zkctl migrate` the flag --accept-setting {key}"
+    ));
+    Err(failure.state(put_back(executor, old, true).await.unwrap_or_default()))
 }
 
 /// Starts the previous server of a node again, and says with what result.

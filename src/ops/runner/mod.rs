@@ -141,6 +141,7 @@ fn executor(job: &Job<'_>) -> Result<Executor, Failure> {
         archive: None,
         agent,
         reporter: Arc::clone(&job.context.reporter),
+        approver: Some(Arc::clone(&job.context.approver)),
         interrupted: Arc::clone(&job.context.interrupted),
     })
 }

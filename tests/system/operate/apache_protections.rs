@@ -80,6 +80,18 @@ fn a_protection_that_would_change_needs_its_flag_and_the_shadow_names_it() {
         said.contains("takes no unit") && said.contains("who can connect, and this node has 3.9.6"),
         "{said}"
     );
+
+    // A jar's name can promise a newer release than the one that starts.
+    let lib = project.path.join("apache/lib");
+    fs::remove_file(&lib).unwrap();
+    fs::create_dir(&lib).unwrap();
+    for jar in fs::read_dir(harness::paths::jars_of("3.9")).unwrap().flatten() {
+        let name = jar.file_name().to_str().unwrap().replace("zookeeper-3.9.6", "zookeeper-3.10.0");
+        std::os::unix::fs::symlink(jar.path(), lib.join(name)).unwrap();
+    }
+    project.edit("purgeInterval: 30m", "purgeInterval: 0");
+    let said = project.expect("migrate --to apache zk1 --yes", 1);
+    assert!(said.contains("3.9, which ignores ssl.server") && said.contains("zkctl was put back"), "{said}");
 }
 
 #[test]

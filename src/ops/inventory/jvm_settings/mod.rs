@@ -27,6 +27,12 @@ const FIPS_MODE: &str = "fips-mode";
 pub(crate) const WHITELIST: &str = "4lw.commands.whitelist";
 /// A setting that Apache ZooKeeper has from 3.10 on, without any flag.
 pub(crate) const DEFAULT_FROM_3_10: (&str, &str) = ("znode.container.maxNeverUsedIntervalMs", "300000");
+/// These decide who may connect, and Apache ZooKeeper before 3.10 ignores them.
+pub(crate) const DIRECTED_STORES: [&str; 3] = [
+    "ssl.server.trustStore.location",
+    "ssl.quorum.server.trustStore.location",
+    "ssl.quorum.client.keyStore.location",
+];
 /// Stands among a JVM's settings for those in a file of options that could not be read. Its value is the file's name.
 const UNREAD_OPTIONS: &str = "zkctl.unreadOptions";
 

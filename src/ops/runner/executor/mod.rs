@@ -50,6 +50,8 @@ pub(crate) struct Executor {
     /// The archive of Apache ZooKeeper, if zkctl installs it somewhere.
     pub(crate) archive: Option<Arc<Program>>,
     pub(crate) reporter: Arc<dyn Reporter>,
+    /// Absent if a program runs steps through the library, without an operator.
+    pub(crate) approver: Option<Arc<dyn super::event::Approver>>,
     /// Set when the operator wants to stop after the present step.
     pub(crate) interrupted: Arc<AtomicBool>,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::release::{Release, is_from_3_10};
 use crate::base::finding::Finding;
 use crate::hosts::facts::NodeView;
-use crate::inventory::jvm_settings::is_jvm_only;
+use crate::inventory::jvm_settings::{DIRECTED_STORES, is_jvm_only};
 use crate::runner::job::Job;
 use zkctl_proto::config::{
     Cause, Draft, MyId, Properties, ServerConfig, TlsUse, escaped, finish_with_causes,
@@ -13,12 +13,6 @@ use zkctl_proto::config::{
 
 /// The newest minor release of Apache ZooKeeper whose settings zkctl knows.
 const NEWEST: [u32; 2] = [3, 10];
-/// These decide who may connect, and Apache ZooKeeper before 3.10 ignores them.
-const DIRECTED_STORES: [&str; 3] = [
-    "ssl.server.trustStore.location",
-    "ssl.quorum.server.trustStore.location",
-    "ssl.quorum.client.keyStore.location",
-];
 
 type Settings = BTreeMap<String, String>;
 
