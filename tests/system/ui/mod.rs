@@ -175,30 +175,6 @@ fn the_page_answers_one_browser_and_no_other_site() {
     drop(client);
 }
 
-fn wants_pictures() -> bool {
-    std::env::var_os("UI_PICTURES").is_some()
-}
-
-/// More requests and fewer for a minute, which makes a better picture than an idle ensemble.
-async fn be_busy(client: &Client) {
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(60) {
-        client.set("/app/port", &8443_i32.to_be_bytes(), -1).await.unwrap();
-        let wave = 1.0 + (begun.elapsed().as_secs_f64() / 5.0).sin();
-        tokio::time::sleep(Duration::from_secs_f64(0.002 + 0.01 * wave)).await;
-    }
-}
-
-/// Writes a picture of the README if `UI_PICTURES` is set.
-fn picture(browser: &Browser, name: &str) {
-    if wants_pictures() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/pictures").join(name);
-        fs::create_dir_all(file.parent().unwrap()).unwrap();
-        browser.screenshot(&file);
-        assert!(fs::metadata(&file).unwrap().len() < 150_000, "{name} is too large");
-    }
-}
-
 /// Checks that the page fits a phone and a wide screen. Writes a screenshot of each into the directory `UI_SCREENSHOTS`, if that is set.
 fn look(browser: &Browser, name: &str) {
     for (width, height) in [(390, 1400), (1200, 900)] {
@@ -216,16 +192,12 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
     project.expect("deploy --yes", 0);
     let runtime = runtime();
     let client = runtime.block_on(client_of(&project));
-    if wants_pictures() {
-        runtime.block_on(be_busy(&client));
-    }
     let page = WebUi::start(&project, "ui --allow-changes");
     let browser = Browser::start();
     browser.resize(1200, 860, false);
     browser.open(&page.address());
     browser.sees("3 of 3 voters serve");
     browser.sees("Free disk, lowest");
-    picture(&browser, "ensemble.png");
 
     // Names and data are text, whatever is in them.
     browser.click("Tree");
@@ -240,7 +212,6 @@ fn a_person_reads_and_changes_znodes_in_chromium() {
     browser.press("\u{e007}");
     browser.sees("\"id\": 9007199254740993,");
     browser.resize(1200, 860, true);
-    picture(&browser, "tree.png");
 
     browser.click("motd");
     browser.click("Edit");
