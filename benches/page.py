@@ -7,6 +7,7 @@ from results import CLIENTS, MIXES, PLACES, Results
 PAGE, README, CHART = "docs/performance.md", "README.md", "docs/pictures/performance.svg"
 UNITS = {"per_second": "/s", "us": " µs", "ms": " ms", "s": " s", "mib": " MiB"}
 COLOURS = {"zkctl": "#1f6feb", "apache": "#9aa4af"}
+FULL_LOADS = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
 SPREAD = "range of the rounds: zkctl; Apache"
 
 
@@ -52,14 +53,18 @@ def beside_apache(results: Results, rows: list[tuple[str, str, str]]) -> str:
 
 
 def throughput(results: Results) -> str:
-    rows = [f"{mix} on tmpfs" for mix in MIXES] + ["set on disk", "create on disk"]
     lines = [
         [row, cell(results, row, "per_second"), cell(results, row, "per_second", "apache"), gain(results, row, "per_second"),
-         spread(results, row, "per_second"), cell(results, row, "p50_ms"), cell(results, row, "p99_ms"), cell(results, row, "cpu_us"),
-         cell(results, row, "cpu_us", "apache")]
-        for row in rows
+         spread(results, row, "per_second"), cell(results, row, "cpu_us"), cell(results, row, "cpu_us", "apache")]
+        for row in FULL_LOADS
     ]
-    return table(["load", "zkctl", "Apache", "ratio", SPREAD, "zkctl's p50", "zkctl's p99", "zkctl's CPU per request", "Apache's"], lines)
+    return table(["load", "zkctl", "Apache", "ratio", SPREAD, "CPU per request: zkctl", "Apache"], lines)
+
+
+def latencies(results: Results) -> str:
+    lines = [[row, *(cell(results, row, key, name) for key in ("p50_ms", "p99_ms", "p999_ms") for name in COLOURS)]
+             for row in [*FULL_LOADS, "2,000 sets a second"]]
+    return table(["load", "p50: zkctl", "Apache", "p99: zkctl", "Apache", "p99.9: zkctl", "Apache"], lines)
 
 
 def trees(results: Results) -> str:
@@ -73,7 +78,6 @@ def trees(results: Results) -> str:
 def figures(results: Results) -> str:
     setup = results.setups[0]
     light = [("a get, one at a time: p50", "one get", "p50_ms"), ("a set, one at a time: p50", "one set", "p50_ms"),
-             ("2,000 sets a second: p50", "2,000 sets a second", "p50_ms"),
              ("2,000 sets a second: CPU per set", "2,000 sets a second", "cpu_us"),
              ("resident memory of an idle server", "idle", "resident_mib")]
     starts = [("three empty servers start, until all serve", "start", "ms"), ("leader killed, until the next write of `zkctl bench`", "failover", "ms")]
@@ -86,14 +90,19 @@ def figures(results: Results) -> str:
 
 ![Requests per second of zkctl and of Apache ZooKeeper under five loads]({CHART.removeprefix("docs/")})
 
-Three servers, and 32 connections with 16 requests in flight each.
+The ensemble has three servers. The load comes from 32 connections, each with 16 requests in flight.
 
 {throughput(results)}
-One server that only answers, and neither stores nor replicates (`zkctl bench --null`), takes {cell(results, "set, null server", "cpu_us")} of CPU per set.
+For comparison, a server that replies without storing or replicating anything (`zkctl bench --null`) uses {cell(results, "set, null server", "cpu_us")} of CPU per set.
 
+## Latency
+
+The last row is a fixed rate of writes to disk. The other rows are the full loads above, where most of the latency is time spent in queues.
+
+{latencies(results)}
 ## Light load
 
-Three servers, with their data on the disk.
+The three servers keep their data on disk.
 
 {beside_apache(results, light)}
 ## Start and failover
@@ -101,12 +110,12 @@ Three servers, with their data on the disk.
 {beside_apache(results, starts)}
 ## Large trees
 
-One server, with its data on the disk.
+A single server keeps its data on disk.
 
 {trees(results)}
 ## Commands over ssh
 
-Three hosts, which are one sshd on loopback. Most of the time is OpenSSH's key exchange.
+A single sshd on the loopback interface stands in for three hosts. Most of the time is OpenSSH's key exchange.
 
 {table(["command", "time"], commands)}"""
 
@@ -122,19 +131,19 @@ def headlines(results: Results) -> str:
 
 
 def chart(results: Results) -> str:
-    """A pair of bars for each load."""
+    """A pair of bars for each load, all on one scale."""
+    highest = max(results.median(f"{mix} on tmpfs", "per_second", name) for mix in MIXES for name in COLOURS)
     left, longest, top, pitch = 84, 540, 72, 54
     height = top + pitch * len(MIXES)
     shapes = [f'<rect width="720" height="{height}" rx="6" fill="#fff"/>',
-              '<text x="16" y="26" font-size="15" font-weight="bold">Requests per second, three servers on tmpfs</text>',
-              '<text x="704" y="52" text-anchor="end" fill="#59636e">each load has its own scale</text>']
+              '<text x="16" y="26" font-size="15" font-weight="bold">Requests per second, three servers on tmpfs</text>']
     for x, name, title in ((left, "zkctl", "zkctl"), (left + 76, "apache", f"Apache ZooKeeper {results.setups[0]['apache']}")):
         shapes += [f'<rect x="{x}" y="41" width="12" height="12" fill="{COLOURS[name]}"/>', f'<text x="{x + 18}" y="52">{title}</text>']
     for at, mix in enumerate(MIXES):
         rates = {name: results.median(f"{mix} on tmpfs", "per_second", name) for name in COLOURS}
         shapes.append(f'<text x="{left - 10}" y="{top + at * pitch + 24}" text-anchor="end">{mix}</text>')
         for line, (name, rate) in enumerate(rates.items()):
-            y, width = top + at * pitch + line * 20, round(longest * rate / max(rates.values()))
+            y, width = top + at * pitch + line * 20, round(longest * rate / highest)
             shapes += [f'<rect x="{left}" y="{y}" width="{width}" height="18" fill="{COLOURS[name]}"/>',
                        f'<text x="{left + width + 6}" y="{y + 14}">{number(rate)}</text>']
     head = f'<svg xmlns="http://www.w3.org/2000/svg" width="720" height="{height}" font-family="sans-serif" font-size="13" fill="#1f2328">'

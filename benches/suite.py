@@ -4,7 +4,7 @@
     benches/suite.py [--binary ZKCTL] [--before COMMIT] [--parts tmpfs,disk]
 
 Without --binary it builds the `dist` profile, as releases do; with PGO=1, with profile-guided optimization. Without ZK_CLASSPATH it
-fetches Apache ZooKeeper 3.9 with Maven. Each part's raw figures are saved in target/bench; the pages are written when every part has
+fetches Apache ZooKeeper 3.10 with Maven. Each part's raw figures are saved in target/bench; the pages are written when every part has
 some of the same binary, and the failover table when the part `clients` has. With any option of benches/versus.py, such as
 --only, that program runs instead, and no page is written.
 """
@@ -54,7 +54,7 @@ def fetch_apache() -> None:
     if not shutil.which(os.environ.get("JAVA", "java")):
         raise SystemExit("Apache ZooKeeper needs Java; install default-jre-headless, or set JAVA")
     if not os.environ.get("ZK_CLASSPATH"):
-        os.environ["ZK_CLASSPATH"] = maven_jars("zookeeper-3.9")
+        os.environ["ZK_CLASSPATH"] = maven_jars("zookeeper-3.10")
 
 
 def find(pattern: str, text: str) -> str:
