@@ -116,7 +116,7 @@ impl ClientPorts {
             tasks.spawn(async move { mismatch(&server, true).await.is_some() });
         }
         let why = if tasks.join_all().await.contains(&true) {
-            "not all servers offer it; `zkctl deploy` enables it".to_owned()
+            "not all servers offer TLS; `zkctl deploy` enables it".to_owned()
         } else {
             match own_tls(&self.seen) {
                 Ok(tls) => return Ok(tls),

@@ -61,7 +61,7 @@ pub async fn examine(
     }
     if srvr.mode == Mode::Leader && srvr.version.contains("zkctl") {
         return Err(refusal(format!(
-            "the leader runs zkctl ({host}:{port}), and a shadow would delay the expiry of its sessions"
+            "the leader runs zkctl ({host}:{port}), and a shadow would delay the expiry of client sessions"
         )));
     }
     let quorum_ports = match (&inventory, direct.member_list()) {

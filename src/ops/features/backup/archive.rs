@@ -107,7 +107,8 @@ pub fn unpack(mut archive: impl Read, to: Option<&Path>) -> Result<Manifest, Arc
     let mut input = Measured { input: head.as_slice().chain(archive), bytes: 0, has_ended: false };
     extract(&mut input, to).map_err(|error| match input.has_ended {
         true => ArchiveError::Damaged(format!(
-            "it is truncated after {} bytes, as by an interrupted copy or a full disk; copy it again, or take another one",
+            "the file is truncated after {} bytes, perhaps by an interrupted copy or a full disk; copy it again, or \
+             take a new backup",
             input.bytes
         )),
         false => error,
@@ -170,7 +171,7 @@ fn read_manifest(path: &str, entry: &mut impl Read) -> Result<Manifest, ArchiveE
     match manifest.version {
         VERSION => Ok(manifest),
         other => Err(ArchiveError::NoBackup(format!(
-            "its version is {other}; a later zkctl may be able to read it"
+            "its format version is {other}; a later release of zkctl may be able to read it"
         ))),
     }
 }
@@ -202,7 +203,7 @@ mod tests {
             // A few bits of a compressed file mean nothing.
             assert!(unpack(damaged.as_slice(), None).map_or(true, |same| same == manifest), "byte {at}");
             let cut = unpack(&archive[..at], (at % 16 == 0).then_some(&*to)).unwrap_err().to_string();
-            assert!(cut.contains(&format!("it is truncated after {at} bytes")), "{cut}");
+            assert!(cut.contains(&format!("the file is truncated after {at} bytes")), "{cut}");
         }
         let refused = unpack(&b"snapshot"[..], None).unwrap_err().to_string();
         assert!(refused.starts_with("this is not a zkctl backup"), "{refused}");

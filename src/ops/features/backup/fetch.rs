@@ -86,7 +86,7 @@ pub async fn fetch(
     if let Some(free) = free_at(&dir).filter(|free| *free < needed) {
         let (free, needed) = (free >> 20, (needed >> 20) + 1);
         return Ok(Fetched::NoRoom(format!(
-            "{} has {free} MB free, and its files take {needed} MB",
+            "{} has {free} MB free, but the server's files need {needed} MB",
             stage.display()
         )));
     }

@@ -44,7 +44,8 @@ pub enum Moment {
 pub fn missed(moment: Option<Moment>, last: Zxid) -> Option<String> {
     let Some(Moment::Zxid(zxid)) = moment else { return None };
     let text = format!(
-        "the logs have no txn {zxid}, and the last one before it is {last}. If that txn ever existed, a log is missing"
+        "the logs have no txn {zxid}, and the closest earlier txn is {last}. If the requested txn ever existed, a log \
+         is missing"
     );
     (zxid != last && zxid.counter() > 0).then_some(text)
 }
@@ -66,7 +67,7 @@ pub(crate) fn beyond_end(
         (None, None) => ("there is no txn after the snapshot".to_owned(), ""),
     };
     (known_until < wanted.as_str())
-        .then(|| format!("{end}, so whatever was written from then until {wanted} is missing"))
+        .then(|| format!("{end}, so any writes between then and {wanted} are missing"))
 }
 
 /// The last txn of a history.
@@ -165,7 +166,7 @@ impl<'a> History<'a> {
     pub fn of_directory(data: &Path, log_dir: Option<&Path>) -> Result<History<'static>, String> {
         let listed = |dir: &Path| {
             let none = if dir == data { "it is not a dataDir" } else { "--log-dir is not a dataLogDir" };
-            let none = || format!("{none}: it has no version-2, snapshots or txn logs");
+            let none = || format!("{none}: it has no version-2 directory, snapshots or txn logs");
             list(&database_dir(dir).ok_or_else(none)?).map_err(|error| format!("{}: {error}", dir.display()))
         };
         let mut history = History::new(listed(data)?, stage()?);
@@ -341,8 +342,9 @@ impl<'a> History<'a> {
         }
         let first = logs.first().and_then(|log| first_zxid(log)).ok_or("there are no txn logs")?;
         let removal = changes.removal();
-        let removal = removal
-            .ok_or_else(|| format!("its txn logs, from zxid {first} on, have no deletion of {top} itself"))?;
+        let removal = removal.ok_or_else(|| {
+            format!("its txn logs start at zxid {first} and contain no deletion of {top} itself")
+        })?;
         let gap = unlogged.into_iter().chain(newest.filter(|_| newest > last));
         if let Some(zxid) = gap.filter(|zxid| zxid.counter() > 0 && *zxid > removal.before()).min() {
             return Err(format!(
@@ -365,7 +367,8 @@ impl<'a> History<'a> {
             Some(ms) => format!("{zxid} ({})", time_text(ms)),
             None => zxid.to_string(),
         };
-        let range = format!("its snapshots and logs reach from zxid {} to {}", end(first), end(last));
+        let range =
+            format!("its snapshots and logs cover the range from zxid {} to {}", end(first), end(last));
         match problem.filter(|_| is_within) {
             Some(why) => format!("{wanted} cannot be read, although {range}: {why}"),
             None => format!("{wanted} is out of range: {range}"),

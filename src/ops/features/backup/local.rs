@@ -66,7 +66,7 @@ pub async fn backup_here_with(
         None => Err("zoo.cfg names no client port".into()),
     };
     let doubt = written.err().map(|why| {
-        format!("the backup has what is on this server's disk, perhaps not the newest data: {why}")
+        format!("the backup contains what is on this server's disk, which may not be the newest data: {why}")
     });
     let dirs = [&config.data_dir, &config.data_log_dir].map(|dir| Path::new(dir).join("version-2"));
     let (mut skipped, mut problem) = (0, String::new());

@@ -56,8 +56,8 @@ pub async fn open_with_warnings<D: Send + 'static>(
         if !history.has_logs() && log_dir.is_none() {
             let has_only_first_snapshot = history.end().await.map_err(failed)?.zxid == Zxid::ZERO;
             if has_only_first_snapshot || aside_name(file).is_some() {
-                let what = "its txn logs are not beside it, and its snapshots lack the latest writes";
-                let next = "name the directory with the logs by --log-dir; to restore only a snapshot, name its file";
+                let what = "the directory contains no txn logs, and its snapshots lack the latest writes";
+                let next = "specify the txn log directory with --log-dir; to restore only a snapshot, specify the snapshot file";
                 return Err(failed(what.into()).next(next));
             }
         }
@@ -72,7 +72,8 @@ pub async fn open_with_warnings<D: Send + 'static>(
             (sniff(file).map_err(|error| failed(error.to_string()))?, stage.to_owned());
         match kind {
             FileKind::Log => {
-                return Err(failed("a txn log alone holds no tree".into()).next("name its data directory"));
+                return Err(failed("a txn log alone is not enough to rebuild the data tree".into())
+                    .next("name its data directory"));
             }
             FileKind::Snapshot if moment.is_some() => return Err(only_one_moment(&name)),
             FileKind::Snapshot => {
@@ -100,10 +101,11 @@ pub async fn open_with_warnings<D: Send + 'static>(
     };
     let rebuilt = history.rebuild(moment, rebuild).await.map_err(failed)?;
     if rebuilt.contents.digest == Digest::Differs && history.has_logs_from_elsewhere {
-        let what = "its txn logs do not match their digests when replayed, so they may be another ensemble's";
-        let next = "name that server's own dataLogDir with --log-dir. If you already did, the server had diverged: \
-             prefer another server's files, or copy the logs beside the snapshots to restore them as they \
-             are";
+        let what =
+            "its txn logs do not match their digests when replayed, so they may belong to another ensemble";
+        let next = "set --log-dir to the dataLogDir of the server that wrote the snapshots. If you already did, the \
+                    server had diverged. In that case, preferably restore another server's files. To restore the \
+                    diverged data anyway, copy the logs into the snapshot directory";
         return Err(failed(what.into()).next(next));
     }
     let taken = backup.as_ref().map(|manifest| manifest.taken.as_str());
@@ -135,7 +137,10 @@ fn stage_snapshot(bytes: Vec<u8>, zxid: Option<Zxid>, stage: &Path) -> Result<()
     let mut last = snapshot.tail.last_zxid.unwrap_or(0);
     for znode in snapshot.znodes.values() {
         if znode.acl_id != OPEN_ACL_ID && !snapshot.acls.contains_key(&znode.acl_id) {
-            return Err(format!("the ACL of {} is only in the txn log; name the data directory", znode.path));
+            return Err(format!(
+                "the ACL of {} is only in the txn log; specify the data directory instead of the snapshot",
+                znode.path
+            ));
         }
         last = last.max(znode.stat.czxid).max(znode.stat.mzxid).max(znode.stat.pzxid);
     }

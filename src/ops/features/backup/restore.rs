@@ -57,7 +57,7 @@ fn lacking_room(views: &[NodeView], contents: &Contents) -> Vec<Finding> {
     let needed = contents.bytes + contents.znodes * BYTES_OF_ZNODE + FIRST_LOG_BYTES;
     let lacks = |view: &NodeView| {
         let free = view.facts.as_ref().ok()?.free_bytes.filter(|free| view.in_inventory && *free < needed)?;
-        let fix = "make room: the present database stays beside the new one";
+        let fix = "free some disk space: the current database is kept in addition to the restored database";
         Some(Finding::error(lacks_room(view, free, needed), fix).on(&view.node.name))
     };
     views.iter().filter_map(lacks).collect()
@@ -74,8 +74,9 @@ fn notes(manifest: &Manifest, name: Option<&str>) -> Vec<String> {
     )];
     if name.is_some() && time.is_none() {
         notes.push(
-            "no txn log goes with the snapshot, so later writes are missing. If Apache ZooKeeper wrote it while clients wrote, it may \
-             hold half a transaction. Restore the data directory with its logs (--log-dir) if you have them"
+            "the snapshot comes without a txn log, so later writes are missing. If Apache ZooKeeper took the snapshot \
+             while clients were writing, the snapshot may contain a partial transaction. Restore the data directory \
+             with its logs (--log-dir) if you have them"
                 .into(),
         );
     }
@@ -83,7 +84,7 @@ fn notes(manifest: &Manifest, name: Option<&str>) -> Vec<String> {
         notes.push("the znodes in this backup differ from the leader's; compare them with a backup of another server".into());
     }
     notes.push(
-        "all sessions end, and clients open new ones. The present databases stay on their hosts".into(),
+        "all sessions end, and clients open new ones. The current databases are kept on their hosts".into(),
     );
     notes
 }
@@ -213,7 +214,7 @@ impl Operation for Restore<'_> {
                 failure
             }
             Progress::Replaced => {
-                failure.advise(advice!("`{}` starts the servers with what was restored", zkctl!("start")))
+                failure.advise(advice!("`{}` starts the servers with the restored data", zkctl!("start")))
             }
         }
     }

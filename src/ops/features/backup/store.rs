@@ -145,7 +145,7 @@ pub fn open<D>(
 pub(super) fn is_as_backed_up(contents: &Contents, manifest: &Manifest) -> Result<(), String> {
     (*contents == manifest.contents)
         .then_some(())
-        .ok_or("the database in it is not the one that was backed up".into())
+        .ok_or("the database in the backup differs from the database that was backed up".into())
 }
 
 /// The zxid of the oldest snapshot of a backup that is staged or unpacked there.

@@ -82,13 +82,13 @@ fn source<'a>(cluster: &str, node: Option<&str>, views: &'a [NodeView]) -> Resul
                     .advise(advice!("`{}` shows the cause", zkctl!("check")));
             }
             let next = advice!(
-                "`{}` shows each server's state; `{}` reads the files of one that is down",
+                "`{}` shows each server's state; `{}` reads the files of a server that is down",
                 zkctl!("status"),
                 zkctl!("backup", "NODE", "--to", "DIR")
             );
             Failure::new(
                 exit::NO_QUORUM,
-                "no server serves, so zkctl cannot tell which one has the newest data",
+                "no server is serving clients, so zkctl cannot tell which one has the newest data",
             )
             .advise(next)
         });
@@ -115,7 +115,8 @@ async fn copy(
     let tell = |text| report(Event::Working { node: node.name.clone(), text });
     let serves = serves(view);
     if !serves {
-        let text = format!("{} does not serve; the backup has what is on its disk", node.name);
+        let text =
+            format!("{} is not serving clients; the backup contains the data on that node's disk", node.name);
         report(Event::Warning(text));
     }
     let last = last.filter(|_| serves);
@@ -130,8 +131,8 @@ async fn copy(
                 problem
             }
             Fetched::NoRoom(why) => {
-                let next =
-                    "make room there, or name another directory: with --to, or for `--to -` with TMPDIR";
+                let next = "free some disk space there, or choose another directory with --to (if you use `--to -`, set TMPDIR \
+                     instead)";
                 return Err(failed(view, why).next(next));
             }
             Fetched::NoSnapshot => return Err(failed(view, "there is no complete snapshot".into())),
@@ -144,7 +145,10 @@ async fn copy(
                         why
                     }
                     Ok(contents) if last.is_some_and(|last| contents.last_zxid < last) => {
-                        format!("its log ends with zxid {}, and other servers have more", contents.last_zxid)
+                        format!(
+                            "its log ends with zxid {}, but other servers have later txns",
+                            contents.last_zxid
+                        )
                     }
                     // Retry a digest mismatch only a few times: some trees of Apache ZooKeeper never match the leader's digest.
                     Ok(contents) if contents.digest == Digest::Differs && tried < TRIES / 2 => String::new(),
@@ -207,5 +211,6 @@ fn failed(view: &NodeView, why: String) -> Failure {
     let mut failure = Failure::new(exit::FAILED, "its database could not be copied");
     failure.at = Some((view.node.name.clone(), view.node.host.clone()));
     failure.answer = Some(why);
-    failure.advise(advice!("`{}` takes the files of another node", zkctl!("backup", "NODE", "--to", "DIR")))
+    failure
+        .advise(advice!("`{}` takes the backup from another node", zkctl!("backup", "NODE", "--to", "DIR")))
 }

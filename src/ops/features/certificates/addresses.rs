@@ -78,7 +78,10 @@ impl Addresses {
     pub(super) fn refusal(&self, node: &Node, pem: &str) -> Option<String> {
         let wanted = Some(self.of(node)).filter(|wanted| self.are_compared && !wanted.is_empty())?;
         let why = check_names(pem_certificates(pem.as_bytes()).ok()?.first()?, &wanted).err()?;
-        Some(format!("tls: {}: {why}, which Apache ZooKeeper 3.9.6 and later require of a server", node.name))
+        Some(format!(
+            "tls: {}: {why}; Apache ZooKeeper 3.9.6 and later require a server's certificate to name the server's address",
+            node.name
+        ))
     }
 }
 

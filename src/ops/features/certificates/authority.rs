@@ -79,11 +79,11 @@ impl Authority {
     pub fn read(cluster: &str, text: &str) -> Result<Authority, String> {
         let text = &plain_pem(text.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-        let key = key.map_err(|_| "there is no private key in it in PEM format")?;
+        let key = key.map_err(|_| "it contains no private key in PEM format")?;
         let key = KeyPair::try_from(&key).or(Err("its key is corrupt, or of an unknown kind"))?;
         let certificate = certificates_in(text);
         let issuer = Issuer::from_ca_cert_pem(&certificate, key);
-        let issuer = issuer.map_err(|_| "there is no CA certificate in it in PEM format")?;
+        let issuer = issuer.map_err(|_| "it contains no CA certificate in PEM format")?;
         check_identity(text, &certificate)?;
         Ok(Authority { cluster: cluster.to_owned(), issuer, certificate })
     }
@@ -185,9 +185,9 @@ mod tests {
         assert_eq!(again.certificate(), authority.certificate());
         assert!(!again.certificate().contains("PRIVATE"));
         for (text, why) in [
-            ("", "there is no private key in it"),
-            (authority.certificate(), "there is no private key in it"),
-            (text.split("-----BEGIN CERT").next().unwrap(), "there is no CA certificate in it"),
+            ("", "it contains no private key"),
+            (authority.certificate(), "it contains no private key"),
+            (text.split("-----BEGIN CERT").next().unwrap(), "it contains no CA certificate"),
         ] {
             assert!(Authority::read("prod", text).err().unwrap().starts_with(why));
         }

@@ -99,10 +99,12 @@ pub(crate) fn issue(
     let revoked = trust::revoked(views, unix_seconds());
     let apache = ensemble.nodes.iter().find(|node| !node.engine.profile().reads_zkctl_settings);
     if let (Some(node), Some(subject)) = (apache, revoked.keys().next()) {
-        let what =
-            format!("tls: {subject} is revoked, and Apache ZooKeeper on {} would accept it", node.name);
+        let what = format!(
+            "tls: {subject} is revoked, but Apache ZooKeeper on {} would still accept the certificate",
+            node.name
+        );
         return Err(invalid(what).advise(advice!(
-            "first replace the CA that has signed its certificate: `{}`",
+            "first replace the CA that signed the revoked certificate: `{}`",
             zkctl!("tls", "rotate")
         )));
     }
@@ -143,8 +145,8 @@ fn given(ensemble: &Ensemble, node: &Node, files: [&String; 3]) -> Result<Certif
     let refuse = |why: String| {
         let file = for_node(cert, &node.name, &base(ensemble));
         invalid(format!("tls: the certificate of {} in {}: {why}", node.name, file.display())).next(format!(
-            "issue a certificate that the CA in `ca` has signed, and that names {}; servers with any \
-             other certificate could not connect to each other",
+            "issue a certificate that is signed by the CA in `ca` and names {}; servers with any other certificate \
+             could not connect to each other",
             node.address
         ))
     };
@@ -171,8 +173,8 @@ fn check_trust<'a>(view: &NodeView, mut new: impl Iterator<Item = &'a Certificat
         return Ok(());
     }
     let what = format!(
-        "tls: {} does not trust the CA of the new certificates, or the new `ca` file does not cover its \
-         current certificate",
+        "tls: {} does not trust the CA of the new certificates, or the new `ca` file does not include the CA of that \
+         node's current certificate",
         view.node.name
     );
     Err(invalid(what).next(
@@ -255,11 +257,11 @@ fn made(
 /// The refusal of a CA file that has none of the nodes' CAs.
 fn outdated(place: &str) -> Failure {
     let next = advice!(
-        "if the CA was rotated, get the current file from the operator who did it. If its key is lost, move this file away and \
-         run `{}`",
+        "if the CA was rotated, get the current file from the operator who rotated it. If the CA's key is lost, move \
+         your copy of the file elsewhere and run `{}`",
         zkctl!("tls", "rotate", "--force")
     );
-    invalid(format!("tls: the nodes trust another certificate authority than the one in `{place}`"))
+    invalid(format!("tls: the nodes trust a different certificate authority from the one in `{place}`"))
         .advise(next)
 }
 
@@ -280,7 +282,10 @@ pub fn client_certificate(context: &Context, name: &str) -> Result<ClientCertifi
 
 fn check_client_name(name: &str) -> Result<(), Failure> {
     if name == "ca" {
-        return Err(Failure::new(exit::USAGE, "`ca` names the CA; give the client another name"));
+        return Err(Failure::new(
+            exit::USAGE,
+            "the name `ca` is reserved for the CA; give the client another name",
+        ));
     }
     inventory::refuse_name(name).map_err(|why| Failure::new(exit::USAGE, why))
 }
@@ -304,7 +309,7 @@ fn of_client(ensemble: &Ensemble, name: &str) -> Result<ClientCertificate, Failu
 fn no_authority(ensemble: &Ensemble, place: &str) -> Failure {
     let what = format!("the certificate authority of cluster {} is not in `{place}`", ensemble.name);
     Failure::new(exit::INVALID, what)
-        .next("the first deploy makes it; if that was done elsewhere, copy the file from there")
+        .next("the first deploy creates the CA; if the cluster was deployed from another place, copy the CA file from there")
 }
 
 fn issue_to(authority: &Authority, holder: Holder<'_>, now: u64) -> Result<String, Failure> {

@@ -31,7 +31,7 @@ pub async fn revoke(context: &Context, name: &str, dry_run: bool) -> Result<Outc
     let name = name.strip_prefix("x509:").unwrap_or(name);
     let name = name.strip_prefix("CN=").unwrap_or(name);
     check_client_name(name)?;
-    own_place(&job.ensemble, "revoke it at your CA, and name the CRL in `zkctl.ssl.crlFiles`")?;
+    own_place(&job.ensemble, "revoke the certificate at your CA, and name the CRL in `zkctl.ssl.crlFiles`")?;
     if let Some(node) = job.ensemble.nodes.iter().find(|node| node.config.contains_key(OWN_TRUST)) {
         let what =
             format!("{} checks its clients against {OWN_TRUST}, which zkctl does not manage", node.name);
@@ -87,8 +87,8 @@ fn revocation<'a>(job: &'a Job<'a>, name: &str, survey: &Survey) -> Result<Revoc
         ));
     }
     if !survey.servers.iter().all(|server| demands_certificates(&server.node)) {
-        let note = "the servers also accept clients without a certificate, so this one loses only its x509 identity; \
-                    `tls: { clients: required }` shuts it out";
+        let note = "the servers also accept clients without a certificate, so the revoked client loses only its x509 \
+                    identity; to refuse its connections, set `tls: { clients: required }`";
         notes.push(note.into());
     }
     let question = format!("Revoke the certificates of {name} in cluster {}?", job.ensemble.name);
@@ -144,8 +144,10 @@ fn refuse_apache(survey: &Survey) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!("{}: Apache ZooKeeper cannot revoke a client by its name", names.join(", "));
-    let next =
-        advice!("replace the CA with `{}`, and give that client no new certificate", zkctl!("tls", "rotate"));
+    let next = advice!(
+        "replace the CA with `{}`, and do not issue a new certificate to that client",
+        zkctl!("tls", "rotate")
+    );
     Err(Failure::new(exit::PREFLIGHT, what).state("nothing was changed").advise(next))
 }
 

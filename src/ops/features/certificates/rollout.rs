@@ -115,7 +115,10 @@ impl Survey {
             return Err(refuse(what).next("use the current inventory, or deploy this inventory first"));
         }
         if let Some(view) = self.views.iter().find(|view| view.is_deployed() && in_use(view).is_none()) {
-            let what = format!("{} does not use the certificates of `tls` yet", view.node.name);
+            let what = format!(
+                "{} does not use the certificates from the inventory's `tls` section yet",
+                view.node.name
+            );
             return Err(refuse(what).advise(advice!("run `{}` first", zkctl!("deploy"))));
         }
         if let Some(what) = self.servers.iter().find_map(Server::problem) {
@@ -296,7 +299,7 @@ impl<'a> Rollout<'a> {
                 || identity.is_some_and(|pem| certificates_in(pem) != certificates_in(certificate))
             {
                 return Err(unfinished(format!(
-                    "{}: its certificate files are not those that were written",
+                    "{}: its certificate files differ from the files that zkctl wrote",
                     node.name
                 )));
             }

@@ -83,12 +83,13 @@ fn common_trust(job: &Job<'_>, survey: &Survey, keyring: Option<&Keyring>) -> Re
     let refuse = |code, what: String| Failure::new(code, what).state("nothing was changed");
     let unreachable = survey.unreachable();
     if !unreachable.is_empty() {
-        let next = "a CA rotation needs every host; bring it back, or remove its node first";
+        let next = "a CA rotation needs every host; bring the missing host back, or remove its node first";
         return Err(refuse(exit::PARTIAL, unreachable.join("\n")).next(next));
     }
     survey.check(&job.ensemble.name)?;
     if let Some(view) = survey.views.iter().find(|view| !view.in_inventory) {
-        let what = format!("{} is a member, and the inventory does not name it", view.node.name);
+        let what =
+            format!("{} is a member of the ensemble, but the inventory does not list it", view.node.name);
         return Err(refuse(exit::PREFLIGHT, what)
             .next("use the current inventory, which names every member, or deploy this inventory first"));
     }
@@ -140,14 +141,15 @@ impl Operation for Rotating<'_> {
             let clients = old_clients(survey, &self.new);
             if !options.force && !clients.is_empty() {
                 let force = zkctl!("tls", "rotate", "--finish", "--force").worded("add --force");
-                let fix = advice!("{}; or {} to drop the old CA all the same", renew_clients(), force);
+                let fix = advice!("{}; or {} to drop the old CA anyway", renew_clients(), force);
                 plan.refusals
                     .push(Refusal::new(exit::PREFLIGHT, Finding::error(clients.join("\n") + "\n", fix)));
             }
             if options.force {
                 plan.notes.extend(clients);
             }
-            let note = "a client that lacks the new files cannot connect after this, even if it is not connected now";
+            let note = "once the old CA is dropped, clients need the new certificate files to connect; this includes \
+                        clients that are currently offline";
             plan.notes.push(note.into());
         } else if plan.is_empty() {
             plan.notes.push("no CA rotation is under way".into());
@@ -177,8 +179,10 @@ impl Operation for Rotating<'_> {
             return Ok(());
         }
         let what = format!("zkctl cannot write to `{place}`, so the new CA is in {}", file.path.display());
-        let next =
-            advice!("append that file to the secret, delete it, and run `{}` again", zkctl!("tls", "rotate"));
+        let next = advice!(
+            "append that file to the secret, delete the file, and run `{}` again",
+            zkctl!("tls", "rotate")
+        );
         Err(Failure::new(exit::PARTIAL, what).state("no host was changed").advise(next))
     }
 
@@ -223,8 +227,8 @@ impl<'a> Rotation<'a> {
             stages.extend(Stage::on(CertificatePurpose::TrustBothAuthorities, lacking));
             stages.extend(Stage::on(CertificatePurpose::Reissue, reissued));
         }
-        let note = "not all clients would accept the new CA when it is cross-signed by the old CA, so the servers \
-             get their new certificates with --finish";
+        let note = "not all clients would accept the new CA when it is cross-signed by the old CA, so the servers get \
+                    their new certificates only when you run the command with --finish";
         let share = |file: &PathBuf| {
             format!("{} has changed: back it up, and give it to the other operators", file.display())
         };
@@ -253,7 +257,7 @@ impl<'a> Rotation<'a> {
             Some(keyring) if self.is_at_rest(&keyring) => keyring.newest_text,
             stored @ Some(_) => return Ok((self.under_way(stored)?, None)),
             None if self.options.force => trust.authorities().collect(),
-            None => return Err(self.lacks_key().also(". If it is lost, add --force")),
+            None => return Err(self.lacks_key().also(". If the key is lost, add --force")),
         };
         let failed = |why: String| invalid(format!("tls: no CA could be created: {why}"));
         let new = Authority::successor(&ensemble.name, unix_seconds()).map_err(|e| failed(e.to_string()))?;
@@ -396,10 +400,10 @@ fn old_clients(survey: &Survey, new: &str) -> Vec<String> {
             Some(shown) if Some(&shown.issuer) == new.as_ref() || own.contains(&shown.subject) => None,
             Some(shown) => {
                 let name: String = shown.subject.chars().filter(|c| !c.is_control()).collect();
-                Some(format!("{name} at {} still shows a certificate of the old CA", client.host))
+                Some(format!("{name} at {} still presents a certificate from the old CA", client.host))
             }
             None => Some(format!(
-                "a client at {} shows no certificate, and may trust only the old CA",
+                "a client at {} presents no certificate, and may trust only the old CA",
                 client.host
             )),
         });
@@ -415,7 +419,7 @@ fn old_clients(survey: &Survey, new: &str) -> Vec<String> {
 fn remaining(survey: &Survey, new: &str) -> Vec<String> {
     let mut lines = old_clients(survey, new);
     if lines.is_empty() {
-        lines.push("no client that is connected now shows a certificate of the old CA".into());
+        lines.push("no currently connected client presents a certificate from the old CA".into());
     }
     lines.push(format!("next: {}; then run `zkctl tls rotate --finish`", renew_clients()));
     lines

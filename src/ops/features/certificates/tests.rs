@@ -97,7 +97,7 @@ fn a_host_from_before_a_rotation_is_mended_and_gives_the_old_file_no_say() {
             .err()
             .unwrap()
             .what
-            .contains("trust another certificate authority")
+            .contains("trust a different certificate authority")
     );
     std::fs::write(dir.join("c-authority.pem"), &keyring.newest_text).unwrap();
     let issued = issue(&ensemble, &views, &Addresses::default()).unwrap().certificates;
@@ -114,7 +114,7 @@ fn a_host_from_before_a_rotation_is_mended_and_gives_the_old_file_no_say() {
             .err()
             .unwrap()
             .what
-            .contains("Apache ZooKeeper on zk4 would accept it")
+            .contains("Apache ZooKeeper on zk4 would still accept the certificate")
     );
 }
 

@@ -114,7 +114,7 @@ impl Conditions {
         for (key, path) in named(node) {
             if out.hides(view, path) {
                 let what = format!(
-                    "{path}, which `{key}` names, is hidden from the server: its unit has a /tmp of its own"
+                    "{path}, which `{key}` names, is hidden from the server: its systemd unit has a private /tmp"
                 );
                 out.blocks_start(node, what, "move the file to another directory");
             }
@@ -132,7 +132,7 @@ impl Conditions {
         for port in [node.client_port, node.quorum_port, node.election_port] {
             if port < first && !listens && !(view.under_systemd() && view.is_deployed()) {
                 let what = format!("only root may open port {port}, and the server does not run as root");
-                out.blocks_start(node, what, format!("give the node a port from {first} up"));
+                out.blocks_start(node, what, format!("give the node a port of {first} or higher"));
             }
         }
     }
@@ -143,7 +143,7 @@ impl Conditions {
         let own = [&paths.dir, &paths.data, &paths.txlog, &paths.logs];
         for Condition { value, .. } in self.all(node, "closed").filter(|closed| !own.contains(&&closed.value))
         {
-            let what = format!("the user `{user}` may not enter {value}, and the node's files are below it");
+            let what = format!("the user `{user}` may not enter {value}, which contains the node's files");
             out.blocks_start(
                 node,
                 what,
@@ -162,13 +162,13 @@ impl Conditions {
             let is_fatal = role != "logs" || !node.engine.profile().runs_on_jvm;
             if is_shared && is_fatal && !entries().any(|name| name == needed) {
                 let what = format!(
-                    "the user `{user}` may not write to {path}, and deploy does not change the owner of a link's target or of a \
-                     directory with other files"
+                    "the user `{user}` may not write to {path}. Deploy does not change the owner of a directory that is \
+                     the target of a symlink or contains unrelated files"
                 );
                 out.blocks_start(
                     node,
                     what,
-                    format!("make `{user}` its owner, or set paths.{role} to a directory of its own"),
+                    format!("make `{user}` the owner of the directory, or set paths.{role} to a dedicated directory"),
                 );
             }
         }

@@ -37,13 +37,13 @@ pub(super) fn judge(out: &mut Findings<'_>, here: &CheckedHost, report: &HostRep
             Severity::Warning,
             &nodes,
             what,
-            "synchronise both clocks, as with `timedatectl set-ntp true`",
+            "synchronise both clocks, for example with `timedatectl set-ntp true`",
         );
     }
     programs(out, here, report);
     if report.finished < SCRIPT_COUNT {
-        let what = "it did not answer all questions in time, so some things were not checked";
-        let fix = "check whether `df` hangs there: a disk or a network file system may not answer";
+        let what = "the host did not answer in time, so some checks were skipped";
+        let fix = "check whether `df` hangs there: a disk or a network file system may be unresponsive";
         out.add(Severity::Warning, &nodes, what.into(), fix);
     }
     for node in &here.nodes {
@@ -134,7 +134,7 @@ pub(super) fn unwritable(out: &mut Findings<'_>, node: &Node, view: Option<&Node
         return;
     }
     let fix = if view.is_some_and(|view| view.facts.is_ok() && view.host.uid == 0) {
-        "mount its disk for writing, or change `paths`"
+        "mount the file system read-write, or change `paths`"
     } else {
         "give the ssh user write access there, set ssh.become: sudo, or change `paths`"
     };
@@ -147,8 +147,10 @@ fn client_ports(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     let is_elsewhere =
         |ip: &IpAddr| !ip.is_loopback() && !report.addresses.is_empty() && !report.addresses.contains(ip);
     if let Some(bind) = one_address(node.bind.as_deref()).filter(is_elsewhere) {
-        let what =
-            format!("{bind}, where {} is to listen for clients, is not an address of its host", node.name);
+        let what = format!(
+            "{bind} is the `bind` address of {}, but the node's host does not have that address",
+            node.name
+        );
         out.blocks_start(node, what, "correct `bind` in the inventory, or leave it out");
     }
     let on_all = !node.config.contains_key("secureClientPortAddress");
@@ -207,10 +209,11 @@ fn service(out: &mut Findings<'_>, view: &NodeView, report: &HostReport) {
     } else if service.scope == Scope::User && !report.lingers {
         let user = node.ssh.user.as_deref().unwrap_or("USER");
         let fix = format!("run `loginctl enable-linger {user}` there as root");
-        let what = "systemd ends the server when its user logs out: the user does not linger";
+        let what =
+            "systemd stops the server when its user logs out, because lingering is disabled for that user";
         // With polkit or as root, `deploy` enables lingering itself.
         if report.no_polkit && view.host.uid != 0 {
-            let what = format!("{what}, and is not permitted to enable lingering");
+            let what = format!("{what}; the user is not permitted to enable lingering");
             out.blocks_files(node, what, fix);
         } else if view.is_deployed() {
             out.add(Severity::Warning, name, what.to_owned(), fix);

@@ -16,10 +16,10 @@ use zkctl_proto::config::Principal;
 const CLOCK_SKEW_S: i64 = 300;
 /// How many of a keytab's principals a message lists.
 const PRINCIPALS_SHOWN: usize = 5;
-const SYNCHRONIZE: &str = "synchronise the clocks, as with `timedatectl set-ntp true`";
-const BOTH_READ: &str = "Apache ZooKeeper parses this file with Java, and zkctl with MIT's library. So that both agree, write \
-     `include` lines first, then `[section]` in lower case at the start of its line, each realm once, and \
-     `key = value` without quotes";
+const SYNCHRONIZE: &str = "synchronise the clocks, for example with `timedatectl set-ntp true`";
+const BOTH_READ: &str = "Apache ZooKeeper parses this file with Java, and zkctl with MIT's library. To make both \
+                         parsers agree, put `include` lines first, write each `[section]` in lower case at the start of \
+                         its line, define each realm only once, and write `key = value` without quotes";
 
 pub(super) fn judge(
     out: &mut Findings<'_>,
@@ -77,7 +77,7 @@ fn krb5_conf(out: &mut Findings<'_>, view: &NodeView, report: &KerberosReport) {
     let (what, fix) =
         match report.conf_of_java.as_ref().filter(|_| was_on_jvm && !node.config.contains_key(KRB5_CONF)) {
             Some(file) => (
-                format!("Java reads {file}, and MIT's Kerberos library does not"),
+                format!("Java reads {file}, but MIT's Kerberos library does not"),
                 format!("write `{KRB5_CONF}: {file}` below `config:`"),
             ),
             None => match report.conf.path.as_ref().and_then(|path| difference(path, &report.conf)) {
@@ -99,7 +99,10 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
         name == principal || name.strip_prefix(principal.as_str()).is_some_and(|rest| rest.starts_with('@'))
     };
     let (what, fix) = match (&login.keytab, &node.service.user) {
-        (Keytab::Missing, _) => ("is not there".into(), "put it on the host; zkctl copies no keytab".into()),
+        (Keytab::Missing, _) => (
+            "is not there".into(),
+            "copy the keytab to the host yourself; zkctl does not copy keytabs".into(),
+        ),
         // A foreign server's own unit may give it other groups.
         (Keytab::Closed, _)
             if node.is_foreign() && view.is_running() && view.runs(|engine| engine.may_be_foreign) =>
@@ -108,11 +111,13 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
         }
         (Keytab::Closed, Some(user)) => (
             format!("may not be read by the user `{user}`"),
-            format!("`chown {user}` and `chmod 400` it, and let that user enter its directories"),
+            format!(
+                "run `chown {user}` and `chmod 400` on the keytab, and give that user access to its parent directories"
+            ),
         ),
         (Keytab::Closed, None) => ("may not be read by its server".into(), "change its permissions".into()),
         (Keytab::Other, _) => {
-            ("is not a keytab".into(), "export it again, and copy it as a binary file".into())
+            ("is not a keytab".into(), "export the keytab again, and copy it as a binary file".into())
         }
         (Keytab::Listed, _) if !login.principals.iter().any(is_it) => {
             let more = if login.principals.len() > PRINCIPALS_SHOWN { ", and more" } else { "" };
@@ -127,7 +132,7 @@ fn keytab(out: &mut Findings<'_>, view: &NodeView, login: &Login) -> bool {
             (format!("has no key for {principal}; it has {has}{more}"), fix.to_owned())
         }
         _ if out.hides(view, path) => (
-            "is hidden from the server: its unit has a /tmp of its own".into(),
+            "is hidden from the server: its systemd unit has a private /tmp".into(),
             "move it to another directory".into(),
         ),
         (Keytab::Listed, _) => return true,
@@ -190,16 +195,23 @@ fn host_name(out: &mut Findings<'_>, node: &Node, report: &KerberosReport, login
     let (address, principal) = (&node.address, &login.principal);
     let Some(canonical) = &report.canonical_name else {
         if login.serves_clients {
-            let what = format!("the canonical name of {address} was not checked: it could not be looked up");
-            add(out, Severity::Warning, node, what, "try `getent hosts` with its IP address there");
+            let what = format!("the canonical name of {address} was not checked: the lookup failed");
+            add(
+                out,
+                Severity::Warning,
+                node,
+                what,
+                "on the host, try `getent hosts` with the host's IP address",
+            );
         }
         return;
     };
     if canonical == host {
         return;
     }
-    let what =
-        format!("the canonical name of {address} is {canonical} there, and its principal is {principal}");
+    let what = format!(
+        "the canonical name of {address} is {canonical} on this host, but the server's principal is {principal}"
+    );
     let fix = format!(
         "make the host's IP address resolve to {host}: use reverse DNS, or put that name first in /etc/hosts"
     );

@@ -139,9 +139,10 @@ pub fn findings(goal: &Goal, views: &[NodeView], hosts: &[CheckedHost]) -> Vec<F
 fn of_hosts(out: &mut Findings<'_>, views: &[NodeView], hosts: &[CheckedHost], conditions: &Conditions) {
     if lacks_quorum(views) {
         let running = views.iter().filter(|view| view.is_running()).map(|view| view.node.name.clone());
-        let what = "servers run, and no leader has a majority of the voters: the ensemble serves no clients";
+        let what =
+            "servers are running, but no leader has a majority of the voters: the ensemble serves no clients";
         let fix = advice!(
-            "see `{}`, and `{}`, which shows why they do not find each other",
+            "run `{}`, then `{}` to see why the servers cannot find each other",
             zkctl!("status"),
             zkctl!("logs")
         );
@@ -177,8 +178,10 @@ fn report_unchecked(out: &mut Findings<'_>, here: &CheckedHost, trouble: &Troubl
         }
         Trouble::Slow(reason) => {
             let reason = reason.strip_prefix(&format!("{}: ", node.host)).unwrap_or(reason);
-            let what = format!("it answers, but too slowly to be checked: {reason}");
-            let fix = format!("find out what keeps the host busy, as with `{ssh} uptime`, and check again");
+            let what = format!("the host answers, but too slowly to be checked: {reason}");
+            let fix = format!(
+                "find out what keeps the host busy, for example with `{ssh} uptime`, and check again"
+            );
             out.add(Severity::Unreachable, &here.names(), what, fix);
         }
         Trouble::NoCommands(said) if node.ssh.become_root == Become::Sudo => {

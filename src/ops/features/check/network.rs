@@ -82,7 +82,10 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
             "add `{address}` to /etc/hosts there or to DNS{}, or give {name} an `address` in the inventory",
             address_hint(&theirs)
         );
-        return Some(Finding::error(format!("`{address}`, the address of {name}, is not known there"), fix));
+        return Some(Finding::error(
+            format!("`{address}`, the address of {name}, cannot be resolved there"),
+            fix,
+        ));
     };
     // A server that listens on all addresses does not use its own name, and behind NAT its host does not own that address.
     let any = node.listens_on_all();
@@ -105,14 +108,14 @@ fn wrong_name(node: &Node, found: &[IpAddr], home: &CheckedHost, own: bool, alon
         return Some(Finding::error(what, fix));
     }
     let why = match (own, is_local(first)) {
-        (true, true) => "the other servers could not reach its server",
-        (true, false) => "its host does not have that address, so its server could not listen",
+        (true, true) => "the other servers could not reach this node's server",
+        (true, false) => "the node's host does not have that address, so the server could not listen on it",
         (false, true) => "that is the host itself",
         (false, false) => "its host does not have that address",
     };
     let what = format!("`{address}`, the address of {name}, resolves to {first} there: {why}");
     let fix = format!(
-        "in /etc/hosts there or in DNS, give `{address}` the address that other hosts use{}{}",
+        "in /etc/hosts there or in DNS, map `{address}` to the IP address that other hosts use{}{}",
         address_hint(&theirs),
         if own { ", or set `quorumListenOnAllIPs: true` in `config`" } else { "" }
     );
@@ -205,7 +208,7 @@ fn add(
     let hosts: Vec<&str> =
         from.iter().filter_map(|name| out.goal.ensemble.node(name)).map(|node| node.host.as_str()).collect();
     let mut fix = format!(
-        "let TCP from {} to {word} {numbers} through the firewall there, and through any firewall between the hosts",
+        "allow TCP connections from {} to {word} {numbers} in this host's firewall, and in any firewall between the hosts",
         hosts.join(", ")
     );
     if has_firewalld {

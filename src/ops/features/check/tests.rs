@@ -118,11 +118,11 @@ const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
         "Error zk2: only 12 more files can be created in /fast disk",
     ),
     ("0.0008 s,", "0.4 s,", "Warning zk2: a synced write to /fast disk takes 50 ms, and each change"),
-    ("end\n", "", "Warning zk2: it did not answer all questions in time, so some things were not checked"),
+    ("end\n", "", "Warning zk2: the host did not answer in time, so some checks were skipped"),
     (
         "name zk3 10.0.0.3 ",
         "name zk3 ",
-        "Error zk2: `three`, the address of zk3, is not known there | add `three` to /etc/hosts there or to DNS (it has \
+        "Error zk2: `three`, the address of zk3, cannot be resolved there | add `three` to /etc/hosts there or to DNS (it has \
          10.0.0.3)",
     ),
     (
@@ -139,8 +139,8 @@ const ONE_THING_WRONG: &[(&str, &str, &str)] = &[
     (
         "name zk2 fe80::2%eth0 10.0.0.2 ",
         "name zk2 127.0.1.1 10.0.0.2 ",
-        "Error zk2: `two`, the address of zk2, resolves to 127.0.1.1 there: the other servers could not reach its server | in \
-         /etc/hosts there or in DNS, give `two` the address that other hosts use (it has 10.0.0.2)",
+        "Error zk2: `two`, the address of zk2, resolves to 127.0.1.1 there: the other servers could not reach this node's server | in \
+         /etc/hosts there or in DNS, map `two` to the IP address that other hosts use (it has 10.0.0.2)",
     ),
     (
         "dial zk3 2182 1 three: line 1: /dev/tcp/three/2182: Connection refused",
@@ -292,7 +292,7 @@ fn limits_and_lingering_count_where_systemd_does_not_see_to_them() {
     world.views[1].facts.as_mut().unwrap().zoo_cfg = Some(String::new());
     let found = world.shown();
     assert!(
-        found.len() == 1 && found[0].starts_with("Warning zk1: systemd ends the server when"),
+        found.len() == 1 && found[0].starts_with("Warning zk1: systemd stops the server when"),
         "{found:#?}"
     );
 

@@ -215,7 +215,7 @@ pub fn failure(error: ClientError) -> Failure {
             format!("no server could be reached within {} s ({last})", ms.div_ceil(1000)),
         ),
         ClientError::Server(ErrorCode::AUTHFAILED) => {
-            Failure::new(exit::FAILED, "the server refuses the identity of --auth")
+            Failure::new(exit::FAILED, "the server refuses the identity given with --auth")
                 .next("write --auth digest:USER:PASSWORD")
         }
         ClientError::Server(ErrorCode::SESSIONCLOSEDREQUIRESASLAUTH) => {

@@ -64,7 +64,8 @@ fn unfinished(mut failure: Failure, phase: Phase) -> Failure {
     let (state, next) = match phase {
         Phase::Close => (
             "all values are written, but not all final ACLs",
-            "run the same command again. If it can no longer read all znodes, add --skip-unreadable and leave out --prune",
+            "run the same command again. If the command can no longer read all znodes, add --skip-unreadable and leave \
+             out --prune",
         ),
         _ => ("a part of the plan may have been written", "run the same command again to finish it"),
     };
@@ -191,7 +192,9 @@ impl Writer<'_> {
                 return Err(refused(request, code));
             }
             left -= steps;
-            self.progress.report(|| format!("the counter of {} has {left} steps to go", request.path));
+            self.progress.report(|| {
+                format!("advancing the sequence counter of {}: {left} steps remain", request.path)
+            });
         }
         Ok(())
     }
@@ -250,11 +253,13 @@ fn refused(request: &Request, code: ErrorCode) -> Failure {
             (format!("another client has deleted the parent of {path} since the plan was made"), again)
         }
         ErrorCode::BADVERSION | ErrorCode::NOTEMPTY if request.op == OpCode::Delete => (
-            format!("another client has changed {path} since the plan was made; it was not deleted"),
+            format!("another client has changed {path} since the plan was made; the znode was not deleted"),
             "stop that client and run the same command again; `zkctl shell deleteall` also deletes znodes that are in use",
         ),
         ErrorCode::BADVERSION | ErrorCode::NODEEXISTS | ErrorCode::NONODE | ErrorCode::NOTEMPTY => (
-            format!("another client has changed {path} since the plan was made; it was not overwritten"),
+            format!(
+                "another client has changed {path} since the plan was made; the znode was not overwritten"
+            ),
             again,
         ),
         ErrorCode::NOAUTH => {
@@ -274,10 +279,10 @@ fn refused(request: &Request, code: ErrorCode) -> Failure {
         ErrorCode::INVALIDACL => (format!("the target refuses the ACL of {path}"), CHECK_ACL),
         ErrorCode::UNIMPLEMENTED => (
             format!("the target cannot create {path}, which has a time to live"),
-            "set extendedTypesEnabled=true there, or import an export without its `mode ttl` lines",
+            "set extendedTypesEnabled=true on the target, or remove the `mode ttl` lines from an export and import that file",
         ),
         ErrorCode::QUOTAEXCEEDED => {
-            (format!("{path} would exceed a hard quota"), "raise it with the shell's `setquota`")
+            (format!("{path} would exceed a hard quota"), "raise the quota with `setquota` in `zkctl shell`")
         }
         ErrorCode::NOCHILDRENFOREPHEMERALS => {
             (format!("the parent of {path} is an ephemeral"), "choose another target")

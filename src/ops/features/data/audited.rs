@@ -102,7 +102,8 @@ pub async fn apply_audited(
         let hosts: Vec<&str> = unwritten.iter().map(|(host, _)| host.as_str()).collect();
         let what = format!("the audit log on {} could not be written without a prompt", hosts.join(", "));
         let fix = advice!(
-            "`{}` shows this change in this project; other operators see only the changes that are recorded on the hosts over ssh",
+            "`{}` shows this change only when run in this project directory; other operators see only the changes that \
+             are recorded on the hosts over ssh",
             zkctl!("audit")
         );
         context.warning(Finding::warning(what, fix).to_string());

@@ -17,7 +17,8 @@ use zkctl_proto::wire::request::SetAclRequest;
 
 /// Unless it is a dry run, a plan lists so many changes and findings of each kind.
 pub(super) const LISTED: u64 = 20;
-pub(super) const CHECK_ACL: &str = "check its ids, and that the target has its schemes enabled";
+pub(super) const CHECK_ACL: &str =
+    "check the ids in the ACL, and check that the ACL's schemes are enabled on the target";
 
 /// The lengths of the hashes that `DigestAuthenticationProvider.digestAlg` can choose.
 const HASH_BYTES: [usize; 6] = [16, 20, 28, 32, 48, 64];
@@ -88,7 +89,7 @@ impl Checks {
             for (((scheme, _), path), answer) in ids.iter().zip(answers.iter()) {
                 if answer.err() == Some(ErrorCode::INVALIDACL) {
                     let what = format!(
-                        "the target refuses the ACL of {path}, for an entry of the scheme `{scheme}`"
+                        "the target refuses the ACL of {path} because of an entry with the scheme `{scheme}`"
                     );
                     self.add("refused ACLs", Finding::error(what, CHECK_ACL));
                 }

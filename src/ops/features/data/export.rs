@@ -127,7 +127,7 @@ pub async fn export(
     if !text.is_empty() {
         return Err(Failure::new(
             exit::FAILED,
-            format!("{} is ephemeral, and exports leave those out", source.top),
+            format!("{} is ephemeral, and exports do not include ephemeral znodes", source.top),
         ));
     }
     out.write_all(b"\nend\n").and_then(|()| out.flush()).map_err(failed)?;

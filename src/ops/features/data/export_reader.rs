@@ -192,7 +192,7 @@ impl Parser {
             "znode" | "unreadable" => self.begin(checked_path(rest)?, keyword == "unreadable"),
             "mode" | "acl" | "data" | "base64" => self.property(keyword, rest, words),
             _ if ["<<<<<<<", "=======", ">>>>>>>", "|||||||"].contains(&keyword) => {
-                Err("this marks a merge conflict; resolve it".into())
+                Err("this line is a merge conflict marker; resolve the conflict".into())
             }
             _ => Err(match nearest(&keyword.to_lowercase(), KEYWORDS) {
                 Some(known) => format!("unknown keyword; did you mean `{known}`?"),
@@ -209,7 +209,7 @@ impl Parser {
                 Err(format!("the export has version {version}, which needs a later zkctl"))
             }
             _ => Err(format!(
-                "this is not a backup or snapshot, nor an export, which begins with `{} {}`",
+                "this is not a backup, a snapshot or an export; an export begins with `{} {}`",
                 FORMAT.0, FORMAT.1
             )),
         }
@@ -246,7 +246,7 @@ impl Parser {
             ("data", Some(text), None) => text.extend(["\n", &value(rest)?]),
             ("data", text, None) => *text = Some(value(rest)?),
             ("base64", None, base64) => base64.get_or_insert((self.line, String::new())).1.push_str(words),
-            _ => return Err("a znode has either `data` or `base64`".into()),
+            _ => return Err("a znode can have either `data` or `base64`, but not both".into()),
         }
         Ok(())
     }
@@ -327,7 +327,7 @@ fn value(rest: &str) -> Result<String, String> {
     }
     if is_ambiguous(rest) {
         return Err(
-            "put a value in plain double quotes if it begins with another quote, or has a # after a space"
+            "put a value in plain double quotes if it begins with another kind of quotation mark or contains a # after a space"
                 .into(),
         );
     }
@@ -452,7 +452,7 @@ end
     fn a_malformed_export_is_refused_with_its_line() {
         for (from, to, why) in [
             ("export 1", "export 2", "1: the export has version 2"),
-            ("zkctl-export 1\n", "", "1: this is not a backup or snapshot"),
+            ("zkctl-export 1\n", "", "1: this is not a backup, a snapshot or an export"),
             ("root /app\n", "", "3: `root PATH` must come"),
             ("container", "ephemeral", "5: the modes are"),
             ("alice:aGFzaA==", "alice", "6: the id of a `digest` entry"),
@@ -469,8 +469,8 @@ end
             ("lines\"", "lines", "12: a value that begins with"),
             ("data \" two", "date \" two", "12: unknown keyword; did you mean `data`?"),
             ("AP8=", "AP8", "17: the value that begins here"),
-            ("AP8=", "AP8=\n  data x", "18: a znode has either"),
-            ("unreadable", "<<<<<<<", "23: this marks a merge conflict"),
+            ("AP8=", "AP8=\n  data x", "18: a znode can have either"),
+            ("unreadable", "<<<<<<<", "23: this line is a merge conflict marker"),
             ("\nend\n", "", "23: the last line is not `end`"),
             ("\nend\n", "\nend\nend\n", "26: only comments may follow"),
         ] {

@@ -89,7 +89,10 @@ pub async fn find(
 ) -> Result<(), Failure> {
     let needs_stat = filter.changed_before.or(filter.changed_since).or(filter.owner).is_some();
     if source.is_export() && (needs_stat || filter.is_ephemeral) {
-        return Err(Failure::new(exit::USAGE, "an export has no times and no ephemerals to search by"));
+        return Err(Failure::new(
+            exit::USAGE,
+            "an export contains no timestamps or ephemeral znodes, so these filters cannot be used",
+        ));
     }
     while let Some(znode) = source.next().await? {
         // No condition looks at digests.

@@ -91,7 +91,7 @@ impl Reading<'_> {
         let history = if file.is_dir() {
             let history = History::of_directory(file, selection.log_dir.as_deref()).map_err(failed)?;
             if !history.has_logs() {
-                let text = "has no txn logs, so only its snapshots are read; --log-dir names dataLogDir";
+                let text = "has no txn logs, so only its snapshots are read; specify the server's dataLogDir with --log-dir";
                 self.context.warning(format!("{name} {text}"));
             }
             history
@@ -103,9 +103,8 @@ impl Reading<'_> {
                     unpacked.map_err(failed)?
                 }
                 FileKind::Log => {
-                    return Err(
-                        failed("a txn log alone holds no tree".into()).next("name its data directory")
-                    );
+                    return Err(failed("a txn log alone is not enough to rebuild the data tree".into())
+                        .next("name its data directory"));
                 }
                 _ if selection.moment.is_some() || before_delete => return Err(only_one_moment(&name)),
                 FileKind::Snapshot => {

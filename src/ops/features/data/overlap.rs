@@ -34,7 +34,7 @@ async fn tick(client: &Client) -> Result<i64, ClientError> {
 async fn are_one_ensemble(sides: [&Client; 2]) -> Result<bool, ClientError> {
     let (first, mut last) = (tick(sides[0]).await?, tick(sides[0]).await?);
     if last <= first {
-        return Err(ClientError::Malformed("a txn has not advanced its zxid".into()));
+        return Err(ClientError::Malformed("the server's zxid did not increase after a txn".into()));
     }
     for client in sides.into_iter().rev().cycle().take(2 * ROUNDS) {
         let zxid = tick(client).await?;
@@ -74,7 +74,8 @@ pub async fn keep_apart(
         }
         (true, true) => source.collides = relative(top, &source.top).map(str::to_owned),
         (true, false) => {
-            context.note(format!("note: the target {top} is left out of the source"));
+            context
+                .note(format!("note: the target {top} is inside the source, and is excluded from the copy"));
             source.leave_out(top);
         }
     }

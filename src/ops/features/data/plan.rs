@@ -27,7 +27,8 @@ use zkctl_proto::wire::request::{CreateRequest, PathIntRequest, SetAclRequest, S
 
 const MARKER: AclEntry<'static> = AclEntry { perms: 0, scheme: b"digest", id: b"zkctl-import:unfinished" };
 const IMPORTER: AclEntry<'static> = AclEntry { perms: perms::ALL, scheme: b"auth", id: b"" };
-const AFTER_EPHEMERAL: &str = "run the command again when its session has ended";
+const AFTER_EPHEMERAL: &str =
+    "run the command again when the session that owns the ephemeral znode has ended";
 /// The digits of a sequential znode's number.
 const SEQUENCE_DIGITS: usize = 10;
 
@@ -170,7 +171,7 @@ pub async fn plan_with(
     (options, extra): (PlanOptions, ExtraOptions),
 ) -> Result<Plan, Failure> {
     if relative("/zookeeper", top).is_some() {
-        let what = "/zookeeper belongs to the servers, and is never written";
+        let what = "/zookeeper is reserved for the servers, so zkctl does not write to it";
         return Err(Finding::error(what, "choose another target").into_failure(exit::USAGE));
     }
     servers.identify(IdentityNeed::None).await?;
@@ -373,7 +374,7 @@ impl Planner {
                 Ok(Some(_)) | Err(ClientError::Server(ErrorCode::NOAUTH)) => {}
                 Ok(None) if self.closes(acl) => {
                     let what = format!("the target's ancestor {path} does not exist");
-                    let fix = "create it with the ACL that it should have, or copy it too";
+                    let fix = "create the ancestor with a suitable ACL, or include the ancestor in the copy";
                     return Err(Finding::error(what, fix).into_failure(exit::FAILED));
                 }
                 Ok(None) => self.push_create(
@@ -441,7 +442,8 @@ impl Planner {
         if is_ephemeral(found) {
             let outermost = self.frames.iter().find(|frame| frame.pruned.is_some());
             if let Some(kept) = outermost.map(|frame| absolute(&self.plan.top, &frame.path)) {
-                let what = format!("{kept} is not deleted: it has the ephemeral {}", target.path(found));
+                let what =
+                    format!("{kept} is not deleted: it contains the ephemeral znode {}", target.path(found));
                 self.checks.add("ephemerals", Finding::warning(what, AFTER_EPHEMERAL));
             }
             self.frames.iter_mut().for_each(|frame| frame.pruned = None);
@@ -461,14 +463,14 @@ impl Planner {
         }
         if found.hidden.is_some() {
             let what = format!(
-                "{} is deleted, and an undo cannot restore it: this client cannot read all of it",
+                "{} will be deleted, and an undo cannot restore it: this client cannot read the whole subtree",
                 target.path(found)
             );
             self.checks.add(
                 "unsaved subtrees",
                 Finding::warning(
                     what,
-                    "to include it in the undo file, pass an identity with READ and ADMIN there",
+                    "to include the subtree in the undo file, pass an identity with READ and ADMIN permissions on it",
                 ),
             );
         }
@@ -632,11 +634,15 @@ impl Planner {
         }
         if let Some(path) = self.tally.locked.take().filter(|_| self.plan.changes + self.plan.deletes > 0) {
             let what = format!(
-                "this client may be unable to undo this: the new ACL of {path} denies it READ or ADMIN"
+                "this client may be unable to undo the change: the new ACL of {path} denies the client the READ or \
+                 ADMIN permission"
             );
             self.checks.add(
                 "undo",
-                Finding::warning(what, "the undo then needs an identity that has both, or a super user"),
+                Finding::warning(
+                    what,
+                    "the undo then needs an identity that has both permissions, or a super user",
+                ),
             );
         }
         let Tally { ephemerals, extra, different, lower_counters, counter_steps, .. } = self.tally;
@@ -644,10 +650,11 @@ impl Planner {
             (self.plan.creates + self.plan.changes > 0, if rate == 0 { DEFAULT_RATE } else { rate });
         let loses_counters = source.is_export() && self.plan.creates > 0 && !self.options.advances_counters;
         let mut note = |holds: bool, text: String| self.plan.notes.extend(holds.then_some(text));
-        note(writes, "zxids, times and versions cannot be restored; the servers give new ones".into());
+        note(writes, "zxids, times and versions cannot be restored; the servers assign new values".into());
         note(
             writes && source.is_live(),
-            "a running source is not read at a single moment, and its containers and TTL znodes become persistent"
+            "a copy from running servers is not a point-in-time snapshot, and container and TTL znodes are copied as \
+             persistent znodes"
                 .into(),
         );
         note(ephemerals > 0, format!("left out: {}", counted(ephemerals, "ephemeral")));
@@ -664,8 +671,8 @@ impl Planner {
         );
         note(
             loses_counters,
-            "an export has no sequence counters, so the counters of new znodes start at 0; --advance-counters raises them \
-             above the children's numbers"
+            "an export has no sequence counters, so the counters of new znodes start at 0; --advance-counters raises \
+             each counter above the sequence numbers of the znode's children"
                 .into(),
         );
         let lower = counted(lower_counters, "sequence counter");

@@ -16,7 +16,7 @@ use zkctl_client::subtree::{Hidden, Mode, Walk, Znode};
 /// After so many znodes, other tasks get a turn: pings and Ctrl-C.
 const TURN: u64 = 256;
 
-pub(super) const THROUGH_A_FILE: &str = "export the source to a file, and import that";
+pub(super) const THROUGH_A_FILE: &str = "export the source to a file, and import that file";
 
 pub(super) enum Input {
     Live(Box<Walk>),
@@ -81,7 +81,7 @@ impl Source {
             true if is_file_name => Failure::new(exit::FAILED, what + ", and this machine has no such file"),
             true => Failure::new(exit::FAILED, what),
             false => Failure::new(exit::FAILED, what).advise(advice!(
-                "`{}` shows what it has; --path chooses a subtree of a file",
+                "`{}` shows which paths the source contains; --path chooses a subtree of a file",
                 zkctl!("data", "du")
             )),
         }))
@@ -161,8 +161,10 @@ impl Source {
         };
         if !self.skips_unreadable {
             let next = match self.is_export() {
-                true => "add --keep-unreadable, or export again with an identity that may read it",
-                false => "pass an identity (--auth, --user, --cert), or leave it out with --skip-unreadable",
+                true => "add --keep-unreadable, or export again with an identity that may read the znode",
+                false => {
+                    "pass an identity (--auth, --user, --cert), or skip the znode with --skip-unreadable"
+                }
             };
             return Err(Finding::error(format!("{path} {why}"), next).into_failure(exit::FAILED));
         }

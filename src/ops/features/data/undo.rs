@@ -66,7 +66,9 @@ impl Undo {
         }
         let unsaved = |why: &str| {
             Finding::warning(
-                format!("this cannot be undone, since the target cannot be saved: {why}"),
+                format!(
+                    "this change cannot be undone, since the target's current contents cannot be saved: {why}"
+                ),
                 ADVICE,
             )
         };
@@ -98,7 +100,7 @@ impl Undo {
             );
             plan.add(Finding::warning(
                 what,
-                "to save all znodes, pass an identity with READ and ADMIN there",
+                "to save all znodes, pass an identity with READ and ADMIN permissions on them",
             ));
         }
         Ok(Some(Undo { pending, file, is_partial: !target.skipped.is_empty() }))

@@ -39,7 +39,8 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
     {
         let (name, host, address) = (&gone.name, &gone.host, &gone.address);
         let what = format!(
-            "{name} is not gone: {witness} reaches port {port} of {address}, though ssh does not reach {host}"
+            "{name} cannot be treated as permanently lost: {witness} can connect to port {port} of {address}, though \
+             ssh cannot reach {host}"
         );
         let next =
             format!("power {host} off, or stop the server there and disable its unit; then run this again");
@@ -53,12 +54,12 @@ pub(crate) async fn refuse_if_alive(job: &Job<'_>, views: &[NodeView], gone: &No
         return Ok(());
     }
     let what = format!(
-        "{} may still run: ssh does not reach {}, and no other host could try its ports",
+        "{} may still be running: ssh cannot reach {}, and no other host could probe the server's ports",
         gone.name, gone.host
     );
     let mut failure = Failure::new(exit::PARTIAL, what).state("nothing was changed");
     failure.answer = (!troubles.is_empty()).then(|| troubles.join("\n"));
-    Err(failure.advise(advice!("`{}` says what the other hosts lack", zkctl!("check"))))
+    Err(failure.advise(advice!("`{}` shows why the other hosts cannot probe the ports", zkctl!("check"))))
 }
 
 fn has_lost_its_database(job: &Job<'_>, view: &NodeView) -> bool {

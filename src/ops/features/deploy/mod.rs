@@ -223,8 +223,10 @@ impl Converge<'_> {
         let Some(text) = correction(&inventory, &views)? else { return Ok(()) };
         keeps_locks(&self.job.fleet, &self.ensemble, &reachable_nodes(&views)).await?;
         replace_file(path, &inventory.text, &text)?;
-        self.job.note_undo("after the failure, write the engines that run into the inventory".into()).await;
-        self.job.context.note(format!("{} names the engines that run now", path.display()));
+        self.job
+            .note_undo("after the failure, update the inventory to match the running engines".into())
+            .await;
+        self.job.context.note(format!("{} was updated to match the running engines", path.display()));
         Ok(())
     }
 }

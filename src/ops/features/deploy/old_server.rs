@@ -71,8 +71,8 @@ impl OldServer {
             return refuse(exit::PARTIAL, what, "run the command again");
         }
         if !view.is_deployed() {
-            let what = format!("its old server on {host} was stopped, and runs again");
-            return refuse(exit::FAILED, what, "find out what starts it, such as a supervisor");
+            let what = format!("its old server on {host} was stopped, but is running again");
+            return refuse(exit::FAILED, what, "find out what restarts the old server, such as a supervisor");
         }
         let leaving = self.leaving();
         let step = Step::new(Action::RetireReplaced(Box::new(view.clone())), vec![name.clone()]);

@@ -68,5 +68,5 @@ fn shared_id(asked: &Asked, all: &[&Asked]) -> Option<Finding> {
         other.sid == own.sid && (other.started_ms, other.own_ports) != (own.started_ms, own.own_ports)
     })?;
     let fix = "the file myid in each server's dataDir must have the number of its own server.N line; correct it, and restart that server";
-    Some(Finding::warning(format!("it has the myid {id}, as {} has", twin.address), fix))
+    Some(Finding::warning(format!("this server has the same myid ({id}) as {}", twin.address), fix))
 }

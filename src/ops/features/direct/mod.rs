@@ -111,7 +111,7 @@ impl Direct {
                     Err(format!("its 4lw.commands.whitelist lacks {}", word.text()))
                 }
                 _ if text.is_empty() && word != Word::Hash || text.starts_with(TLS_ALERT) => Err(
-                    "it has closed the connection; its port may need TLS, or maxClientCnxns may be reached"
+                    "the server has closed the connection; its port may need TLS, or maxClientCnxns may have been reached"
                         .into(),
                 ),
                 _ => Ok(text),

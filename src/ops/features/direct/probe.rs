@@ -73,7 +73,8 @@ pub(super) async fn probe(address: &HostPort, login: &Login, writes: bool) -> Pr
                 probe.answer = Answer::Silent(why.into());
             } else if probe.answer.silence() == Some(Silence::Closed) {
                 probe.answer = Answer::Silent(format!(
-                    "{NO_ANSWER}; maxClientCnxns may be reached for this machine, where `ss -tnp` shows the connections"
+                    "{NO_ANSWER}; this machine may have reached the maxClientCnxns limit; run `ss -tnp` here to list \
+                     the connections"
                 ));
             }
         }

@@ -38,9 +38,9 @@ pub(super) fn survey(
             let is_alike =
                 list.zip(asked.probe.list.as_ref()).is_some_and(|(list, own)| are_alike(list, own));
             let sign = if is_alike && asked.probe.is_stranger {
-                "it does not share the others' writes"
+                "this server does not see the other servers' writes"
             } else {
-                "its member list is not that of the others"
+                "its member list differs from the other servers' list"
             };
             add_remark(&mut row, &format!("{sign}; it may belong to another ensemble, and is not counted"));
         }
@@ -60,7 +60,9 @@ pub(super) fn survey(
         .map(|(row, _)| row)
         .collect();
     if leaders.len() > 1 {
-        leaders.iter_mut().for_each(|row| add_remark(row, "another server also says that it leads"));
+        leaders
+            .iter_mut()
+            .for_each(|row| add_remark(row, "another server also reports that it is the leader"));
     }
     // What a stranger acknowledges or leads says nothing about this ensemble.
     let counted = |(row, is_own): (&Row, &bool)| {
@@ -69,13 +71,13 @@ pub(super) fn survey(
     let (health, mut summary) =
         judge(list, &Vec::from_iter(nodes.iter().zip(&is_own).map(counted)), unplaced);
     if is_exclusive {
-        summary += "\nnote: the leader opens no sessions, as with leaderServes=no";
+        summary += "\nnote: the leader does not accept client sessions, perhaps because of leaderServes=no";
     }
     if all.iter().any(|asked| asked.probe.denies_access) {
-        summary += "\nnote: the servers tell more to an authenticated client; pass --auth, --user, --kerberos or --cert";
+        summary += "\nnote: the servers report more details to an authenticated client; pass --auth, --user, --kerberos or --cert";
     }
     if all.iter().any(|asked| asked.probe.refuses_mntr) {
-        summary += "\nnote: for uptime, data size and fsync time, `4lw.commands.whitelist` needs mntr";
+        summary += "\nnote: to see uptime, data size and fsync time, add mntr to `4lw.commands.whitelist`";
     }
     Survey { status: Status { schema: 1, cluster, health, summary, tls: None, nodes }, addresses }
 }
@@ -125,10 +127,10 @@ fn member_line<'a>(
         let why = match there {
             Some(there) if is_other(there) => format!("another server answers at {}", there.address),
             Some(there) => format!(
-                "the member list has no client port for it, and it does not serve at {}",
+                "the member list has no client port for this server, and the server does not serve at {}",
                 there.address
             ),
-            None => "the member list has no client port for it".to_owned(),
+            None => "the member list has no client port for this server".to_owned(),
         };
         let remark = Some(format!("{why}; add its address to --server"));
         Row { node: format!("server.{sid}"), host: peer.host.clone(), remark, ..Row::default() }
@@ -183,8 +185,8 @@ fn judge(list: Option<&MemberList>, nodes: &[Row], unplaced: usize) -> (Health, 
         nodes.iter().any(|row| row.writes == Some(false) || row.state == NodeState::NoQuorum),
     ) {
         (true, _) => "writes are acknowledged",
-        (false, true) => "no server that was asked acknowledges a write",
-        (false, false) => "whether writes are acknowledged is not known",
+        (false, true) => "none of the queried servers acknowledges a write",
+        (false, false) => "it is not known whether writes are acknowledged",
     };
     let Some(list) = list else {
         let is_standalone = nodes.iter().any(|row| row.mode.as_deref() == Some(Mode::Standalone.text()));
@@ -286,7 +288,7 @@ mod tests {
             (
                 "nss",
                 4,
-                "unknown: at least 0 of 3 voters serve; no server that was asked acknowledges a write",
+                "unknown: at least 0 of 3 voters serve; none of the queried servers acknowledges a write",
             ),
             ("nns", 11, "NO QUORUM: 0 of 3 voters serve"),
         ] {

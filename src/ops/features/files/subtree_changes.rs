@@ -33,7 +33,7 @@ impl fmt::Display for Deletion {
         let Deletion { first, znodes, .. } = self;
         let (plural, time) = (if *znodes == 1 { "" } else { "s" }, time_text(first.time));
         let (session, before) = (first.session.0, before(first.zxid));
-        write!(f, "{znodes} znode{plural} by session {session:#x} at {time}; the zxid before it is {before}")
+        write!(f, "{znodes} znode{plural} by session {session:#x} at {time}; the preceding zxid is {before}")
     }
 }
 
@@ -66,15 +66,15 @@ impl Removal {
 
     /// Why the subtree of that moment may not be the wanted one.
     pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
-        let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another moment";
+        let advice = "`zkctl txnlog dump --path` lists all changes, and `zkctl data copy --to-zxid` chooses another point in time";
         let Deletion { first, earlier_delete, .. } = self.deletion;
         let writes = (self.writes > 0).then(|| {
             format!("other sessions wrote to the subtree during the deletion, in {} of the txns; those writes are not recovered", self.writes)
         });
         let earlier = earlier_delete.filter(|time| first.time - time <= ATTEMPT_MS).map(|time| {
             format!(
-                "znodes of the subtree were also deleted shortly before this deletion, until {}; they are \
-                 recovered only if they had been created again",
+                "znodes of the subtree were also deleted shortly before this deletion (most recently at {}); those \
+                 znodes are recovered only if they had been re-created before this deletion",
                 time_text(time)
             )
         });
@@ -199,7 +199,8 @@ impl SubtreeChanges {
     pub fn summary(&self) -> String {
         let Some(first) = self.first else { return format!("no txn changes {}\n", self.top) };
         let txns = if self.txns == 1 { "1 txn changes".into() } else { format!("{} txns change", self.txns) };
-        let mut text = format!("{txns} {}; the zxid before the first is {}\n", self.top, before(first));
+        let mut text =
+            format!("{txns} {}; the zxid before the first change is {}\n", self.top, before(first));
         if let Some(Removal { last, .. }) = self.removal {
             text +=
                 &format!("{} itself was last deleted by txn {last}, as part of this deletion:\n", self.top);
@@ -256,7 +257,7 @@ mod tests {
             let changes = changes(txns);
             let removal = changes.removal().unwrap();
             assert_eq!((removal.before(), removal.doubts().count()), (Zxid(before), doubts), "{txns:?}");
-            assert!(changes.summary().ends_with(&format!("the zxid before it is {before:#x}\n")));
+            assert!(changes.summary().ends_with(&format!("the preceding zxid is {before:#x}\n")));
         }
     }
 
@@ -308,8 +309,8 @@ mod tests {
             (1, 71, delete("/a/2")),
             (2, 71, delete("/a/lock")),
         ];
-        let summary = "6 txns change /a; the zxid before the first is 0x1\n\
-                       largest deletion: 2 znodes by session 0x1 at 1970-01-01T00:01:10Z; the zxid before it is 0x2\n";
+        let summary = "6 txns change /a; the zxid before the first change is 0x1\n\
+                       largest deletion: 2 znodes by session 0x1 at 1970-01-01T00:01:10Z; the preceding zxid is 0x2\n";
         assert_eq!(changes(&txns).summary(), summary);
     }
 }

@@ -57,10 +57,12 @@ pub enum RepairError {
     #[error("a server uses {0}; stop it first")]
     InUse(String),
     #[error(
-        "{0} follows this log, and the txns between them would be missing; move the later logs away first"
+        "{0} follows this log, and a repair would leave a gap in the txns between the two logs; move the later logs away first"
     )]
     NotLast(String),
-    #[error("there are no snapshots beside this log, so dataDir is elsewhere; name it: --data-dir DIR")]
+    #[error(
+        "there are no snapshots in this log's directory, so dataDir is elsewhere; specify dataDir with --data-dir DIR"
+    )]
     NoDataDir,
 }
 

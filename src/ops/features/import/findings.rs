@@ -67,11 +67,11 @@ fn of_settings(server: &Server) -> Vec<Finding> {
         out.push(Finding::error("old snapshots and txn logs are never deleted: the disk fills up", fix));
     }
     if !config.force_sync {
-        let fix = advice!("remove `forceSync` from the inventory, then `{}`", zkctl!("deploy"));
+        let fix = advice!("remove `forceSync` from the inventory, then run `{}`", zkctl!("deploy"));
         out.push(Finding::error("writes are acknowledged before they are on disk (forceSync=no)", fix));
     }
     if config.whitelist.all {
-        let fix = "name the words that your monitoring needs in the inventory, such as `srvr, ruok, mntr`";
+        let fix = "in the inventory, list only the four-letter words that your monitoring needs, such as `srvr, ruok, mntr`";
         out.push(Finding::warning(
             "everybody may use every four-letter word (4lw.commands.whitelist=*)",
             fix,
@@ -86,13 +86,13 @@ fn of_settings(server: &Server) -> Vec<Finding> {
         out.push(Finding::warning(
             what,
             advice!(
-                "to use that value, write it below `config:` in the inventory, then `{}`",
+                "to use that value, write it below `config:` in the inventory, then run `{}`",
                 zkctl!("deploy")
             ),
         ));
     }
     for what in server.hidden().unsupported {
-        let fix = "zkctl can operate this server, and `zkctl migrate` refuses to replace it";
+        let fix = "zkctl can operate this server, but `zkctl migrate` refuses to replace it";
         out.push(Finding::warning(format!("the server was started with {what}"), fix));
     }
     out
@@ -102,14 +102,13 @@ fn of_directories(server: &Server) -> Vec<Finding> {
     let mut out = Vec::new();
     let in_tmp = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
     if let Some(place) = server.files.places.iter().find(|place| in_tmp(&place.path)) {
-        let fix =
-            "move them while the server is stopped, and write the new path into zoo.cfg and the inventory";
+        let fix = "move the data while the server is stopped, and write the new path into zoo.cfg and the inventory";
         out.push(Finding::error(format!("the data are in {}, which a reboot may empty", place.path), fix));
     }
     let free = server.files.places.iter().filter_map(|place| Some((place.free_bytes?, place)));
     if let Some((free, place)) = free.min_by_key(|(free, _)| *free).filter(|(free, _)| *free < FREE_MIN) {
         let what = format!("only {} MB are free in {}", free >> 20, place.path);
-        out.push(Finding::error(what, "make room there: a server whose disk is full stops"));
+        out.push(Finding::error(what, "free some disk space: a server stops when its disk is full"));
     }
     if let [data, txlog] = &server.files.places[..]
         && data.device == txlog.device
@@ -129,10 +128,11 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
         (None, _) if !is_supervised => {
             let fix = match (keeps_own_unit, process.systemd) {
                 (true, true) => {
-                    "write a systemd unit that starts it, and name it in the inventory: `service: { unit: NAME }`".into()
+                    "write a systemd unit that starts the server, and name the unit in the inventory: `service: { unit: \
+                     NAME }`".into()
                 }
-                (false, true) => advice!("`{}` writes a systemd unit for it", zkctl!("deploy")),
-                (_, false) => "let the host run `zkServer.sh start` when it boots".into(),
+                (false, true) => advice!("`{}` writes a systemd unit for the server", zkctl!("deploy")),
+                (_, false) => "configure the host to run `zkServer.sh start` when it boots".into(),
             };
             out.push(Finding::error("nothing starts the server after a reboot", fix));
         }
@@ -152,20 +152,23 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
     }
     if server.answer == Answer::NotServing {
         out.push(Finding::error(
-            "the server runs and has no leader",
+            "the server is running but has no leader",
             advice!("`{}` says more", zkctl!("status")),
         ));
     } else if !matches!(server.answer, Answer::Serving(_)) && server.config.client.is_some() {
         // A port that requires TLS is not asked.
         let what =
             format!("nothing answers on port {}, where clients should connect", super::client_port(server));
-        out.push(Finding::error(what, "compare clientPort with what your clients use; its log may say more"));
+        out.push(Finding::error(
+            what,
+            "compare clientPort with the port that your clients use; the server's log may have details",
+        ));
     }
     if process.user == "root" {
         let fix = if keeps_own_unit {
             "make a dedicated user the owner of the server's files, and set that user in its unit".into()
         } else {
-            advice!("add `service: {{ user: NAME }}` to the inventory, then `{}`", zkctl!("deploy"))
+            advice!("add `service: {{ user: NAME }}` to the inventory, then run `{}`", zkctl!("deploy"))
         };
         out.push(Finding::warning("the server runs as root", fix));
     }
@@ -173,7 +176,7 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
         let what = format!("the server may open only {limit} files, and each client needs one");
         out.push(Finding::warning(
             what,
-            "set `LimitNOFILE=65536` in its unit, or `ulimit -n` where it is started",
+            "set `LimitNOFILE=65536` in the server's systemd unit, or raise `ulimit -n` in the script that starts the server",
         ));
     }
     if let Some(heap) = process.heap_mb().filter(|heap| files.snapshot_bytes * HEAP_PER_SNAPSHOT > heap << 20)
@@ -189,7 +192,10 @@ fn of_process(server: &Server, is_supervised: bool) -> Vec<Finding> {
         let what = format!("Apache ZooKeeper {version} no longer gets fixes");
         out.push(Finding::warning(
             what,
-            advice!("install a later release in its place, then `{}`", zkctl!("restart")),
+            advice!(
+                "install a later release in place of the current release, then run `{}`",
+                zkctl!("restart")
+            ),
         ));
     }
     out
@@ -224,7 +230,10 @@ fn unequal(imported: &Imported) -> Vec<Finding> {
     };
     compare(&times, &|own, usual| {
         let what = format!("it has {own}; most servers have {usual}");
-        Finding::warning(what, advice!("make them the same in the inventory, then `{}`", zkctl!("deploy")))
+        Finding::warning(
+            what,
+            advice!("give all servers the same values in the inventory, then run `{}`", zkctl!("deploy")),
+        )
     });
     out
 }
@@ -235,7 +244,7 @@ fn of_all(imported: &Imported) -> Vec<Finding> {
     let hosts: BTreeSet<&String> = imported.members.iter().map(|found| &found.host).collect();
     if hosts.len() == 1 && imported.members.len() > 1 {
         let fix = advice!(
-            "`{}` and `{}` move them to other hosts, one at a time",
+            "use `{}` and `{}` to move the servers to other hosts, one at a time",
             zkctl!("add"; "NAME", "--host", "HOST"),
             zkctl!("remove"; "NODE")
         );
@@ -252,11 +261,11 @@ fn of_all(imported: &Imported) -> Vec<Finding> {
         out.push(Finding::warning(what, "complete the upgrade, or undo it"));
     }
     for (host, file) in &imported.cron {
-        let what = format!("{file} on {host} does something with ZooKeeper's files");
+        let what = format!("{file} on {host} defines a cron job that may modify ZooKeeper's files");
         let keep = DEFAULTS.snap_retain_count;
         let fix = format!(
-            "if it deletes logs by age, it can delete what a snapshot needs: remove it, and let the server keep {keep} \
-             snapshots (autopurge)"
+            "if the cron job deletes txn logs by age, it can delete logs that a snapshot needs. In that case, remove \
+             the job, and let the server keep {keep} snapshots (autopurge)"
         );
         out.push(Finding::error(what, fix));
     }

@@ -59,7 +59,10 @@ fn of_launcher(server: &Server, launcher: &Launcher) -> Option<Finding> {
         None if server.files.script.is_none() => "zkctl does not know how the server is started".into(),
         _ => return None,
     };
-    Some(Finding::warning(what, "write its commands below `service` in the inventory, as `start` and `stop`"))
+    Some(Finding::warning(
+        what,
+        "write the commands that start and stop the server below `service` in the inventory, as `start` and `stop`",
+    ))
 }
 
 /// Whether the server trusts a CA that zkctl has created for its cluster.

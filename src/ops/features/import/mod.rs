@@ -84,18 +84,21 @@ const KEY_STORE: &str = "ssl.quorum.keyStore.location";
 /// The files to read for a server process. Fails if its zoo.cfg is unreadable or names no dataDir.
 pub fn wanted(process: &Process, login: &str) -> Result<Wanted, String> {
     let pid = process.pid;
-    let unreadable =
-        format!("cannot be read as {login}; run it again with --sudo, or with --user {}", process.user);
+    let unreadable = format!(
+        "cannot be read as {login}; run the command again with --sudo, or with --user {}",
+        process.user
+    );
     let path = process.zoo_cfg_path().ok_or_else(|| format!("the zoo.cfg of process {pid} {unreadable}"))?;
     let text = process.zoo_cfg.as_deref().ok_or_else(|| format!("{path} {unreadable}"))?;
     let text = effective(process, text);
     let draft = Draft::read(&path, &text, &defines(process));
     let settings = Properties::parse(&path, &text).map_err(|error| error.to_string())?;
     let value = |key: &str| settings.get(key).map(|entry| entry.value.clone());
-    let data = draft.data_dir().ok_or_else(|| format!("{path} does not say where its data are"))?.to_owned();
+    let data =
+        draft.data_dir().ok_or_else(|| format!("{path} does not specify a data directory"))?.to_owned();
     if !data.starts_with('/') {
         return Err(format!(
-            "the working directory of process {pid}, to which its dataDir is relative, {unreadable}"
+            "dataDir is a relative path, and the working directory of process {pid} {unreadable}"
         ));
     }
     Ok(Wanted {
@@ -116,7 +119,9 @@ impl Server {
     pub fn of(process: Process, wanted: Wanted, files: Files) -> Result<Server, String> {
         if let Some(path) = &files.closed {
             let user = &process.user;
-            return Err(format!("{path} cannot be read; run it again with --sudo, or with --user {user}"));
+            return Err(format!(
+                "{path} cannot be read; run the command again with --sudo, or with --user {user}"
+            ));
         }
         let text = process.zoo_cfg.clone().unwrap_or_default();
         let draft = Draft::read(&wanted.zoo_cfg, &effective(&process, &text), &defines(&process));
@@ -384,7 +389,7 @@ fn why_not_found(host: &Asked, sid: Sid) -> String {
         Ok(seen) => match seen.servers.iter().find_map(|server| server.as_ref().err()) {
             Some(reason) => reason.clone(),
             None => match seen.report.idle.first() {
-                Some(file) => format!("no server runs there; {file} may be its zoo.cfg"),
+                Some(file) => format!("no server runs there; {file} may be the zoo.cfg of a stopped server"),
                 None => format!("no server with id {sid} runs there"),
             },
         },

@@ -173,7 +173,7 @@ fn nothing_found(asked: &[Asked], options: &ImportOptions) -> Failure {
                 "{host}: a process listens on port 2181, and {} is not permitted to see which process it is",
                 report.login
             ));
-            next = Some("run it again with --sudo, or with --user set to the server's user");
+            next = Some("run the command again with --sudo, or with --user set to the server's user");
         } else if seen.servers.is_empty() && report.contained > 0 && report.idle.is_empty() {
             lines.push(format!("{host}: ZooKeeper runs there in a container, which zkctl does not operate"));
         } else if seen.servers.is_empty() {

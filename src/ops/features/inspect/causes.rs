@@ -82,14 +82,14 @@ fn shared_id(view: &NodeView, views: &[NodeView]) -> Option<Finding> {
     let twin = views.iter().find(|other| other.node.sid != node.sid && id_of(other) == Some(id))?;
     let (sid, data) = (node.sid, &node.paths.data);
     let fix = advice!("write {sid} into {data}/myid, and run `{}`", zkctl!("restart", node.name));
-    Some(Finding::warning(format!("it has the myid {id}, as {} has", twin.node.name), fix))
+    Some(Finding::warning(format!("this server has the same myid ({id}) as {}", twin.node.name), fix))
 }
 
 fn database_note(view: &NodeView, has_quorum: bool) -> Option<String> {
     let note = match Lack::of(view).filter(|_| view.is_deployed() && view.srvr().is_none())? {
         lack @ Lack::HalfRestored if !has_quorum => lack.describe(view),
         lack if lack.is_loss() && has_quorum && !view.is_running() => advice!(
-            "the others have the data; `{}` shows how this node gets it again",
+            "the other servers have the data; `{}` shows how this node can recover the data",
             zkctl!("deploy", "--dry-run")
         )
         .to_string(),

@@ -62,12 +62,12 @@ fn is_members_client_port(server: &LostServer, ensemble: &Ensemble) -> bool {
 fn has_returned(server: &LostServer) -> Finding {
     let (spec, host) = (&server.contact.spec, &server.contact.host);
     let what = format!(
-        "{} on {host} was declared lost, and has come back: it leads a second ensemble, which takes the writes of clients that \
-         know its address",
+        "{} on {host} was declared lost, but has come back and leads a second ensemble. Clients that still use this \
+         server's address write to that second ensemble",
         spec.name
     );
     let fix = format!(
-        "stop the servers on the hosts that were lost, and keep them from starting again (on {host}, the server in {})",
+        "stop the servers on the hosts that were lost, and keep them from starting again (on {host}, the server is in {})",
         spec.dir
     );
     Finding::error(what, fix)

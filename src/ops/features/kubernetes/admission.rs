@@ -40,13 +40,14 @@ pub(super) fn refuse_foreign(
         return Ok(());
     }
     let what = format!(
-        "an ensemble was founded here before, but the volumes of {} were written without the other members, for example by \
-         another chart, and may have the newest data",
+        "an ensemble was created here before, but the volumes of {} were written independently of the other members, \
+         for example by another chart. Those volumes may have the newest data",
         names.join(", ")
     );
     let next = format!(
-        "back up each pod. To keep these data: uninstall, delete the claims of all other pods, and install with generation={} and \
-         with replicas set to the number of remaining claims. To discard the data, delete these pods and their claims",
+        "back up each pod. To keep these data: uninstall the chart, delete the claims of all other pods, and install \
+         with generation={} and with replicas set to the number of remaining claims. To discard the data, delete these \
+         pods and their claims",
         record.generation + 1
     );
     Err(Halt::fail(exit::FAILED, what, next))
@@ -75,7 +76,7 @@ pub(super) fn withdraw_interrupted(cluster: &dyn Cluster, record: &Record, pods:
         return Ok(());
     }
     if let Some(why) = unknown(cluster.release(), pods) {
-        return Err(format!("the volumes are not compared yet: {why}").into());
+        return Err(format!("the volumes have not been compared yet: {why}").into());
     }
     let mut withdrawn = Record { ticket: None, ..record.clone() };
     if is_repeatable(record, pods) {
@@ -109,7 +110,7 @@ pub(super) fn admit(cluster: &dyn Cluster, record: &Record, replicas: usize) -> 
     let unknown = unknown(release, &pods);
     if !has_begun(&pods) {
         if let Some(why) = &unknown {
-            return Err(format!("the volumes are not compared yet: {why}").into());
+            return Err(format!("the volumes have not been compared yet: {why}").into());
         }
         let mut used: Vec<usize> = foreign(&pods).collect();
         for ordinal in written_apart(cluster, &pods)? {

@@ -103,7 +103,8 @@ pub(super) fn status(release: &Release) -> io::Result<PodStatus> {
 pub fn answer(release: &Release, input: &mut dyn BufRead) -> Result<String, String> {
     let mut line = String::new();
     input.take(LINE_MAX).read_line(&mut line).map_err(|e| format!("reading the request: {e}"))?;
-    let request = serde_json::from_str(&line).map_err(|_| "this zkctl does not know the request")?;
+    let request =
+        serde_json::from_str(&line).map_err(|_| "this release of zkctl does not recognise the request")?;
     let answer = match request {
         PodRequest::Status => status(release).map(|status| json!(status).to_string()),
         PodRequest::Prepare { ticket, snapshot } => stage(release, &ticket, snapshot.as_ref(), input)

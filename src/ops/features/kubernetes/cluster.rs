@@ -181,7 +181,7 @@ impl Cluster for Kubernetes {
         };
         let object = object.ok_or_else(|| format!("ConfigMap {name} cannot be created"))?;
         Record::of(&object)
-            .map_err(|e| format!("ConfigMap {name}: ensemble.json: {e}; undo what was changed in it"))
+            .map_err(|e| format!("ConfigMap {name}: ensemble.json: {e}; undo the changes to this ConfigMap"))
     }
 
     fn replace_record(&self, record: &Record) -> Result<(), String> {

@@ -85,7 +85,9 @@ fn replace_outdated(cluster: &dyn Cluster, pods: &Pods) -> Result<(), Halt> {
     }
     match outdated.is_empty() {
         true => Ok(()),
-        false => Err(format!("pods with earlier values are being replaced: {}", outdated.join(", ")).into()),
+        false => {
+            Err(format!("pods with outdated Helm values are being replaced: {}", outdated.join(", ")).into())
+        }
     }
 }
 
@@ -101,8 +103,8 @@ pub(super) fn beginning(
     }
     let contents: Vec<Content> = pods.iter().flatten().map(|pod| pod.content).collect();
     if let Some(ordinal) = contents.iter().position(|content| *content == Content::Member) {
-        let what = "it holds the data of an ensemble, which has no leader";
-        let fix = "bring a majority of its servers back; a new ensemble is created only on empty volumes";
+        let what = "this pod holds the data of an existing ensemble, but that ensemble has no leader";
+        let fix = "bring a majority of the ensemble's servers back; a new ensemble is created only on empty volumes";
         return Err(Halt::Wait(Box::new(Finding::error(what, fix).on(&release.pod(ordinal)))));
     }
     // Their servers could return with a later `replicas`, and be a majority of the earlier ensemble.
@@ -115,13 +117,14 @@ pub(super) fn beginning(
     }
     if !others.is_empty() {
         let fix = format!(
-            "set replicas to {}, so that all volumes are compared, or discard those data: kubectl -n {} delete pvc {}",
+            "set replicas to {}, so that all volumes are compared, or discard the data of the extra claims: kubectl -n \
+             {} delete pvc {}",
             needed,
             release.namespace,
             others.join(" ")
         );
         return Err(Halt::wait(
-            "there are more claims than replicas, and they may hold the newest data",
+            "there are more claims than replicas, and the extra claims may hold the newest data",
             fix,
         ));
     }
@@ -180,7 +183,7 @@ impl Founding<'_> {
         if record.ticket.as_ref() != Some(&ticket) {
             let text = match &ticket.origin {
                 Origin::Empty => "founding an empty ensemble".to_owned(),
-                Origin::Backup(file) => format!("founding an ensemble with the backup {file}"),
+                Origin::Backup(file) => format!("creating an ensemble from the backup {file}"),
                 Origin::Volumes | Origin::OtherVolumes => {
                     let voters = ticket.takeover.as_ref().map_or(&[0][..], |takeover| &takeover.voters);
                     let names: Vec<String> =
@@ -195,7 +198,7 @@ impl Founding<'_> {
         // A hook may have written its name meanwhile.
         let record = cluster.record()?;
         if record.ticket.as_ref() != Some(&ticket) {
-            return Err("another Job has changed the record".to_owned().into());
+            return Err("another Job has changed the ensemble's ConfigMap".to_owned().into());
         }
         cluster.replace_record(&Record { generation: self.generation, epoch: epoch.0, ..record })?;
         Ok(Step::Changed(format!("all {} pods are prepared", self.replicas)))

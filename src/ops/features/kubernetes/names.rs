@@ -37,10 +37,10 @@ pub(super) fn check_own_name(release: &Release) -> Result<(), String> {
         .find_map(|word| Some(word.strip_prefix(&prefix)?.trim_end_matches('.')));
     Err(match actual.filter(|actual| !host.ends_with(&format!(".{prefix}{actual}"))) {
         Some(actual) => {
-            format!("{host} does not resolve to this pod; set the value clusterDomain to {actual}")
+            format!("{host} does not resolve to this pod; set the Helm value clusterDomain to {actual}")
         }
         None => format!(
-            "{host} does not resolve to this pod yet; if that lasts, check DNS and the value clusterDomain"
+            "{host} does not resolve to this pod yet; if this persists, check DNS and the Helm value clusterDomain"
         ),
     })
 }

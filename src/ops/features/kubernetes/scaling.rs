@@ -108,7 +108,11 @@ fn not_serving(release: &Release, pods: &Pods) -> String {
         Some(format!("{} {why}", release.pod(ordinal)))
     });
     let all: Vec<String> = idle.chain(unknown(release, pods)).collect();
-    if all.is_empty() { "the servers have not all learned the new members".into() } else { all.join("; ") }
+    if all.is_empty() {
+        "some servers have not received the new member list yet".into()
+    } else {
+        all.join("; ")
+    }
 }
 
 impl Scaling {
@@ -142,7 +146,7 @@ impl Scaling {
                     now.members.iter().filter(|member| goal.get(member.sid).is_some()).cloned().collect();
             }
         } else if running < self.replicas {
-            let what = format!("the StatefulSet has {running} pods, and replicas is {}", self.replicas);
+            let what = format!("the StatefulSet has {running} pods, but replicas is {}", self.replicas);
             return Err(Halt::fail(exit::FAILED, what, release.scale_to(self.replicas)));
         }
         // During a takeover, the volumes are still foreign.
@@ -175,7 +179,7 @@ impl Scaling {
     fn record(&mut self, cluster: &dyn Cluster) -> Result<Record, Halt> {
         let record = cluster.record()?;
         if record.hook != self.name && self.is_recorded {
-            let what = format!("the later hook {} has taken over", record.hook);
+            let what = format!("a newer Helm hook, {}, has taken over", record.hook);
             return Err(Halt::fail(exit::LOCKED, what, "see its log"));
         }
         if record.hook != self.name {
@@ -221,7 +225,7 @@ impl Scaling {
                 begins?;
             }
             let logs = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
-            return Err(Halt::wait("the ensemble is not founded yet", format!("see `{logs}`")));
+            return Err(Halt::wait("the ensemble has not been created yet", format!("see `{logs}`")));
         }
         if self.hook == Hook::Grow
             && record.ticket.is_none()
@@ -234,9 +238,10 @@ impl Scaling {
             refuse_foreign(release, record, foreign(pods))?;
         }
         if are_all_empty && !pods.is_empty() && record.ticket.is_none() {
-            let what = "all volumes are empty, but an ensemble was founded here before";
+            let what = "all volumes are empty, but an ensemble was created here before";
             let next = format!(
-                "bring its volumes back, or start anew with the value generation={}; to start from a backup, also set restoreFrom",
+                "restore that ensemble's volumes, or create a new ensemble with the Helm value generation={}; to start \
+                 from a backup, also set restoreFrom",
                 record.generation + 1
             );
             return Err(Halt::fail(exit::QUORUM, what, next));

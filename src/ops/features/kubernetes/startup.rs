@@ -69,9 +69,10 @@ pub fn prepare_server(release: &Release, log: Log) -> Result<ServerFiles, String
     };
     if let Some(member) = release.foreign_member(&members) {
         return Err(format!(
-            "this volume belongs to an ensemble whose server {} is {}. Install with the name, namespace, clusterDomain and \
-             firstId that it had; to move its data elsewhere, use a backup and the value restoreFrom. If it never served, delete \
-             the claims and the pods, and raise the value generation",
+            "this volume belongs to an ensemble whose server {} is {}. Install with that ensemble's original name, \
+             namespace, clusterDomain and firstId. To move the data elsewhere, use a backup and the Helm value \
+             restoreFrom. If that ensemble never served clients, delete the claims and the pods, and raise the Helm \
+             value generation",
             member.sid,
             member.address().host
         ));
@@ -91,7 +92,7 @@ fn pause<T>(time: Duration) -> Option<T> {
 pub(super) fn open_volume(release: &Release, ordinal: usize) -> Result<(), String> {
     let on_volume = |e: io::Error| match e.kind() {
         io::ErrorKind::PermissionDenied => {
-            format!("{}: {e}; set the value uid to the owner of the volume", release.data_dir.display())
+            format!("{}: {e}; set the Helm value uid to the owner of the volume", release.data_dir.display())
         }
         _ => format!("{}: {e}", release.data_dir.display()),
     };
@@ -110,7 +111,7 @@ pub(super) fn open_volume(release: &Release, ordinal: usize) -> Result<(), Strin
     match volume.my_id().map_err(on_volume)? {
         Some(found) if found == id => Ok(()),
         Some(found) if !is_empty => Err(format!(
-            "the volume belongs to server {}, but this pod would be server {id}; set the value firstId to the id of pod 0",
+            "the volume belongs to server {}, but this pod would be server {id}; set the Helm value firstId to the id of pod 0",
             found.escape_debug()
         )),
         _ => volume.write_my_id(&id).map_err(on_volume),
@@ -132,7 +133,7 @@ fn client_port(release: &Release, settings: &str, host: String) -> Result<Client
     let config = configuration(Some(&settings::with_members(settings, &release.voters(1))));
     config
         .and_then(|config| ClientPort::at(host, &config))
-        .ok_or_else(|| "the value config is not valid".into())
+        .ok_or_else(|| "the Helm value `config` is not valid".into())
 }
 
 async fn members_at(port: &ClientPort) -> Result<MemberList, String> {
@@ -140,7 +141,7 @@ async fn members_at(port: &ClientPort) -> Result<MemberList, String> {
     let list = conf
         .split_once("membership: \n")
         .and_then(|(_, list)| MemberList::from_dynamic_text("conf", list).ok());
-    list.ok_or_else(|| "its answer to `conf` has no members".into())
+    list.ok_or_else(|| "the server's answer to `conf` lists no members".into())
 }
 
 /// The members of the pod that leads. A follower does not count: this pod may be the leader that it has not missed yet, and
@@ -163,7 +164,7 @@ fn watch(release: &Release, ordinal: usize, log: Log) {
         thread::sleep(Duration::from_secs(2));
         let now = settings::write_key_store(release).err();
         if now != problem {
-            now.iter().for_each(|why| log(&format!("the certificate stays as it was: {why}")));
+            now.iter().for_each(|why| log(&format!("the certificate could not be updated: {why}")));
             problem = now;
         }
         let Ok(status) = status(release) else { continue };
@@ -184,13 +185,13 @@ fn watch(release: &Release, ordinal: usize, log: Log) {
 }
 
 /// How pods and voters become the same again.
-const MEND_VOTERS: &str = "run `helm upgrade` or `helm rollback` with their hooks; where those cannot run, as with `helm \
-                           template`, set the value hooks=false";
+const MEND_VOTERS: &str = "run `helm upgrade` or `helm rollback` with hooks enabled; if hooks cannot run, for example \
+                           with `helm template`, set the Helm value hooks=false";
 
 fn without_vote(release: &Release, members: &MemberList) -> String {
     format!(
-        "this pod serves without a vote, so it does not help {} survive a failure; voters: {}. Unless a change of replicas is \
-         under way, {MEND_VOTERS}",
+        "this pod serves clients but is not a voter, so it does not help {} survive a failure; voters: {}. Unless a \
+         change of replicas is under way, {MEND_VOTERS}",
         release.name,
         members.voters().count()
     )
@@ -206,19 +207,20 @@ fn advice(release: &Release, status: &PodStatus) -> Option<String> {
     let job = format!("kubectl -n {} logs -l zkctl/founds={}", release.namespace, release.name);
     Some(match status.content {
         Content::Empty => format!(
-            "the volume is empty and no pod leads, so this pod waits. An ensemble is founded only once: if its data are \
-             permanently lost, take a backup in any pod that still has data, delete the remaining claims and raise the Helm value `generation` to start anew; set \
-             `restoreFrom` to start from the backup. On a first install, `{job}` says what is missing"
+            "the volume is empty and no pod is the leader, so this pod waits. An ensemble is created only once. If its \
+             data are permanently lost, take a backup in any pod that still has data, delete the remaining claims and \
+             raise the Helm value `generation` to create a new ensemble. Also set `restoreFrom` to start from the \
+             backup. On a first install, `{job}` says what is missing"
         ),
         Content::Foreign { .. } => format!(
-            "the volume holds a database that this chart did not make, so this pod waits; `{job}` shows \
-             what it waits for. If the ensemble serves without this pod, the volume may hold the newest \
-             data: take a backup here. After you delete this pod's claims and the pod, the new pod gets \
-             the leader's database"
+            "the volume holds a database that this chart did not create, so this pod waits; `{job}` shows what the pod \
+             is waiting for. If the ensemble serves without this pod, the volume may hold the newest data: take a \
+             backup here. After you delete this pod's claims and the pod, the new pod gets the leader's database"
         ),
         Content::Member if status.is_held => format!(
-            "this server waits until the volumes of all pods are compared, as after each install; `{job}` says what is missing. \
-             If that Job is complete, run `helm upgrade`, or delete it and apply the chart again"
+            "this server waits until the volumes of all pods are compared, which happens after each install; `{job}` \
+             says what is missing. If that Job is complete, run `helm upgrade`, or delete the Job and apply the chart \
+             again"
         ),
         Content::Member => {
             let members = status.members()?;
@@ -243,7 +245,7 @@ pub fn test_service(release: &Release, replicas: usize) -> Result<String, String
     });
     let voters = tested.map_err(|why| format!("service {}: {why}", release.name))?.voters().count();
     if voters != replicas {
-        return Err(format!("the ensemble has {voters} voters, and replicas is {replicas}; {MEND_VOTERS}"));
+        return Err(format!("the ensemble has {voters} voters, but replicas is {replicas}; {MEND_VOTERS}"));
     }
     let serves = |pod: &IpAddr| {
         let members =

@@ -75,9 +75,9 @@ pub(super) fn decide(
         let volumes: Vec<String> = found.iter().enumerate().map(describe).collect();
         let namespace = &release.namespace;
         let fix = advice!(
-            "back up each volume with `kubectl -n {namespace} exec POD -- zkctl backup --to - >POD.tar.gz`, then set the value \
-             takeOverFrom to the POD:ZXID with the data to keep. A stale volume can have the highest zxid; `{}` \
-             compares the backups",
+            "back up each volume with `kubectl -n {namespace} exec POD -- zkctl backup --to - >POD.tar.gz`, then set \
+             the Helm value takeOverFrom to the POD:ZXID of the volume whose data you want to keep. A stale volume can \
+             have the highest zxid; `{}` compares the backups",
             zkctl!("data", "diff"; "FIRST", "SECOND")
         );
         Halt::fail(exit::FAILED, format!("{why}. The volumes: {}", volumes.join(", ")), fix)
@@ -106,7 +106,8 @@ fn doubt(
     for size in 1..=found.len() {
         if found[..size].iter().filter(|found| found.is_none()).count() * 2 > size {
             return Ok(Some(format!(
-                "if the ensemble last had the size {size}, the empty volumes may have had writes that the others lack"
+                "if the ensemble's last size was {size}, the volumes that are now empty may have held writes that are \
+                 missing from the other volumes"
             )));
         }
     }
@@ -116,7 +117,7 @@ fn doubt(
         let pod = cluster.release().pod(ordinal);
         let unknown =
             |why: &str| Ok(Some(format!("the histories of {name} and {pod} cannot be compared: {why}")));
-        let Ok(end) = end else { return unknown("one of them cannot be read") };
+        let Ok(end) = end else { return unknown("one of the histories cannot be read") };
         let Some(last) = logged_end(end) else {
             return unknown(&format!("the history of {pod} ends with a snapshot"));
         };
@@ -125,7 +126,7 @@ fn doubt(
             Ok(Some(txn)) if txn == *last => {}
             Ok(Some(txn)) if txn.zxid == last.zxid => {
                 return Ok(Some(format!(
-                    "the histories of {name} and {pod} diverge: their txns {zxid} differ"
+                    "the histories of {name} and {pod} diverge: they have different txns at zxid {zxid}"
                 )));
             }
             Ok(Some(_)) => {

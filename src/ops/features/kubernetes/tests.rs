@@ -237,7 +237,7 @@ impl Cluster for Simulated {
         self.call(|state| match (request, &state.members) {
             _ if !state.is_up(ordinal) => Err("it does not run".into()),
             (PodRequest::CheckName, _) if state.has_wrong_domain || state.outdated.contains(&ordinal) => {
-                Err("set the value clusterDomain".into())
+                Err("set the Helm value clusterDomain".into())
             }
             (PodRequest::CheckName, _) => Ok(String::new()),
             (PodRequest::Status, Some(list)) => {
@@ -347,7 +347,7 @@ fn no_ensemble_is_founded_on_names_that_do_not_resolve() {
     let cluster = Simulated::new("found-domain", 3);
     cluster.with(|state| state.has_wrong_domain = true);
     for refused in [cluster.found(1, None), cluster.hook(Hook::Grow, 3)] {
-        assert_eq!(refused.unwrap_err(), "zk-0: set the value clusterDomain");
+        assert_eq!(refused.unwrap_err(), "zk-0: set the Helm value clusterDomain");
     }
     cluster.with(|state| (state.has_wrong_domain, state.outdated) = (false, [0, 1].into()));
     assert!(cluster.found(1, None).unwrap_err().ends_with("being replaced: zk-0, zk-1"));

@@ -222,7 +222,7 @@ impl<'a> Volume<'a> {
 
     pub(super) fn disown(&self) -> io::Result<()> {
         if !self.is_held()? {
-            return Err(io::Error::other("its volume has changed since it was asked"));
+            return Err(io::Error::other("the pod's volume has changed since it was inspected"));
         }
         if self.ticket_in(FOUNDED)?.is_some() {
             rename(self.path(FOUNDED), self.path(PREPARED))?;
@@ -304,7 +304,7 @@ impl<'a> Volume<'a> {
         match (self.content()?, &ticket.origin) {
             (Content::Empty, Origin::Empty | Origin::Backup(_))
             | (Content::Foreign { .. }, Origin::Volumes | Origin::OtherVolumes) => {}
-            _ => return Err(io::Error::other("its volume has changed since it was asked")),
+            _ => return Err(io::Error::other("the pod's volume has changed since it was inspected")),
         }
         remove(&self.path(SUPERSEDED))?;
         // Without its ticket, the rest of the directory means nothing.

@@ -63,8 +63,10 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
         let Some(release) = rollback_target(views, view) else { return Ok(None) };
         let mut others = views.iter().filter(|other| named.iter().any(|node| node.name == other.node.name));
         if let Some(why) = others.clone().find_map(NodeView::why_unknown) {
-            let what =
-                format!("{why}\nIf that node was a canary, this rollback would undo an earlier upgrade");
+            let what = format!(
+                "{why}\nIf that node was upgraded alone as a canary, this rollback would undo an earlier \
+                         upgrade on the other nodes"
+            );
             let next = "name only the nodes to roll back, or run the command again when that node answers";
             return Err(Failure::new(exit::PARTIAL, what).state("nothing was changed").next(next));
         }
@@ -72,11 +74,11 @@ pub async fn rollback(context: &Context, nodes: &[String], dry_run: bool) -> Res
             return Ok(Some(release.clone()));
         };
         let what = format!(
-            "{} may have been upgraded or rolled back without {}, so this rollback could undo an earlier upgrade",
+            "{} may have been upgraded or rolled back separately from {}, so this rollback could undo an earlier upgrade",
             other.node.name, view.node.name
         );
         let next = advice!(
-            "name only the nodes to roll back, or give all nodes one release with `{}`",
+            "name only the nodes to roll back, or bring all nodes to the same release with `{}`",
             zkctl!("upgrade", "--binary", "FILE")
         );
         Err(Failure::new(exit::FAILED, what).state("nothing was changed").advise(next))
@@ -104,9 +106,9 @@ fn left_behind(
     let warning = |view: &NodeView| {
         let (name, release) = (&view.node.name, view.facts.as_ref().ok()?.release.as_ref()?);
         let target = &targets[&rolled_back().find(|other| has(view, other, |it| &it.release))?.node.name];
-        let what = format!("it stays on release {release}, because it has never had another");
+        let what = format!("the node stays on release {release}, because it has never had another release");
         let fix = advice!(
-            "`{}` with the binary of {target} installs that release",
+            "run `{}` with the binary of {target} to install that release",
             zkctl!("upgrade", name, "--binary", "FILE")
         );
         Some(Finding::warning(what, fix).on(name).to_string())
@@ -167,7 +169,7 @@ async fn change(
 ) -> Result<Outcome, Failure> {
     let nodes: BTreeSet<String> = chosen(&ensemble, nodes)?.into_iter().map(|node| node.name).collect();
     if let Some(node) = ensemble.nodes.iter().find(|n| n.is_foreign() && nodes.contains(&n.name)) {
-        let what = format!("{} runs Apache ZooKeeper, which zkctl has not installed", node.name);
+        let what = format!("{} runs an Apache ZooKeeper that was not installed by zkctl", node.name);
         return Err(Failure::new(exit::USAGE, what).advise(advice!(
             "install the other release there, then run `{}`; or name the nodes that run zkctl",
             zkctl!("restart")
@@ -237,7 +239,7 @@ impl Operation for Upgrade {
     }
 
     fn question(&self, plan: &Plan, _: &Vec<NodeView>) -> Option<Question> {
-        let text = format!("Change the release of cluster {} like this?", self.wanted.ensemble.name);
+        let text = format!("Change the release of cluster {} as shown?", self.wanted.ensemble.name);
         (!plan.is_empty()).then(|| Question::plain(text))
     }
 
@@ -279,7 +281,9 @@ impl Operation for Upgrade {
         executor.reporter.report(&Event::Warning(text));
         failure.state(match runner::execute(&executor, self, &plan, views).await {
             Ok(_) => {
-                format!("{node} has release {release} again and serves; nothing else was changed after it")
+                format!(
+                    "{node} is back on release {release} and serves clients; no further nodes were changed"
+                )
             }
             Err(again) => format!("{node} does not come back with release {release} either: {}", again.what),
         })

@@ -150,7 +150,8 @@ async fn resume_removal(
     let views = facts_of(context, &inventory.ensemble).await;
     let left = views.iter().find(|view| !view.in_inventory && view.node.name == name);
     let Some(left) = left else { return Err(no_such_node(&inventory.ensemble, name)) };
-    let text = format!("{name} is not in the inventory any more, and its server has not left yet");
+    let text =
+        format!("{name} is not in the inventory any more, but its server has not left the ensemble yet");
     context.note(text);
     let mut options = options.clone();
     options.allowed.gone.extend(gone.then_some(left.node.sid));
@@ -235,7 +236,7 @@ fn edit(
             refuse_local(ensemble, name)?;
             if is_on(node, host) {
                 context.note(format!("{name} is on {host} in the inventory already"));
-                let question = format!("Go on with the new server of {name} on {host}?");
+                let question = format!("Continue setting up the new server of {name} on {host}?");
                 return Ok(InventoryEdit { verb: "replace", text: None, question });
             }
             let question = format!("Replace the server of {name} on {} by a new one on {host}?", node.host);
@@ -258,10 +259,11 @@ fn refuse_local(ensemble: &Ensemble, name: &str) -> Result<(), Failure> {
     if ensemble.connection != Connection::Local {
         return Ok(());
     }
-    let what =
-        format!("{name} cannot go to another host: with `connection: local` all nodes run on this machine");
+    let what = format!(
+        "{name} cannot be moved to another host: with `connection: local` all nodes run on this machine"
+    );
     let next = advice!(
-        "`{}` adds another node here, and `{}` removes this one",
+        "`{}` adds another node here, and `{}` removes the old node",
         zkctl!("add"; "NAME", "--host", "HOST"),
         zkctl!("remove", name)
     );
@@ -388,7 +390,7 @@ fn no_majority(views: &[NodeView], so: &str) -> Failure {
     }
     let flags = gone.iter().flat_map(|view| ["--gone".to_owned(), view.node.sid.to_string()]);
     let left = names(&left);
-    let what = format!("no write is acknowledged without {}, so {so}", names(&gone));
+    let what = format!("the ensemble has no quorum without {}, so {so}", names(&gone));
     let next = advice!(
         "bring one of them back. If they are permanently lost, let {left} continue alone, which loses \
          the writes that only the lost nodes had: remove the lost nodes from the inventory and run \
@@ -405,7 +407,9 @@ fn offer_new_node(context: &Context, ensemble: &Ensemble) {
         return;
     }
     let next = ensemble.nodes.iter().map(|n| n.sid.0).max().unwrap_or(0) + 1;
-    let text = format!("to serve more clients and keep all votes: zkctl add-observer zk{next} --host HOST");
+    let text = format!(
+        "to serve more clients without reducing the number of voters, run: zkctl add-observer zk{next} --host HOST"
+    );
     context.note(text);
 }
 

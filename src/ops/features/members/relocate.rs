@@ -43,7 +43,7 @@ pub async fn move_ensemble_with(
     if !leaving.is_empty() {
         let old = names(&leaving);
         question += &if options.allowed.keep_old {
-            format!(", and let {old} go on serving clients without a vote")
+            format!(", and let {old} continue to serve clients without voting")
         } else {
             format!(", and stop {old} permanently")
         };
@@ -67,7 +67,10 @@ pub async fn move_ensemble_with(
 /// The old nodes that are not among the new ones. Fails with a problem of the new inventory and its fix.
 fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, Box<Finding>> {
     if old.name != new.name {
-        let what = format!("it is for cluster `{}`, and the old nodes belong to `{}`", new.name, old.name);
+        let what = format!(
+            "the new inventory is for cluster `{}`, but the old nodes belong to `{}`",
+            new.name, old.name
+        );
         return Err(Finding::error(
             what,
             format!("write `cluster: {}`: the ensemble keeps its name", old.name),
@@ -76,7 +79,7 @@ fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, Box<Finding>> {
     }
     if old.connection != new.connection {
         let fix = "use the same `connection` in both inventories";
-        return Err(Finding::error("its `connection` differs from the old inventory's", fix).into());
+        return Err(Finding::error("`connection` differs between the old and the new inventory", fix).into());
     }
     let mut leaving = Vec::new();
     for node in &old.nodes {
@@ -88,7 +91,7 @@ fn leaving(old: &Ensemble, new: &Ensemble) -> Result<Vec<Node>, Box<Finding>> {
             Some(other) => {
                 let (name, id, host) = (&node.name, node.sid, &node.host);
                 let what = format!(
-                    "{} on {} has the name or the id of {name} (id {id}) on {host}",
+                    "{} on {} has the same name or id as {name} (id {id}) on {host}",
                     other.name, other.host
                 );
                 let fix = format!(

@@ -177,7 +177,8 @@ fn report_limits(context: &Context, nodes: &[Node], engine: Engine, views: &[Nod
     };
     for node in moving().filter(is_stopped) {
         context.warning(format!(
-            "{} does not run, so the flags of its JVM are not known; if those flags include settings, start it first",
+            "{} is not running, so its JVM flags are not known; if those flags include ZooKeeper settings, start the \
+             server first",
             node.name
         ));
     }
@@ -230,10 +231,10 @@ fn refuse(nodes: &[Node], engine: Engine) -> Result<(), Failure> {
         return Ok(());
     }
     let Some(node) = nodes.iter().find(|node| !node.has_apache()) else { return Ok(()) };
-    let what = format!("{}: the inventory names no Apache ZooKeeper there", node.name);
-    let fix = "name its archive in the inventory, `apache: { archive: apache-zookeeper-VERSION-bin.tar.gz }`, and zkctl \
-               installs it; or, if it is installed there, `service: { unit: ... }` or `service: { script: ... }`, and \
-               `paths: { zoo_cfg: ... }`";
+    let what = format!("{}: the inventory does not say how to run Apache ZooKeeper on this node", node.name);
+    let fix = "to have zkctl install Apache ZooKeeper, name the archive in the inventory: `apache: { archive: \
+               apache-zookeeper-VERSION-bin.tar.gz }`. If Apache ZooKeeper is already installed, set either `service: { \
+               unit: ... }` or `service: { script: ... }`, and also set `paths: { zoo_cfg: ... }`";
     Err(Failure::new(exit::PREFLIGHT, what).next(fix).state("nothing was changed"))
 }
 
@@ -252,14 +253,15 @@ pub async fn finish_migration(
     context.warn(&inventory.warnings);
     let nodes = &inventory.ensemble.nodes;
     if let Some(node) = nodes.iter().find(|node| node.engine == Engine::Apache) {
-        let failure = Failure::new(exit::USAGE, format!("{} is still to run Apache ZooKeeper", node.name));
+        let failure =
+            Failure::new(exit::USAGE, format!("{} is still configured to run Apache ZooKeeper", node.name));
         return Err(failure
             .advise(advice!("`{}` comes first", zkctl!("migrate", "--to", "zkctl")))
             .state("nothing was changed"));
     }
     let is_debian = |node: &Node| node.paths.data.starts_with(DEBIAN) || node.paths.txlog.starts_with(DEBIAN);
     let purge = if nodes.iter().any(is_debian) {
-        format!(". Do not purge Debian's package: that deletes {DEBIAN}, where the data are")
+        format!(". Do not purge Debian's package: purging deletes {DEBIAN}, which contains the data")
     } else {
         String::new()
     };
@@ -274,7 +276,7 @@ pub async fn finish_migration(
         context.note(format!("Apache ZooKeeper can be removed from the hosts{purge}"));
         if let Some(unit) = nodes.iter().find_map(Node::apache_unit) {
             context.note(format!(
-                "before you remove {unit}, let any unit that requires it depend on zkctl's instead"
+                "before you remove {unit}, change any unit that requires it to depend on zkctl's unit instead"
             ));
         }
     }

@@ -66,7 +66,7 @@ impl KeyRollout<'_> {
         if !self.is_complete(&outcome) {
             return Ok(outcome);
         }
-        let what = "zkctl's servers keep running for now: Apache's servers would refuse the sessions that were opened until now";
+        let what = "zkctl's servers keep running for now: Apache's servers would refuse the sessions that have been opened so far";
         let next = "restart your clients, or wait until they have new sessions; then run the command again";
         Err(Failure::new(exit::PARTIAL, what).next(next))
     }
@@ -100,8 +100,8 @@ impl KeyRollout<'_> {
         let outcome = converge(self.context, self.options, deployment).await?;
         if self.has_run(&outcome) && !outcome.plan.later.is_empty() {
             self.context.note(
-                "not every server has taken this step, so the next step cannot begin. Run the \
-             command again when all servers are available",
+                "not every server has completed this step, so the next step cannot begin. Run the command again when \
+                 all servers are available",
             );
         }
         Ok(outcome)

@@ -86,7 +86,7 @@ fn the_end_of_a_migration_waits_for_every_server() {
     world.hosts.cut("10.0.0.2");
     assert!(world.run(&Invocation::FinishMigration).is_err());
     assert_eq!(key_from(), "\"never\"");
-    assert!(world.told().contains("not every server has taken this step"));
+    assert!(world.told().contains("not every server has completed this step"));
     world.hosts.heal();
     world.run(&Invocation::FinishMigration).unwrap();
     assert!(key_from().starts_with("\"20"), "{}", key_from());

@@ -58,11 +58,14 @@ fn a_server_is_gone_only_if_another_host_has_tried_to_reach_it() {
     world.hosts.lose_agents();
     world.hosts.cut("10.0.0.3");
     let replace = replace("zk3", "10.0.0.9");
-    world.refuses(&replace, "zk3 is not gone: zk1 reaches port 2182 of 10.0.0.3");
+    world.refuses(
+        &replace,
+        "zk3 cannot be treated as permanently lost: zk1 can connect to port 2182 of 10.0.0.3",
+    );
     world.hosts.change("zk3", |facts| facts.process = None);
     world.hosts.answer_commands(|_, _| Output::example(0, "missing bash\ndial zk3 2182 127 \n", ""));
     let failure = world.run(&replace).unwrap_err();
-    assert!(failure.what.contains("zk3 may still run") && failure.answer.is_some(), "{failure}");
+    assert!(failure.what.contains("zk3 may still be running") && failure.answer.is_some(), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3");
 }
 
@@ -99,7 +102,7 @@ fn an_interrupted_upgrade_gives_a_server_its_old_program_again() {
     let interrupt = move |text: &str| interrupted.store(text.starts_with("restart"), Ordering::Relaxed);
     let context = Context { reporter: Arc::new(Begun(interrupt)), ..context };
     let failure = world.block_on(Invocation::Upgrade(Some(file)).run(&context)).unwrap_err();
-    assert!(failure.state.as_ref().unwrap().contains("again and serves"), "{failure}");
+    assert!(failure.state.as_ref().unwrap().contains("and serves clients; no further nodes"), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
 }
 

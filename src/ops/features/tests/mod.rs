@@ -403,7 +403,7 @@ fn a_program_that_does_not_run_is_taken_back() {
     let new = Program::of(Some(&file)).unwrap().release;
     world.hosts.break_program(&new);
     let failure = world.run(&Invocation::Upgrade(Some(file))).unwrap_err();
-    assert!(failure.state.as_ref().unwrap().contains("again and serves"), "{failure}");
+    assert!(failure.state.as_ref().unwrap().contains("and serves clients; no further nodes"), "{failure}");
     assert_eq!(world.shown(), "zk1/3 zk2/3 zk3/3");
     let releases = ["zk1", "zk2", "zk3"].map(|name| world.hosts.node(name).unwrap().release.unwrap());
     assert!(!releases.contains(&new), "{releases:?}");
@@ -720,7 +720,7 @@ fn a_move_says_which_settings_the_new_nodes_lack() {
     world.run(&Invocation::Move(true)).unwrap();
     let told = world.told();
     let question =
-        "Move cluster prod to zk4, zk5, zk6, and let zk1, zk2, zk3 go on serving clients without a vote?";
+        "Move cluster prod to zk4, zk5, zk6, and let zk1, zk2, zk3 continue to serve clients without voting?";
     let (before, _) = told.split_once(question).unwrap();
     let lines: Vec<&str> = before.lines().filter(|line| line.contains(" on the old nodes, and ")).collect();
     let expected = [
@@ -943,7 +943,7 @@ fn a_local_node_cannot_go_to_another_host() {
     world.write(&inventory("zk1 zk2 zk3", "connection: local\n"));
     let failure = world.run(&replace("zk3", "10.0.0.9")).unwrap_err();
     assert_eq!(failure.exit, exit::USAGE);
-    assert!(failure.what.contains("zk3 cannot go to another host"), "{failure}");
+    assert!(failure.what.contains("zk3 cannot be moved to another host"), "{failure}");
 }
 
 /// After the first stop, the command must not wait for writes that cannot be acknowledged.

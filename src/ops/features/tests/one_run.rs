@@ -130,7 +130,7 @@ struct Correction {
 
 impl Reporter for Correction {
     fn report(&self, event: &Event<'_>) {
-        if matches!(event, Event::Note(text) if text.contains("names the engines that run now")) {
+        if matches!(event, Event::Note(text) if text.contains("was updated to match the running engines")) {
             *self.locks.lock().unwrap() = Some(self.hosts.locks_held());
         }
     }
@@ -150,7 +150,7 @@ fn a_failed_migration_corrects_the_inventory_under_its_locks_and_in_its_audit_en
     assert_eq!(*correction.locks.lock().unwrap(), Some(3));
     let entry = world.last_entry();
     assert!(
-        entry.failure.is_some() && entry.steps.last().unwrap().contains("into the inventory"),
+        entry.failure.is_some() && entry.steps.last().unwrap().contains("update the inventory"),
         "{entry:?}"
     );
 }

@@ -21,7 +21,7 @@ fn a_repeated_rollback_of_a_canary_undoes_no_earlier_upgrade() {
     let second = releases(&world);
     upgrade_to(&world, "c", &["zk3"]);
     world.run(&Invocation::Rollback).unwrap();
-    world.refuses(&Invocation::Rollback, "zk3 may have been upgraded or rolled back without zk1");
+    world.refuses(&Invocation::Rollback, "zk3 may have been upgraded or rolled back separately from zk1");
     world.refuses(&Invocation::RollbackNodes(&["zk2", "zk3"]), "without zk2");
     assert_eq!(releases(&world), second);
     world.run(&Invocation::RollbackNodes(&["zk1", "zk2"])).unwrap();
@@ -60,7 +60,7 @@ fn a_canary_that_does_not_answer_takes_no_other_node_back() {
     let second = releases(&world);
     upgrade_to(&world, "c", &["zk5"]);
     world.hosts.cut("10.0.0.5");
-    world.refuses(&Invocation::Rollback, "If that node was a canary");
+    world.refuses(&Invocation::Rollback, "If that node was upgraded alone as a canary");
     assert_eq!(releases(&world), second);
     world.run(&Invocation::RollbackNodes(&["zk1"])).unwrap();
     assert_eq!(releases(&world)[0], first[0]);

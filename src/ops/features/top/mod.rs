@@ -131,7 +131,8 @@ impl Server {
 }
 
 fn report(answer: Result<String, String>) -> Result<Report, String> {
-    serde_json::from_str(&answer?).map_err(|_| "its report cannot be read; it may be a later release".into())
+    serde_json::from_str(&answer?)
+        .map_err(|_| "the server's report cannot be read; the server may run a later release".into())
 }
 
 enum Servers {
@@ -223,7 +224,7 @@ impl Top {
             Servers::Here(dir) => {
                 let report = report(give_in(dir, &command.to_string()).await).map_err(|why| {
                     Failure::new(exit::FAILED, format!("the server in {} cannot be asked: {why}", dir.display()))
-                        .next("run this where the server runs, as its user or as root; or name an inventory with -i")
+                        .next("run this command on the server's host, as the server's user or as root; or name an inventory with -i")
                 })?;
                 return Ok(View::of(None, vec![NodeLoad::counted("local", report)], None));
             }
@@ -243,7 +244,7 @@ impl Top {
             loads.push(match was_late[at] && load.source.is_ok() && load.report.ms == 0 {
                 true => NodeLoad::failed(
                     &server.name,
-                    "it answered late, so its requests are counted only from now on".into(),
+                    "the server answered late, so its requests are counted only from now on".into(),
                 ),
                 false => load,
             });

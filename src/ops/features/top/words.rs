@@ -48,9 +48,10 @@ async fn list(remote: &Server, word: Word) -> Result<Option<String>, String> {
         text if text == NOT_SERVING => Err("it does not serve clients".into()),
         text if text == refusal(word) => Ok(None),
         // `cons` lists at least the connection that asks.
-        text if word == Word::Cons && remote.agent().is_none() && !text.contains("](") => {
-            Err("its port does not answer `cons` as a server does; `zkctl status --server` says more".into())
-        }
+        text if word == Word::Cons && remote.agent().is_none() && !text.contains("](") => Err(
+            "its port does not answer `cons` like a ZooKeeper server; `zkctl status --server` shows details"
+                .into(),
+        ),
         text => Ok(Some(text)),
     }
 }
@@ -110,8 +111,12 @@ async fn packets(remote: &Server) -> Result<Connection, String> {
 
 fn notes(remote: &Server, has_cons: bool, has_clients: bool, known: [bool; 2]) -> Vec<String> {
     let limits = match remote.agent() {
-        Some(_) => "four-letter words and the txn log show no bytes, and paths only for writes",
-        None => "paths, operations and bytes need an inventory; `zkctl import` writes one",
+        Some(_) => {
+            "four-letter words and the txn log provide no byte counts, and provide paths only for writes"
+        }
+        None => {
+            "an inventory is needed to show paths, operations and byte counts; create one with `zkctl import`"
+        }
     };
     let words = [("cons", has_cons), ("wchc", known[0]), ("dump", known[1])];
     let refused: Vec<&str> = words.iter().filter(|(_, is_known)| !is_known).map(|(word, _)| *word).collect();

@@ -57,7 +57,7 @@ pub(super) async fn finding(
         Ok(_) => None,
         Err(Defect::NotCopied(why)) => Some(Finding::error(
             format!("its database could not be copied to this machine and checked: {why}"),
-            "the ssh user must be able to read it, and TMPDIR needs room for its largest file",
+            "the ssh user must be able to read the database, and TMPDIR needs room for the largest database file",
         )),
         Err(Defect::NoSnapshot) => Some(Finding::error(
             format!(
@@ -68,8 +68,8 @@ pub(super) async fn finding(
         )),
         Err(Defect::Corrupt(what)) => Some(Finding::error(
             format!("a server could not load its database: {what}"),
-            "if the other servers are healthy, stop this one, move the files in its version-2 directories away and start it, so \
-             that it takes the leader's database; else restore a backup",
+            "if the other servers are healthy, stop this server, move the files out of its version-2 directories, and \
+             start it again; it then copies the leader's database. Otherwise, restore a backup",
         )),
     }
 }
@@ -118,7 +118,8 @@ async fn examine(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> Resul
     }
     match promised.filter(|zxid| scan.last < *zxid) {
         Some(zxid) => {
-            let what = format!("its txn logs end at zxid {}, and its server has applied {zxid}", scan.last);
+            let what =
+                format!("its txn logs end at zxid {}, but the server has already applied {zxid}", scan.last);
             Err(Defect::Corrupt(what))
         }
         None => Ok(scan),
@@ -195,7 +196,7 @@ impl Scan {
         if is_zero(bytes) {
             return Ok(());
         }
-        read_header(bytes).map_err(|_| format!("{file} does not begin like a txn log"))?;
+        read_header(bytes).map_err(|_| format!("{file} does not start with a txn log header"))?;
         let mut records = Records::new(&bytes[HEADER_LEN..], HEADER_LEN as u64);
         for (offset, body) in records.by_ref() {
             let header = TxnHeader::read(&mut Reader::new(body));
@@ -301,7 +302,7 @@ mod tests {
             (changed(record(2) + 20, record(3), 0), None, ""),
             (log(&[7], BODY), None, "between zxid 0x5 and 0x7 are missing"),
             (log(&[6, 0x1_0000_0002], BODY), None, "are missing"),
-            (changed(0, 4, 1), None, "does not begin like a txn log"),
+            (changed(0, 4, 1), None, "does not start with a txn log header"),
             (changed(record(1), record(2), 0), None, "there are zeros in place of a record"),
             (changed(record(2) + 50, record(2) + 51, 1), None, "checksum"),
             (changed(record(2) + 50, record(2) + 51, 1), Some(Zxid(7)), "checksum"),

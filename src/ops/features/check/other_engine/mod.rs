@@ -58,8 +58,10 @@ fn too_old(views: &[NodeView]) -> Vec<Finding> {
         view.runs_apache() && has_peers && release.is_some_and(|release| release < [3, 4, 6])
     };
     let old: Vec<&str> = views.iter().filter(is_old).map(|view| view.node.name.as_str()).collect();
-    let what =
-        format!("its server could not join {}, whose Apache ZooKeeper is older than 3.4.6", old.join(", "));
+    let what = format!(
+        "this node's server would be unable to join {}, whose Apache ZooKeeper is older than 3.4.6",
+        old.join(", ")
+    );
     let fix = "first upgrade all servers to a release from 3.4.6 to 3.4.14";
     let is_new = |view: &&NodeView| changes_engine(view) || (view.facts.is_ok() && !view.is_deployed());
     let new = views.iter().filter(|view| view.in_inventory && !old.is_empty()).filter(is_new);
@@ -108,9 +110,13 @@ async fn of_launcher(job: &Job<'_>, view: &NodeView, config: &ServerConfig) -> R
     let lost: Vec<&str> =
         keyed_lines(&said).filter(|(key, _)| *key == "volatile").map(|(_, path)| path).collect();
     if !lost.is_empty() {
-        let fix = "move these files to a disk (zoo.cfg to /etc/zookeeper, for example), restart Apache ZooKeeper, and import it again";
+        let fix = "move these files to a disk (zoo.cfg to /etc/zookeeper, for example), restart Apache ZooKeeper, and \
+                   import the ensemble again";
         out.push(Finding::error(
-            format!("zkctl's server would not start after a reboot, which removes {}", lost.join(", ")),
+            format!(
+                "zkctl's server would not start after a reboot, because a reboot removes {}",
+                lost.join(", ")
+            ),
             fix,
         ));
     }
@@ -211,9 +217,9 @@ async fn of_files(
         let path = format!("{}/version-2/{mark}", node.paths.data);
         if files.read(&path).await?.is_ok() {
             let what = format!(
-                "{path} says that its database is incomplete, and Apache ZooKeeper would vote with it"
+                "{path} marks the database as incomplete, but Apache ZooKeeper would ignore the marker and vote in elections"
             );
-            out.push(Finding::error(what, "let zkctl's server run until it serves, then try again"));
+            out.push(Finding::error(what, "let zkctl's server run until it serves clients, then try again"));
         }
     }
     Ok(out)

@@ -43,7 +43,8 @@ fn shuts_out_zkctl(config: &ServerConfig, read: ReadFile<'_>) -> Option<Finding>
     let why = check_client_chain(&shown, &trusted).err()?;
     Some(Finding::error(
         format!(
-            "zkctl could not check its server, whose only client port refuses the certificate in {}: {why}",
+            "zkctl would be unable to check this server, because the server's only client port refuses the certificate \
+             in {}: {why}",
             client.key_store.location
         ),
         "set `ssl.client.keyStore.location` to a client key store on the host, both in the server's zoo.cfg and below `config:`",
@@ -196,7 +197,7 @@ fn for_java(file: &str, bytes: &[u8], config: &ServerConfig, has_only_own_jars: 
     };
     match sections(config).into_iter().find(needs_kafka).filter(|_| has_only_own_jars) {
         Some((name, _)) => Err(format!(
-            "section {name} of {file} names a class of Kafka, which is not in the archive; name \
+            "section {name} of {file} names a Kafka class that is not in the Apache ZooKeeper archive; use \
              org.apache.zookeeper.server.auth.DigestLoginModule instead"
         )),
         None => Ok(()),
@@ -227,7 +228,7 @@ mod tests {
             (kafka("KafkaServer") + &good, true, None),
             (kafka("Server"), false, None),
             (good.replace("required ", "required\u{a0}"), false, Some("cannot use it")),
-            (kafka("Server"), true, Some("a class of Kafka")),
+            (kafka("Server"), true, Some("a Kafka class")),
             (format!("\u{feff}{good}"), false, Some("byte order mark")),
         ] {
             let found = for_java("f", text.as_bytes(), &config(""), is_archive).err();

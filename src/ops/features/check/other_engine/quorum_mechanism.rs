@@ -46,7 +46,8 @@ pub(super) async fn finding(job: &Job<'_>, view: &NodeView) -> Option<Finding> {
         "authentication between servers would change {change}, and restarted servers could not join the others"
     );
     let fix = advice!(
-        "first deploy the earlier inventory without quorum authentication, then this one; or `{}` all servers first",
+        "first deploy the earlier inventory without quorum authentication, then deploy the new inventory. \
+         Alternatively, stop all servers with `{}` before you deploy",
         zkctl!("stop")
     );
     Some(Finding::error(what, fix))

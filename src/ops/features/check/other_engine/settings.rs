@@ -36,9 +36,7 @@ pub(super) fn findings(
     };
     for Difference { key, why } in differences {
         if !job.context.approver.accepts_setting(&key) {
-            let fix = format!(
-                "to change the engine all the same, give `zkctl migrate` the flag --accept-setting {key}"
-            );
+            let fix = format!("to change the engine anyway, run `zkctl migrate` with --accept-setting {key}");
             findings.push(Finding::error(format!("{key}: {why}"), fix));
         }
     }
@@ -101,7 +99,7 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
             )
         }
         _ if DIRECTED_STORES.contains(&key) && !value.is_empty() && !is_from_3_10(release) => Some(
-            "Apache ZooKeeper before 3.10 ignores it, but zkctl would use it, which changes who can connect",
+            "Apache ZooKeeper before 3.10 ignores this setting, but zkctl would use it, which changes who can connect",
         ),
         _ if release.is_some_and(|[major, minor, _]| [major, minor] > NEWEST) => {
             let is_unknown = [Cause::UnknownKey, Cause::AbsentFeature]
@@ -111,7 +109,7 @@ pub(crate) fn on_zkctl(settings: &Settings, release: Release) -> Vec<Difference>
             let is_known_by_prefix = is_warned_of(key, value, Cause::OnlyForApache)
                 && is_warned_of(&format!("{key}.any"), value, Cause::OnlyForApache);
             (is_unknown || is_known_by_prefix).then_some(
-                "zkctl would ignore it, and it may be a security setting: this release of Apache ZooKeeper \
+                "zkctl would ignore this unknown setting, which may affect security: this release of Apache ZooKeeper \
                  is newer than any that zkctl knows",
             )
         }
@@ -130,10 +128,10 @@ fn on_apache(settings: &Settings, release: Release) -> Vec<Difference> {
     differences(settings, |key, value| {
         let effect = match key {
             PURGE_INTERVAL if release.is_none() && has_unit(value) => {
-                "takes no unit there, only a number of hours"
+                "accepts only a number of hours for this setting, without a unit"
             }
             _ if DIRECTED_STORES.contains(&key) && !value.is_empty() => {
-                "ignores it, which changes who can connect"
+                "ignores this setting, which changes who can connect"
             }
             _ => return None,
         };
@@ -171,7 +169,7 @@ fn refused_by_apache(settings: &Settings, config: &ServerConfig, release: Releas
     let is_older = release.is_some() && !is_from_3_10(release);
     if let Some(value) = settings.get(PURGE_INTERVAL).filter(|value| is_older && has_unit(value)) {
         out.push(Finding::error(
-            format!("{PURGE_INTERVAL} is `{value}`, and Apache ZooKeeper up to 3.9 takes no unit there"),
+            format!("{PURGE_INTERVAL} is `{value}`, but Apache ZooKeeper up to 3.9 does not accept a unit in this setting"),
             "write a number of hours",
         ));
     }

@@ -89,8 +89,8 @@ fn only_volumes_with_every_write_vote_at_first() {
 #[test]
 fn where_the_newest_history_is_unknown_no_server_starts() {
     let rows: [(&[&str], &str); 13] = [
-        (&["1-5@1 6-9@3", "1-6@1", "1-6@1"], "zk-0 and zk-1 diverge: their txns 0x6 differ"),
-        (&["1-5@3", "1-5@1", "1-5@1"], "diverge: their txns 0x5 differ"),
+        (&["1-5@1 6-9@3", "1-6@1", "1-6@1"], "zk-0 and zk-1 diverge: they have different txns at zxid 0x6"),
+        (&["1-5@3", "1-5@1", "1-5@1"], "diverge: they have different txns at zxid 0x5"),
         (
             &["1-9@3", "200000001-200000002@1", "200000001-200000002@1"],
             "the logs of zk-1 begin after txn 0x9",
@@ -101,9 +101,9 @@ fn where_the_newest_history_is_unknown_no_server_starts() {
         (&["1-9@1", "1-5@1 snapshot.7", "1-5@1"], "the history of zk-1 ends with a snapshot"),
         (&["1-9@1!", "1-5@1", "1-5@1"], "zk-0 cannot be read (log.1: damaged at byte 16"),
         (&["1-5@1 zkctl.untrusted", "1-5@1", "1-5@1"], "zkctl.untrusted marks the database as incomplete"),
-        (&["", "1-5@1", "1-5@1"], "had the size 1, the empty volumes"),
-        (&["1-5@1", "", ""], "had the size 3, the empty volumes"),
-        (&["1-5@1", "", "", "1-5@1", "1-5@1"], "had the size 3, the empty volumes"),
+        (&["", "1-5@1", "1-5@1"], "last size was 1, the volumes that are now empty"),
+        (&["1-5@1", "", ""], "last size was 3, the volumes that are now empty"),
+        (&["1-5@1", "", "", "1-5@1", "1-5@1"], "last size was 3, the volumes that are now empty"),
         (&["snapshot.5", "snapshot.5", "snapshot.5"], "logClaimName"),
     ];
     for (volumes, reason) in rows {
@@ -215,7 +215,7 @@ fn a_takeover_that_an_uninstall_interrupts_compares_the_volumes_again() {
             write(&cluster, 0, words);
             assert_eq!(cluster.started(), [0; 0]);
             let hook = cluster.hook(super::Hook::Grow, 3).unwrap_err();
-            assert!(!hook.contains("were written without"), "{calls}: {hook}");
+            assert!(!hook.contains("were written independently of"), "{calls}: {hook}");
             let refused = take_over_again(&cluster).err();
             assert_eq!(voters(&cluster), expected, "{words}, {calls}: {refused:?}");
             assert_eq!(refused.is_some_and(|why| why.contains("diverge")), expected.is_empty());
